@@ -58,7 +58,8 @@ def _needed(requirements: list[str], seen: set[str]) -> Iterator[Distribution]:
 
 
 def _component(part: Distribution) -> dict[str, Any]:
-    name, version = part.metadata["Name"], part.version
+    name = part.metadata["Name"]
+    version = part.version
     component: dict[str, Any] = {
         "type": "library",
         "name": name,

@@ -72,7 +72,8 @@ class _Thread:
 
     def keep_comment(self, marker: str, text: str, *, may_create: bool) -> None:
         """Update this token's comment that starts with a marker, or create it."""
-        body, user_id = f"{marker}\n{text}", self._user_id()
+        body = f"{marker}\n{text}"
+        user_id = self._user_id()
         for comment in self._comments():
             author = comment[self.author_key] or {}
             is_own = author.get("type") == "Bot" if user_id is None else author.get("id") == user_id
@@ -99,7 +100,8 @@ class _Thread:
                 return
 
     def _send(self, method: str, path: str, body: str | None = None, retries: int = 0) -> Any:
-        url, data = f"{self.api_url.rstrip('/')}/{path}", None if body is None else json.dumps({"body": body}).encode()
+        url = f"{self.api_url.rstrip('/')}/{path}"
+        data = None if body is None else json.dumps({"body": body}).encode()
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
         try:
             request = Request(url, data, headers, method=method)

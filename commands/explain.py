@@ -156,7 +156,8 @@ def explain(
         )
         return print_version_comparison(version_results, report)
     write_report = writer_for(WRITERS, report.output)
-    costs, nodes = suggestions.fix_costs(), node_options.selected_nodes()
+    costs = suggestions.fix_costs()
+    nodes = node_options.selected_nodes()
     with collect_timings(timing) as timings:
         selection = select_pods(
             pods or [],

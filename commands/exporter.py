@@ -60,7 +60,9 @@ class Exporter:
     """The metrics of the last successful run, and whether a later one has failed."""
 
     def __init__(self, run_check: Callable[[], Check]) -> None:
-        self._run_check, self._results, self._succeeded_at = run_check, list[Gauge](), 0.0
+        self._run_check = run_check
+        self._results = list[Gauge]()
+        self._succeeded_at = 0.0
         self.collector = Gauges([])
         self._publish(is_stale=True)
 
@@ -68,7 +70,8 @@ class Exporter:
         """Run the check. An error is printed, and leaves the earlier results in place."""
 
         def run() -> int:
-            self._results, self._succeeded_at = report_gauges(self._run_check()), datetime.now(UTC).timestamp()
+            self._results = report_gauges(self._run_check())
+            self._succeeded_at = datetime.now(UTC).timestamp()
             return 0
 
         if (exit_code := run_guarded(run, [])) == ExitCode.INTERRUPTED:

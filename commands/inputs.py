@@ -149,7 +149,8 @@ def cluster_loader(
     cluster: ClusterOptions, scheduler: SchedulerOptions, observer: Observer, allowed: Sequence[str] = ()
 ) -> Callable[[tuple[str, ...], WrittenScheduler], Cluster]:
     """Return a caching cluster loader for sweeps. Given no paths, it loads the cluster in the options."""
-    options, with_autoscaling = scheduling_options(scheduler), _autoscaling_setup(scheduler)
+    options = scheduling_options(scheduler)
+    with_autoscaling = _autoscaling_setup(scheduler)
     templates = _read_pod_templates(cluster)
     loaded_by_paths: dict[tuple[str, ...], _LoadedCluster] = {}
     transport_cache: dict[bool, Transport | None] = {False: None}

@@ -22,7 +22,9 @@ _HEADLINE_ONLY: Final = DisplayOptions(width=100_000, quiet=True)
 
 def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) -> dict[str, Any]:
     """Return the verdict and the code of every blocker and unknown, with as many details as fit."""
-    answers, risks, findings = [], [], list[Caveat]()
+    answers = []
+    risks = []
+    findings = list[Caveat]()
     for report in reports:
         headline = "".join(REPORT_KINDS[report.kind].writers[Format.TABLE]()([report], _HEADLINE_ONLY))
         answers.append(_part(report, "verdict", "selectedNode", "sets", "message") | {"text": headline.strip()})

@@ -32,7 +32,8 @@ def scope_of(tool: str, call: dict[str, Any]) -> QuestionScope:
 
 def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.Observer) -> ReportList:
     """Return the reports for arguments that the tool's schema accepts."""
-    namespace, names = call["namespace"], call.get("names", ())
+    namespace = call["namespace"]
+    names = call.get("names", ())
     paths = [_manifests_file(call["manifests"])] if "manifests" in call else []
     files = [_changes_file(key, call[key]) for key in ("changes", "laterChanges") if call.get(key)]
     changes = ChangeOptions(change_files=files)
@@ -46,7 +47,8 @@ def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.
         reports = pods.explain(lambda pod: explain_request(pod, limits, with_node_capacities=False, observer=observer))
         return ReportList(reports, pods.shared_fixes, pods.caveats)
     if tool == "check":
-        selector, fail_on = call.get("selector", ""), RiskEffect(call.get("failOn", RiskEffect.DOWN))
+        selector = call.get("selector", "")
+        fail_on = RiskEffect(call.get("failOn", RiskEffect.DOWN))
         check = api.CheckQuestion(namespace=explicit_namespace(namespace), selector=selector, fail_on=fail_on)
         return ReportList([api.check(cluster, check, observer=observer)])
     change_set = changes.change_set((), paths, namespace)

@@ -108,7 +108,8 @@ class ReportedAnswers:
 
         Pods that could not be evaluated and version mismatches go to stderr, so that `-q` cannot hide them.
         """
-        result, is_blocked = worst_answer(self._answers), any(caveat.blocks for caveat in self._caveats)
+        result = worst_answer(self._answers)
+        is_blocked = any(caveat.blocks for caveat in self._caveats)
         verdict_exit_code = ExitCode.NO if is_blocked and result != "error" else _EXIT_CODES[result]
         unevaluated_messages = dict.fromkeys(caveat.message for caveat in self._caveats if caveat.code == "not-judged")
         for text in unevaluated_messages:

@@ -186,7 +186,8 @@ def select_in_cluster(
         if not is_healthy:
             return selection
         loaded_cluster.require_nodes()
-        hint, caveats = _other_namespaces_hint(loaded_cluster, namespace), caveats_if_none(loaded_cluster, namespace)
+        hint = _other_namespaces_hint(loaded_cluster, namespace)
+        caveats = caveats_if_none(loaded_cluster, namespace)
         return replace(selection, hint=hint, caveats=caveats)
     return SelectedPods(_pod_requests(loaded_cluster, manifest_paths, object_references, namespace, stdin, observer))
 
@@ -361,7 +362,8 @@ def print_pod_results(
     on a screen. It gets outlines of all but the first few reports. `fix_file` gets the first fix.
     """
     leading_documents: list[ReportDocument] = []
-    stuck, shows_reports = selection.stuck, selection.shows_reports(report, has_details=has_details)
+    stuck = selection.stuck
+    shows_reports = selection.shows_reports(report, has_details=has_details)
     is_default = report.output is Format.TABLE and not report.quiet and not has_details
     if selection.pending and not (selection.requests or (stuck and stuck.reports) or selection.resizes):
         scope = f"namespace {selection.namespace}" if selection.namespace else "the cluster"
@@ -375,10 +377,12 @@ def print_pod_results(
     elif selection.pending and selection.requests[1:]:
         # Building the overview raises any error before output starts.
         overview = overview_of(selection.requests)
-        first_request, overview_headline = selection.requests[0], headline(overview)
+        first_request = selection.requests[0]
+        overview_headline = headline(overview)
         summary = first_request.cluster_summary
         if first_request.cluster.autoscales and (scale_up := first_request.simulate_scale_up()):
-            summary, overview_headline = (scale_up.summarize(summary), f"{overview_headline} (with autoscaling)")
+            summary = scale_up.summarize(summary)
+            overview_headline = f"{overview_headline} (with autoscaling)"
         leading_documents = [overview_document(overview, overview_headline, summary)]
     outcome_recorder = _OutcomeRecorder(pod_reports, ReportedAnswers(caveats=selection.caveats))
     display = display_options(report)
@@ -400,7 +404,8 @@ def print_pod_results(
             held = [each.kueue.workload for each in explanations if each.kueue]
             names = format_names([f"{each.namespace}/{each.kind}/{each.name}" for each in held])
             text = f"Kueue holds {len(held)} workloads for the same cause: {names}"
-            reports, leading_documents = reports[:1], [ReportDocument(Headline(Tone.NO, text))]
+            reports = reports[:1]
+            leading_documents = [ReportDocument(Headline(Tone.NO, text))]
     # Each report of a chain would repeat its root.
     has_chain = len(reports) > 1 and any(
         entry.root for pod_report in reports for entry in pod_report.blocked_workloads

@@ -30,7 +30,8 @@ class _ProgressBars(StderrObserver):
 
     def __init__(self, options: ReportOptions, stack: ExitStack) -> None:
         super().__init__(options)
-        self._stack, self._process_id = stack, os.getpid()
+        self._stack = stack
+        self._process_id = os.getpid()
         self._task_id_by_label: dict[str, TaskID] = {}
 
     @cached_property

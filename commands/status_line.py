@@ -43,7 +43,8 @@ def status_line() -> Iterator[None]:
 class _StatusLine:
     def __init__(self) -> None:
         self._start_time = self._last_write_time = monotonic()
-        self._text, self._descriptor = "", sys.stderr.fileno()
+        self._text = ""
+        self._descriptor = sys.stderr.fileno()
 
     def draw(self) -> None:
         if (now := monotonic()) - self._last_write_time >= _SILENT_SECONDS:

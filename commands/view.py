@@ -53,7 +53,8 @@ def view(
     from .output import display_options, emit_chunks, writer_for
 
     saved_reports = read_saved_reports(file, sys.stdin.buffer)
-    write_report, display = writer_for(saved_reports.kind.writers, report.output), display_options(report)
+    write_report = writer_for(saved_reports.kind.writers, report.output)
+    display = display_options(report)
 
     def pieces() -> Iterator[str]:
         reports: list[Any] = list(saved_reports.reports)

@@ -38,7 +38,8 @@ _PLATFORM = """\
 
 def manifest(repository: str, archives: Sequence[Path]) -> str:
     """Return a manifest that downloads the archives from the repository's GitHub release."""
-    versions, platforms = set(), []
+    versions = set()
+    platforms = []
     for archive in sorted(archives):
         if not (name := _ARCHIVE_NAME.fullmatch(archive.name)):
             sys.exit(f"error: {archive} is not named kschedctl-VERSION-OS-ARCH.tar.gz")

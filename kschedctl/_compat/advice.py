@@ -50,7 +50,8 @@ def free_claims(situation: FixContext, use: ClaimUse, catalog: StorageCatalog) -
         if not (claim.metadata.controller or claim.metadata.deletion_timestamp or claim.status.phase == "Lost")
     ]
     for name in unused[:2]:
-        text, topic = f"Mount PVC {name} instead of {use.key.name}", f"another claim for {use.volume}"
+        text = f"Mount PVC {name} instead of {use.key.name}"
+        topic = f"another claim for {use.volume}"
         yield ChangeStep(FixKind.NEW_CLAIM, text, (claim_name_patch(situation, use, name),), dedup_key=topic)
 
 

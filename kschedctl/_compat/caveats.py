@@ -50,7 +50,10 @@ from kschedctl.sources.completeness import skipped_directories_note
 from kschedctl.whatif.changes.change_text import describe_change
 from kschedctl.workloads.manifest_set import ManifestSet
 
-OTHER_VERSION, REFUSED_BY_QUOTA, NOWHERE, REFUSED = "other-version", "quota-exceeded", "Nowhere", "Refused"
+OTHER_VERSION = "other-version"
+REFUSED_BY_QUOTA = "quota-exceeded"
+NOWHERE = "Nowhere"
+REFUSED = "Refused"
 JUDGED_ALONE = frozenset({"pod-groups-unknown", "pod-groups-dropped", "pod-groups-not-evaluated"})
 _NO_EFFECTS = Effects()
 
@@ -156,7 +159,8 @@ def absent_kinds_caveats(
 
 
 def candidate_caveats(found: Any = None, objects: Any = (), *, manifests: Any = None) -> list[tuple[Caveat, ...]]:
-    candidates, cluster = found or manifests, Cluster(objects, scheduler_of())
+    candidates = found or manifests
+    cluster = Cluster(objects, scheduler_of())
     applied = AppliedObjects(cluster.input, ManifestSet(candidates.other_objects), candidates)
     shared = cluster.caveats(applied)
     return [

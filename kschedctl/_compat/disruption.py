@@ -41,7 +41,8 @@ class Losses:
     def empty(self, node: str, inspect: DecisionInspector | None = None) -> list[TrackedPod]:
         """Evict the pods of a cordoned node that controllers recreate, and return their replacements."""
         with self._changing() as fork:
-            fork.make_loop, fork.reporting = ImmediateLoop, ReportingOptions(inspect)
+            fork.make_loop = ImmediateLoop
+            fork.reporting = ReportingOptions(inspect)
             for pod in filter(is_recreated, fork.api_state.pods_on([node])):
                 fork.api_state.evict_pod(pod)
             fork.settle()
@@ -78,12 +79,16 @@ class RemovalProof:
         survival: FailureTolerance,
         found: SimulationResult | None = None,
     ) -> None:
-        self._loaded, self._options, self._plan, self._survival = loaded, options, plan, survival
+        self._loaded = loaded
+        self._options = options
+        self._plan = plan
+        self._survival = survival
         self._already_pending = {task.name for task in found.unscheduled} if found else set()
 
     def first_stuck(self, nodes: Sequence[str]) -> str | None:
         """Return the first node that cannot be removed, or None."""
-        manifests, changes = self._plan.manifests, self._plan.changes
+        manifests = self._plan.manifests
+        changes = self._plan.changes
         plan = self.plan = drain(
             self._loaded, self._options, nodes, manifests=manifests, changes=changes, one_by_one=True
         )

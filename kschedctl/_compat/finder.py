@@ -94,7 +94,8 @@ def _released_path(module: str) -> str:
 
 
 def _replacement(module: ModuleType, name: str) -> str:
-    root, is_adapter = sys.modules[_ROOT], module.__package__ == __package__
+    root = sys.modules[_ROOT]
+    is_adapter = module.__package__ == __package__
     if name in root.__all__ and (is_adapter or getattr(root, name) is getattr(module, name)):
         return f"; use {_ROOT}.{name}"
     return "" if is_adapter else f"; use {module.__name__}.{name}"

@@ -17,7 +17,9 @@ class MemberOrder:
     """Holds back the replicas of an OrderedReady StatefulSet until those before them are ready."""
 
     def __init__(self, session: Session) -> None:
-        self._session, self._tasks, self._held = session, dict[str, TrackedPod](), list[TrackedPod]()
+        self._session = session
+        self._tasks = dict[str, TrackedPod]()
+        self._held = list[TrackedPod]()
 
     def enter(self, members: Sequence[TrackedPod]) -> list[TrackedPod]:
         """Add pods, and return those that exist or can be created now."""
@@ -46,7 +48,8 @@ class MemberOrder:
             task.blocked = BlockReason(Stage.CREATE, BlockCode.EARLIER_REPLICA, None, text) if text else None
 
     def _blocker(self, task: TrackedPod) -> str:
-        cluster, reference = self._session.cluster, task.pod.metadata.controller
+        cluster = self._session.cluster
+        reference = task.pod.metadata.controller
         if reference is None or reference.kind != "StatefulSet":
             return ""
         owner = cluster.objects.find(StatefulSet, reference.name, task.pod.namespace)

@@ -60,7 +60,8 @@ def renew_volume_claims(self: ApiState, pod: Pod) -> None:
 
 def charge(self: PdbState) -> None:
     """Count one healthy pod less."""
-    self.healthy, self.disruptions_allowed = self.healthy - 1, max(self.disruptions_allowed - 1, 0)
+    self.healthy = self.healthy - 1
+    self.disruptions_allowed = max(self.disruptions_allowed - 1, 0)
 
 
 def credit(self: PdbState) -> None:

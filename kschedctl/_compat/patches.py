@@ -76,7 +76,8 @@ class _OldMember:
     """Deprecated member of an earlier release."""
 
     def __init__(self, old: str, new: str) -> None:
-        self._old, self._new = old, new
+        self._old = old
+        self._new = new
 
     def __get__(self, instance: object, owner: type) -> Any:
         is_adapter = ":" in self._new

@@ -63,7 +63,8 @@ class QuotaQueue:
         if pod.full_name in self._charged:
             self._charged.remove(pod.full_name)
             self._ledger.charge(pod, -1)
-        held, self._held = self._held, []
+        held = self._held
+        self._held = []
         return list(filter(self.admits, held))
 
     def forget(self, task: TrackedPod) -> None:
@@ -85,7 +86,8 @@ class Replacing:
 
     def replacements(self, pod: AdmittedPod, *, gone: bool) -> Iterator[AdmittedPod | TopLevel]:
         """Yield the claims and the pod that are due now that a pod has started terminating, or is gone."""
-        old, cluster = to_api_pod(pod), self._session.cluster
+        old = to_api_pod(pod)
+        cluster = self._session.cluster
         if gone != (is_daemon_set_pod(old) or is_replaced_after_termination(old, cluster.objects.find)):
             return
         old = replace(old, metadata=replace(old.metadata, deletion_timestamp=None))
@@ -140,8 +142,11 @@ class Placing:
     """Runs single scheduling cycles in a session. `scope` is an array of node rows, or None for all."""
 
     def __init__(self, session: Session, names: PodNames, kubelet: Kubelet, *, diagnose: bool) -> None:
-        self._scheduler, self._cluster = session.scheduler_for(every_failure=diagnose), session.cluster
-        self._names, self._kubelet, self._diagnose = names, kubelet, diagnose
+        self._scheduler = session.scheduler_for(every_failure=diagnose)
+        self._cluster = session.cluster
+        self._names = names
+        self._kubelet = kubelet
+        self._diagnose = diagnose
 
     def decide(self, record: PodRecord, scope: Any, *, preempt: bool) -> Decision:
         """Return the decision without binding the pod."""
@@ -149,7 +154,8 @@ class Placing:
 
     def place(self, record: PodRecord, scope: Any, *, preempt: bool = False) -> PlacementAnswer:
         """Bind a pod, unless it is unschedulable."""
-        cluster, name = self._cluster, record.full_name
+        cluster = self._cluster
+        name = record.full_name
         if node := record.pod.node_name:
             if (refusal := self._kubelet.rejection(record, cluster)) is not None:
                 return PlacementAnswer(name, Outcome.UNSCHEDULABLE, message=str(refusal))

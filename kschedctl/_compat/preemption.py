@@ -33,5 +33,6 @@ def _session(scheduler: Scheduler, decision: Decision) -> Session:
     cluster = decision.cluster
     session = Session(list(cluster.objects), scheduler.configuration).with_scheduler(scheduler)
     others = [record for record in cluster.pods.records if record.id != decision.pod.id]
-    session.cluster, session.quotas = cluster, QuotaLedger(cluster, others)
+    session.cluster = cluster
+    session.quotas = QuotaLedger(cluster, others)
     return session

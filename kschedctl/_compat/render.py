@@ -44,7 +44,8 @@ _READABLE: Final = (Format.TABLE, Format.WIDE, Format.MARKDOWN, Format.NAME)
 table_text, wide_text, markdown_text, name_text = (partial(_text, form) for form in _READABLE)
 table_pieces, wide_pieces, markdown_pieces, name_pieces = (partial(_pieces, form) for form in _READABLE)
 preempt_table, preempt_wide, preempt_markdown, preempt_name = (partial(_preempt_pieces, f) for f in _READABLE)
-json_text, yaml_text = partial(_text, Format.JSON), partial(_text, Format.YAML)
+json_text = partial(_text, Format.JSON)
+yaml_text = partial(_text, Format.YAML)
 info_text = diff_text = table_text
 
 RENDERERS: Final = _loaders("Simulation", _text)

@@ -47,7 +47,8 @@ indented = terminal._indented
 
 
 def _terminal(blocks: Iterable[Block], look: DisplayOptions, wide: bool = False) -> list[Any]:
-    medium, inner = OutputMedium.WIDE if wide else OutputMedium.TABLE, replace(look, width=look.width - 2)
+    medium = OutputMedium.WIDE if wide else OutputMedium.TABLE
+    inner = replace(look, width=look.width - 2)
     parts = (terminal._render_block(block, inner, medium, set()) for block in blocks_for_medium(list(blocks), medium))
     return [part for part in parts if part is not None]
 
@@ -131,7 +132,8 @@ def overview_text(overview: PendingOverview, headline: str, form: Format, look: 
     }.get(form)
     columns = [Column("reason"), Column("count", CellKind.NUMBER), Column("pods")]
     rows = [Row([reason.text, reason.pods, reason.pods_text]) for reason in overview.reasons]
-    verdict, blocks = (Headline(Tone.NO if rows else Tone.YES, headline), [Table(columns, rows)] if rows else [])
+    verdict = Headline(Tone.NO if rows else Tone.YES, headline)
+    blocks = [Table(columns, rows)] if rows else []
     return "".join(write([ReportDocument(verdict, blocks=blocks, is_summary=True)], look)) if write else ""
 
 

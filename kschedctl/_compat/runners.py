@@ -51,8 +51,10 @@ class Runner:
         loop: Callable[[Informer, ReportingOptions], SchedulerLoop],
         reporting: ReportingOptions,
     ) -> None:
-        self.session, self._simulator = session, Simulator.attach(session)
-        self._simulator.make_loop, self._simulator.reporting = loop, reporting
+        self.session = session
+        self._simulator = Simulator.attach(session)
+        self._simulator.make_loop = loop
+        self._simulator.reporting = reporting
         self._deletions: dict[int, Deletion] = {}
 
     @property
@@ -64,7 +66,8 @@ class Runner:
         """Add pods to the queue. Those that admission rejected are only recorded."""
         world = self._simulator.api_state
         for task in tasks:
-            task.key, world.tracked_pods[task] = pod_key(task.pod), None
+            task.key = pod_key(task.pod)
+            world.tracked_pods[task] = None
             if task.record is not None:
                 world._write_journaled(Pod, task.key, task.pod)
                 world.tracked_by_key[task.key] = task
@@ -110,7 +113,8 @@ class Runner:
         return deletion.replacement if deletion else None
 
     def _delete(self, pod: int, origin: PodOrigin | None) -> None:
-        world, record = self._simulator.api_state, self.session.cluster.pods.records[pod]
+        world = self._simulator.api_state
+        record = self.session.cluster.pods.records[pod]
         if (stored := world.find(Pod, record.name, record.namespace)) is not None:
             self._deletions[pod] = world.evict_pod(stored, self._shutdown, origin)
             self._simulator.informer.sync()
@@ -203,12 +207,17 @@ class ReplayRunner(InFlight):
 
 def run(world: ApiState, runner: Runner) -> list[WorkloadRollout]:
     """Settle a changed world with a new runner on a session of `world.objects`, and return its rollouts."""
-    session, watch = runner.session, world.watch
+    session = runner.session
+    watch = world.watch
     simulator = Simulator(world, session)
-    simulator.make_loop, simulator.reporting = runner._simulator.make_loop, runner._simulator.reporting
+    simulator.make_loop = runner._simulator.make_loop
+    simulator.reporting = runner._simulator.reporting
     runner._simulator = simulator
     # The session was built from the changed objects, including the pods that are only requested.
-    terminating, watch.objects, watch.pods, watch.terminating = watch.terminating, {}, [], {}
+    terminating = watch.terminating
+    watch.objects = {}
+    watch.pods = []
+    watch.terminating = {}
     existing = [r for r in session.loaded_pods if (r.namespace, r.name) not in world.uncreated_pods]
     session.quotas = QuotaLedger(session.cluster, existing)
     for pod in filter(None, map(world.pod, terminating)):
@@ -225,7 +234,8 @@ def pending_tasks(session: Session, world: ApiState) -> list[TrackedPod]:
         if (pod := record.pod.source) is not None and not pod.is_terminating:
             task = TrackedPod(pod, record, world.workload_of(pod), PodOrigin.PENDING)
             if (requested := world.tracked_by_key.get(pod_key(pod))) is not None:
-                task.origin, task.running_on = requested.origin, requested.running_on
+                task.origin = requested.origin
+                task.running_on = requested.running_on
             tasks.append(task)
     return sorted(tasks, key=_arrival_order)
 
@@ -240,7 +250,8 @@ class Created(Struct, frozen=True):
 
 def enter(session: Session, world: ApiState, created: Created) -> TrackedPod:
     """Admit a pod, and return its task."""
-    record, workload = session.add_pending_candidate(created.pod), world.workload_of(created.pod)
+    record = session.add_pending_candidate(created.pod)
+    workload = world.workload_of(created.pod)
     if isinstance(record, AdmissionRejection):
         return TrackedPod(created.pod, None, workload, created.origin, Outcome.INVALID, message=str(record))
     return TrackedPod(created.pod, record, workload, created.origin)

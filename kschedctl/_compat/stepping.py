@@ -21,7 +21,8 @@ class Roll:
     """Replaces `old` pods with `new` ones by the workload's strategy. Settle the runner after each step."""
 
     def __init__(self, runner: Runner, workload: Workload, new: Sequence[TrackedPod], old: Sequence[OldPod]) -> None:
-        self._runner, self._world = runner, runner._simulator.api_state
+        self._runner = runner
+        self._world = runner._simulator.api_state
         self._tasks = {task.pod.name: task for task in new}
         self._rollout = _new_rollout(self._world, workload, [task.pod for task in new])
         # The caller chooses the old pods, and reads the outcome from its own tasks.
@@ -58,7 +59,8 @@ class Waves:
     """Evicts pods as PDBs allow. The simulation counts healthy pods itself, so `budgets` is not updated."""
 
     def __init__(self, runner: Runner, budgets: DisruptionBudgets) -> None:
-        self._runner, self._world = runner, runner._simulator.api_state
+        self._runner = runner
+        self._world = runner._simulator.api_state
         for pdb in (budget.source for budget in budgets.all):
             if self._world.find(PodDisruptionBudget, pdb.name, pdb.namespace) != pdb:
                 self._world.put(pdb)

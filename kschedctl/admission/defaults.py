@@ -111,7 +111,8 @@ def _default_pod_resources(
     spec: PodSpec, pod_resources: ResourceRequirements, with_limits: bool
 ) -> ResourceRequirements:
     """Default pod-level requests and limits from the containers' values."""
-    requests, limits = pod_resources.requests, pod_resources.limits
+    requests = pod_resources.requests
+    limits = pod_resources.limits
     if requests or limits:
         container_sums = container_totals(spec, container_limits)
         hugepage_limits = {

@@ -93,7 +93,8 @@ def _subjects(item_type: str, spec: PodSpec) -> Iterator[tuple[str, str, Resourc
         resources = each.resources
         yield f"container {each.name}", path, parse_quantities(resources.requests), parse_quantities(resources.limits)
     if item_type == "Pod":
-        requests, limits = container_totals(spec, container_requests), container_totals(spec, container_limits)
+        requests = container_totals(spec, container_requests)
+        limits = container_totals(spec, container_limits)
         if spec.resources is not None:
             requests |= parse_quantities(spec.resources.requests)
             limits |= parse_quantities(spec.resources.limits)
@@ -174,15 +175,18 @@ def _violations(
         ("max", item.max, gt, {"limit": limits, "request": requests}),
     ):
         for name, bound in bounds.items():
-            text, required = f"{kind}imum {name} usage per {item.type} is {bound}", next(iter(sides))
+            text = f"{kind}imum {name} usage per {item.type} is {bound}"
+            required = next(iter(sides))
             amounts = ((side, each[name]) for side, each in sides.items() if name in each)
             if name not in sides[required]:
                 yield kind, name, f"{required}s", None, f"{text}.  No {required} is specified"
             elif broken := next((each for each in amounts if breaks(each[1], parse_quantity(bound))), None):
                 yield kind, name, f"{broken[0]}s", broken[1], f"{text}, but {broken[0]} is {broken[1]}"
     for name, bound in item.max_limit_request_ratio.items():
-        kind, text = "maxLimitRequestRatio", f"{name} max limit to request ratio per {item.type} is {bound}"
-        request, limit = requests.get(name, ZERO).nano, limits.get(name, ZERO).nano
+        kind = "maxLimitRequestRatio"
+        text = f"{name} max limit to request ratio per {item.type} is {bound}"
+        request = requests.get(name, ZERO).nano
+        limit = limits.get(name, ZERO).nano
         if not request or not limit:
             side = "limit" if request else "request"
             yield kind, name, f"{side}s", None, f"{text}, but no {side} is specified or {side} is 0"

@@ -27,7 +27,8 @@ def new_group_problems(
 
     match group:
         case PodGroup():
-            group, priority_problem = (admit_pod_group(group, context), _priority_problem(group, "pod group", context))
+            priority_problem = _priority_problem(group, "pod group", context)
+            group = admit_pod_group(group, context)
         case CompositePodGroup():
             priority_problem = _priority_problem(group, "composite pod group", context)
             group = admit_composite_pod_group(group, context)

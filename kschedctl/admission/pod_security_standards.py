@@ -88,13 +88,15 @@ class _Policy:
     """One level and version of the standards, applied to a pod."""
 
     def __init__(self, pod: Field, policy_version: int | None, *, is_restricted: bool) -> None:
-        self._spec, self._annotations = pod["spec"], pod["metadata"]["annotations"].entries
+        self._spec = pod["spec"]
+        self._annotations = pod["metadata"]["annotations"].entries
         self._containers = {
             f"/spec/{name}/{index}": container
             for name in ("initContainers", "containers")
             for index, container in enumerate(self._spec[name].items)
         }
-        self._policy_version, self._is_restricted = policy_version, is_restricted
+        self._policy_version = policy_version
+        self._is_restricted = is_restricted
         self._rules = self._names_since(_RULES_SINCE)
         self._allows_root = "user-namespace-exemption" in self._rules and self._spec["hostUsers"].is_false
         self._is_windows = "windows-exemption" in self._rules and self._spec["os"]["name"].text == "windows"
@@ -270,7 +272,8 @@ class _Policy:
             )
 
     def _restricted(self) -> _Violations:
-        rules, pod_context = set() if self._is_windows else self._rules, self._spec["securityContext"]
+        rules = set() if self._is_windows else self._rules
+        pod_context = self._spec["securityContext"]
         who, _, paths = self._setting("allowPrivilegeEscalation", lambda value: value is not False)
         if who and "no-escalation" in rules:
             yield BrokenControl(
@@ -316,7 +319,8 @@ class _Policy:
                 )
 
     def _root(self) -> _Violations:
-        control, is_inherited = "runAsNonRoot != true", self._spec.at("securityContext.runAsNonRoot").is_true
+        control = "runAsNonRoot != true"
+        is_inherited = self._spec.at("securityContext.runAsNonRoot").is_true
         who, _, paths = self._setting("runAsNonRoot", lambda value: value is False, with_pod=True)
         if who:
             yield BrokenControl(control, f"{who} must not set securityContext.runAsNonRoot=false", paths)

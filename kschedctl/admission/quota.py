@@ -179,7 +179,8 @@ def first_exceeded_entry(
 ) -> QuotaShortage | None:
     """Return the first quota entry that `requested_by_entry` would exceed, if any."""
     for entry_name, raw_quantity in quota.spec.hard.items():
-        used, requested = used_by_entry[entry_name], requested_by_entry[entry_name]
+        used = used_by_entry[entry_name]
+        requested = requested_by_entry[entry_name]
         if requested != ZERO and used + requested > parse_quantity(raw_quantity):
             return QuotaShortage(entry_name, parse_quantity(raw_quantity), used, requested)
     return None

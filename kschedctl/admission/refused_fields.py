@@ -60,7 +60,8 @@ def quota_settings(
 
 def _counted_fields(entry: str, spec: PodSpec, owner: object, *, are_unset: bool) -> Iterator[Setting]:
     side = "limits" if entry.startswith("limits.") else "requests"
-    resource, containers = entry.removeprefix(f"{side}."), containers_by_path(spec)
+    resource = entry.removeprefix(f"{side}.")
+    containers = containers_by_path(spec)
     lacking = [path for path, each in containers.items() if resource not in getattr(each.resources, side)]
     if are_unset:
         yield from (Setting(path=path + pointer("resources", side, resource)) for path in lacking[:1])
@@ -82,7 +83,8 @@ def recorded_settings(message: str, namespace: str, spec: PodSpec, owner: object
     """Return the fields that the API server's message about a quota or Pod Security names."""
     if match := _QUOTA_MESSAGE.search(message):
         quota = ResourceQuota(metadata=ObjectMeta(name=match[1], namespace=namespace))
-        rest, are_unset = message[match.end() :], "specify" in match[2]
+        rest = message[match.end() :]
+        are_unset = "specify" in match[2]
         parts = rest.split("; ") if are_unset else rest.partition(", ")[0].split(",")
         entries = (each.partition(" for:" if are_unset else "=")[0] for each in parts)
         return quota_settings(quota, entries, spec, owner, are_unset=are_unset)

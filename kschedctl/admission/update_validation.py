@@ -98,7 +98,8 @@ def update_problems(
         removed = {*_removed_fields(old_object, new_object), "spec.successPolicy"}
         paths += [path for path in omitted if path in removed]
     for path, new_value in (dict.fromkeys(paths[:1]) | changes).items():
-        problem, hint = _immutable_error(Field(path, new_value), new_object, gates), f"Restore the live {path}"
+        problem = _immutable_error(Field(path, new_value), new_object, gates)
+        hint = f"Restore the live {path}"
         yield replace(problem, hint="Give the Job a new name" if isinstance(new_object, Job) else hint)
     if isinstance(old_object, PersistentVolumeClaim) and isinstance(new_object, PersistentVolumeClaim):
         yield from _claim_size_problems(old_object, new_object)
@@ -183,7 +184,8 @@ def _immutable_error(field: Field, obj: TopLevel, gates: AdmissionGates | None) 
 
 
 def _claim_size_problems(old_claim: PersistentVolumeClaim, new_claim: PersistentVolumeClaim) -> Problems:
-    old_size, new_size = _size(old_claim), _size(new_claim)
+    old_size = _size(old_claim)
+    new_size = _size(new_claim)
     if ZERO in (old_size, new_size) or old_size == new_size:
         return
     hint = f"Restore the live size, {old_size}"
@@ -212,7 +214,8 @@ def _size(claim: PersistentVolumeClaim) -> Quantity:
 
 
 def _completions_problems(old_job: Job, new_job: Job) -> Problems:
-    old_spec, new_spec = old_job.spec, new_job.spec
+    old_spec = old_job.spec
+    new_spec = new_job.spec
     old_completions = 1 if old_spec.completions is None and old_spec.parallelism is None else old_spec.completions
     if new_spec.completions in (None, old_completions):
         return

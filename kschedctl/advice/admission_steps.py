@@ -74,7 +74,8 @@ def _restored_defaults(trials: Trials, failures: Failures) -> Iterator[Steps]:
 
 def _quota_step(failures: Failures, quota: ResourceQuota, needed: Mapping[str, str]) -> ChangeStep:
     """Describe all limits that differ from the user's quota, since earlier steps may have raised some."""
-    release, cluster = failures.definitions.release, failures.definitions.cluster
+    release = failures.definitions.release
+    cluster = failures.definitions.cluster
     inputs = (*release.objects, *cluster.all(ResourceQuota), quota)
     old = next(obj for obj in inputs if isinstance(obj, ResourceQuota) and obj.full_name == quota.full_name).spec.hard
     hard = {name: value for name, value in {**quota.spec.hard, **needed}.items() if value != old.get(name)}
@@ -228,7 +229,8 @@ def _minimum_step(trials: Trials, key: WorkloadKey, violation: BrokenBound, spec
 
 def _widening_step(target: Reference, violation: BrokenBound, amount: Quantity | None) -> ChangeStep:
     *_, kind, name = violation.rule
-    place, now = f"LimitRange {violation.limit_range.full_name}", _bound_of(violation)
+    place = f"LimitRange {violation.limit_range.full_name}"
+    now = _bound_of(violation)
     text = f"{'Lower' if kind == 'min' else 'Raise'} {kind} in {place} to {name}: {amount} (now {now})"
     operation = remove_op(*violation.rule) if amount is None else add_op(str(amount), *violation.rule)
     return ChangeStep(

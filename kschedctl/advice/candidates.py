@@ -75,7 +75,9 @@ class CandidateGenerator:
         limits: SearchLimits = DEFAULT_LIMITS,
     ) -> None:
         self._limits = limits
-        self._fix_context, self._cost_by_fix_kind, self._closed_nodes = context, costs, closed_nodes
+        self._fix_context = context
+        self._cost_by_fix_kind = costs
+        self._closed_nodes = closed_nodes
 
     def for_any_node(self) -> Iterator[Steps]:
         """Yield candidates for any node."""

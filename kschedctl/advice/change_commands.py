@@ -85,7 +85,8 @@ class Definitions(Struct, frozen=True, dict=True):
 
     def file_of(self, target: Reference) -> str | None:
         """Return the file that defines an object, if the release has it."""
-        index, places = manifest_index(self.release.objects, target.path), self.release.source_locations
+        index = manifest_index(self.release.objects, target.path)
+        places = self.release.source_locations
         return places[index].file if places and index is not None else None
 
     def live_object(self, target: Reference) -> TopLevel | None:

@@ -45,8 +45,12 @@ class Confirmation:
     """Tries fixes for one workload in the `part` of a question where it is blocked, after some `earlier` steps."""
 
     def __init__(self, trials: Trials, part: FailedPart, blocked: PodToFix, earlier: Steps = ()) -> None:
-        self._trials, self.part, self.blocked, self._earlier = trials, part, blocked, earlier
-        self._definitions, target = trials.question.definitions, blocked.target.target
+        self._trials = trials
+        self.part = part
+        self.blocked = blocked
+        self._earlier = earlier
+        self._definitions = trials.question.definitions
+        target = blocked.target.target
         release = self._definitions.release.objects
         index = manifest_index(release, target.path)
         live = self._definitions.live_object(target)
@@ -232,7 +236,8 @@ class Confirmation:
         """Ask the question with a fix. Without a result, or without any pod of the workload, the screen stands."""
         step = self.step(fix)
         failures = self._trials.attempt([self.part], (*self._earlier, step)) if step else None
-        result, key = failures.results[0] if failures else None, self.blocked.workload
+        result = failures.results[0] if failures else None
+        key = self.blocked.workload
         if result is not None and step is not None:
             first = judged(fix.steps[0], step.changes, {key: self.blocked.pod}, self._definitions.cluster, result)
             fix = replace(fix, steps=(first, *fix.steps[1:]))

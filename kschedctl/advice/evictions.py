@@ -26,7 +26,8 @@ _DO_NOT_EVICT_ANNOTATIONS = {
 
 def bound_pods(cluster: ClusterState, namespaces: Collection[str]) -> list[Pod]:
     """List the bound pods of some namespaces without visiting the others."""
-    pod_table, node_names = cluster.pods, cluster.nodes.names
+    pod_table = cluster.pods
+    node_names = cluster.nodes.names
     class_in_namespace = np.array(
         [pod_table.classes[i].namespace in namespaces for i in range(len(pod_table.classes))], bool
     )

@@ -111,11 +111,14 @@ def _verified_fixes(
     costs: Mapping[str, float],
 ) -> list[Fix]:
     """Search the candidates, the other topology keys, and the first step of each ladder that works."""
-    cluster, (fixes, step_ladders) = verifier.session.cluster, candidates
+    cluster = verifier.session.cluster
+    fixes, step_ladders = candidates
     fixes = [*fixes, *((candidate,) for candidate in topology_key_fixes(cluster, group_summary))]
 
     def bisect(ladder_length: int, step_at: Callable[[int], ChangeStep | None]) -> None:
-        lower_index, upper_index, best_step = 0, ladder_length, None
+        lower_index = 0
+        upper_index = ladder_length
+        best_step = None
         while lower_index < upper_index:
             if (
                 verifier.trial_count >= search_limits.max_trials
@@ -125,7 +128,8 @@ def _verified_fixes(
             if verifier.verify((candidate,)) is None:
                 lower_index = middle + 1
             else:
-                upper_index, best_step = middle, candidate
+                upper_index = middle
+                best_step = candidate
         if best_step is not None:
             fixes.append((best_step,))
 
@@ -143,7 +147,8 @@ def _candidate_fixes(
     new_generator: Callable[[FixContext], CandidateGenerator],
 ) -> _Candidates:
     """Generate candidates for the first unschedulable pod, with the earlier pods on their nodes."""
-    session, step_ladders = verifier.session, list[list[ChangeStep]]()
+    session = verifier.session
+    step_ladders = list[list[ChangeStep]]()
     bound_before = _bound_pod_ids(session)
     with evaluate_pod(session, verifier.pod, members) as decision:
         if isinstance(decision, AdmissionRejection) or decision.framework is None:

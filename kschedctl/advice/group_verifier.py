@@ -58,7 +58,8 @@ class GroupVerifier(FixVerifier):
     def _place_pod(self, pod: Pod, *, allow_preemption: bool) -> Verification | None:
         for pod_record in self._replaced_records:
             remove_existing_pod(self.session, pod_record)
-        cluster, members = self.session.cluster, self._members_with_spec(pod)
+        cluster = self.session.cluster
+        members = self._members_with_spec(pod)
         required_pod = next(member for member in members if member.full_name == self._required_pod.full_name)
         with evaluate_pod(self._session_view, required_pod, members) as decision:
             group_result = None if isinstance(decision, AdmissionRejection) else decision.group

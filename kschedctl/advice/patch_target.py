@@ -115,7 +115,8 @@ def patch_target_for_pod(pod: PodRecord | Pod, ownership: Ownership) -> PatchTar
         templates = {} if custom_resource.is_synthesized else {custom_resource: template_document(direct_owner)}
         return PatchTarget(custom_resource, pod=to_document(unbound_pod), templates=templates)
     workload = next(filter(None, map(ownership.workload, reversed(ownership.owner_chain(unbound_pod)))), None)
-    top_owner, root_owner = workload or unbound_pod, ownership.top_owner(unbound_pod)
+    top_owner = workload or unbound_pod
+    root_owner = ownership.top_owner(unbound_pod)
     target = Reference(type(top_owner).__name__, top_owner.namespace, top_owner.name)
     return PatchTarget(
         target,

@@ -60,7 +60,8 @@ _CONTROLLER_KINDS: Final = ("Deployment", "ReplicaSet", "ReplicationController",
 
 def stale_pod_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     """Delete the pending pods whose LimitRanges or RuntimeClass the question changes."""
-    before, after = failures.session.admission.context, failures.results[0].session.admission.context
+    before = failures.session.admission.context
+    after = failures.results[0].session.admission.context
 
     def is_stale(pod: Pod) -> bool:
         name = pod.spec.runtime_class_name or ""
@@ -100,7 +101,8 @@ def autoscaler_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     """Count the nodes that an autoscaler adds, or else raise the limits that stop it."""
     if not (failures.workloads and any(result.session.has_autoscaler for result in failures.results)):
         return
-    session, (part, result) = failures.session, failures.failing[0]
+    session = failures.session
+    part, result = failures.failing[0]
 
     def rerun(settings: AutoscalingSettings) -> ScaleUpOutcome:
         trials.spend(1)
@@ -150,7 +152,8 @@ def _pool_limit_step(limit: RaisedLimit) -> ChangeStep:
 
 def uncordon_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     """Uncordon the healthy nodes that are empty or that the pods ran on, before any are bought."""
-    cluster, gone = failures.session.cluster, failures.closed_nodes
+    cluster = failures.session.cluster
+    gone = failures.closed_nodes
     retired = retired_pools(cluster.nodes.objects)
     former_nodes = {pod.running_on for pod in failures.pods}
     idle = [

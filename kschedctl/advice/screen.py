@@ -50,7 +50,8 @@ def pod_screen(
 
     The cluster must be in the state in which `decision` was made, and stay so while the screen runs.
     """
-    unbound_pod, candidates = as_unbound_pod(pod), list[Steps]()
+    unbound_pod = as_unbound_pod(pod)
+    candidates = list[Steps]()
     if isinstance(decision, AdmissionRejection) or decision.framework is None:
         calls_extenders = session.scheduler.transport is not None and session.scheduler.configuration.extenders
         candidates += [] if calls_extenders else filter(None, [typo_steps(unbound_pod, session)])
@@ -59,7 +60,8 @@ def pod_screen(
         and session.cluster.nodes.count
         and not _calls_extenders(session, decision)
     ):
-        context, closed = FixContext(session, unbound_pod, decision), frozenset(closed_nodes)
+        context = FixContext(session, unbound_pod, decision)
+        closed = frozenset(closed_nodes)
         candidates += CandidateGenerator(context, costs, closed, limits=limits).for_any_node()
     return Screen(FixVerifier(session, unbound_pod), filter(allows, candidates), limits, costs)
 
@@ -78,7 +80,8 @@ def suggestions_for_node(
         return []
     unbound_pod = as_unbound_pod(pod)
     candidates = CandidateGenerator(FixContext(session, unbound_pod, decision), costs)
-    verifier, node = FixVerifier(session, unbound_pod), session.cluster.nodes.names[node_row]
+    verifier = FixVerifier(session, unbound_pod)
+    node = session.cluster.nodes.names[node_row]
     return Screen(verifier, candidates.for_node(node_row), DEFAULT_LIMITS, costs, node).run()
 
 
@@ -87,7 +90,8 @@ def preferences_for_node(
 ) -> list[Fix]:
     """Return changes that make a feasible node win: a preferred affinity, or cordoning its rivals."""
     unbound_pod = as_unbound_pod(pod)
-    verifier, node = FixVerifier(session, unbound_pod), session.cluster.nodes.objects[node_row]
+    verifier = FixVerifier(session, unbound_pod)
+    node = session.cluster.nodes.objects[node_row]
     fixes = []
     for steps in preference_fixes(
         to_document(unbound_pod), node, [session.cluster.nodes.objects[r] for r in competing_rows]
@@ -109,7 +113,9 @@ class Screen:
         costs: Mapping[str, float] = COSTS,
         node: str | None = None,
     ) -> None:
-        self._verifier, self._search_limits, self._cost_by_fix_kind = verifier, search_limits, costs
+        self._verifier = verifier
+        self._search_limits = search_limits
+        self._cost_by_fix_kind = costs
         self._required_node = node
         ranked = (((highest_risk(each) is Risk.DISRUPTIVE, fix_cost(each, costs)), each) for each in candidates)
         self._candidates = sorted(ranked, key=lambda pair: pair[0])
@@ -119,7 +125,8 @@ class Screen:
 
         Those that help only some replicas are a last resort.
         """
-        limits, verifier = self._search_limits, self._verifier
+        limits = self._search_limits
+        verifier = self._verifier
         fixes = {_dedup_key(fix.steps): self._rated(fix) for fix in known}
         for rank, steps in self._candidates:
             complete = {key: fix for key, fix in fixes.items() if not fix.verification.unscheduled_replicas}

@@ -169,7 +169,9 @@ class FixSearch:
                 yield Fix(steps)
 
     def _solve(self, parts: Sequence[FailedPart], generators: Sequence[_Generator]) -> Fix:
-        trials, first_parts, passed_once = self.trials, parts, False
+        trials = self.trials
+        first_parts = parts
+        passed_once = False
         steps: Steps = ()
         for _ in range(_MAX_ROUNDS):
             if not (more_steps := self._with_next_steps(trials.failures(parts, steps), generators)):
@@ -183,12 +185,14 @@ class FixSearch:
                 reach = FixReach.PART if review.keeps_cause else FixReach.CAUSE
                 return Fix(self._without_spare_steps(first_parts, steps, is_complete=False), reach=reach)
             if review.parts or is_refused:
-                parts, passed_once = review.parts, False
+                parts = review.parts
+                passed_once = False
             elif (passed_once or (parts and parts[0].unordered)) and trials.runs_left < RUNS_FOR_ORDERS:
                 passed_once = True
                 break  # an order has failed before, and the others can no longer be tried
             elif order_parts := trials.other_orders(parts, steps):
-                parts, passed_once = order_parts, True
+                parts = order_parts
+                passed_once = True
             else:
                 return Fix(self._without_spare_steps(first_parts, steps), reach=FixReach.QUESTION)
         if passed_once and trials.review(steps).passes:
@@ -229,7 +233,9 @@ class FixSearch:
 
     def _alternatives(self, review: Review, fix: Fix) -> Iterator[Fix]:
         """Yield the changes to a single failing workload, a PDB or the rollouts that are enough on their own."""
-        trials, failures, count = self.trials, self.trials.failures(review.parts), 0
+        trials = self.trials
+        failures = self.trials.failures(review.parts)
+        count = 0
         tried = {_approach(step) for step in fix.steps}
         if not tried.isdisjoint({FixKind.AUTOSCALE, FixKind.POOL_LIMIT}):
             tried.add(FixKind.NEW_NODE)

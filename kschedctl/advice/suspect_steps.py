@@ -206,7 +206,8 @@ def undo_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 
 def _steps(trials: Trials, failures: Failures, *, meant: bool) -> Iterator[Steps]:
     """Try the workloads that have suspects. Those that lack pods come before those that only wait."""
-    what_changed, part_of = trials.question.what_changed, dict[WorkloadKey, FailedPart]()
+    what_changed = trials.question.what_changed
+    part_of = dict[WorkloadKey, FailedPart]()
     for part, _ in failures.failing:
         part_of = dict.fromkeys(sorted(trials.failures([part], failures.steps).blocked), part) | part_of
     keys = list(dict.fromkeys([*(pod.workload for pod in failures.pods), *part_of]))

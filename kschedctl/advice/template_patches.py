@@ -27,7 +27,8 @@ def translate_patches(patches: Sequence[Sequence[Operation]], pod: Any, template
 
     Admission and controllers add tolerations and volumes to a pod, so list indexes can differ.
     """
-    pod_document, template_copy = deepcopy(pod), deepcopy(template)
+    pod_document = deepcopy(pod)
+    template_copy = deepcopy(template)
     translated_patches: list[list[Operation]] = []
     try:
         for patch in patches:
@@ -46,7 +47,8 @@ def translate_patches(patches: Sequence[Sequence[Operation]], pod: Any, template
 def _translate_operation(operation: Operation, pod: Any, template: Any) -> Operation:
     """Translate one operation. Raise LookupError if the template lacks its target."""
     path_tokens: list[str | int] = []
-    pod_value, template_value = pod, template
+    pod_value = pod
+    template_value = template
     *parent_tokens, last_token = split_pointer(operation["path"])
     for path_token in parent_tokens:
         path_tokens.append(_index_in_template(path_token, pod_value, template_value))

@@ -40,7 +40,8 @@ class Trials:
 
     def __init__(self, question: WholeQuestion, pod_count: int, first: SimulationResult | None = None) -> None:
         self.question = question
-        self._runs_left, self._cycles_left = _MAX_RUNS, MAX_CYCLES
+        self._runs_left = _MAX_RUNS
+        self._cycles_left = MAX_CYCLES
         self._run_cycles = self._cycles(pod_count)
         self._inputs: dict[str, TrialInputs] = {}
         self._results: dict[tuple[Question, str], SimulationResult] = {}
@@ -57,7 +58,8 @@ class Trials:
 
     def allow(self, cycles: int) -> None:
         """Replace what is left of the budget."""
-        self._runs_left, self._cycles_left = _MAX_RUNS, cycles
+        self._runs_left = _MAX_RUNS
+        self._cycles_left = cycles
 
     def spend(self, runs: int) -> None:
         """Count simulations, also those that a generator of steps runs itself."""
@@ -105,10 +107,12 @@ class Trials:
 
     def other_orders(self, parts: Sequence[FailedPart], steps: Steps) -> list[FailedPart]:
         """Return a part that only passes in the order of the input, in an order in which it fails."""
-        inputs, options = self._inputs_with(steps), self.question.options
+        inputs = self._inputs_with(steps)
+        options = self.question.options
         for part in parts[:1] if self.runs_left >= RUNS_FOR_ORDERS else ():
             unordered = part.unordered or part.question
-            question, first = replace(unordered, problem=part.problem), self.result(unordered, steps)
+            question = replace(unordered, problem=part.problem)
+            first = self.result(unordered, steps)
             comparison = compare_orders(question, inputs.session, options, inputs.spec, first, counts_failures=False)
             if comparison is None:
                 self.spend(RUNS_FOR_ORDERS if is_worth_repeating(first, passes=True) else 0)

@@ -40,7 +40,8 @@ class FixVerifier:
         self.trial_count = 0
         self._verification_cache: dict[object, Verification | None] = {}
         options = replace(session.scheduler.options, every_failure=False)
-        configuration, transport = session.scheduler.configuration, session.scheduler.transport
+        configuration = session.scheduler.configuration
+        transport = session.scheduler.transport
         self._scheduler = Scheduler(configuration, options, transport)
         self._non_preempting_scheduler = Scheduler(configuration, replace(options, preemption=False), transport)
         self._simulator = Simulator.attach(self.session_view(allow_preemption=False))
@@ -128,7 +129,8 @@ class FixVerifier:
 
     def _place_pod(self, pod: Pod, *, allow_preemption: bool) -> Verification | None:
         """Assign the pod to a node. Return None if it is rejected, held or unschedulable."""
-        session, cluster = self._simulator.session, self.session.cluster  # its admission knows what a fix created
+        session = self._simulator.session  # its admission knows what a fix created
+        cluster = self.session.cluster
         (pod_record,) = (
             [session.add_candidate(pod)] if self._is_pending(pod) else NewPods(session).enter([_as_created(pod)])
         )

@@ -82,7 +82,8 @@ def change_step(fix: Fix, target: PatchTarget, definitions: Definitions) -> Chan
 
 def _all_changes(fix: Fix, target: PatchTarget, definitions: Definitions) -> tuple[list[Change], list[Change]]:
     """Return the changes of a candidate, and those that the user must make without a command."""
-    changes, manual = list[Change](), list[Change]()
+    changes = list[Change]()
+    manual = list[Change]()
     nodes: dict[Reference, Node] = {}  # as the steps so far leave them
     targets = target.targets if target.can_apply(fix.steps) else ()
     patches = {each: iter(target.patches(fix.steps, each) or ()) for each in targets}
@@ -169,7 +170,8 @@ def _is_live(change: Change, definitions: Definitions) -> bool:
 
 def patch_changes(target: Reference, operations: Sequence[Operation], definitions: Definitions) -> list[Change]:
     """Return a patch, and what keeps pending pods from staying as they are."""
-    obj, is_live = definitions.live_object(target), definitions.file_of(target) is None
+    obj = definitions.live_object(target)
+    is_live = definitions.file_of(target) is None
     changes: list[Change] = [JsonPatch(target.path, tuple(operations))]
     if isinstance(obj, Pod) and is_live and (owner := obj.metadata.controller):  # the input lacks that owner
         pods = definitions.pending_pods(Reference(owner.kind, obj.namespace, owner.name))

@@ -108,7 +108,8 @@ def _for_same_setting(
     ):
         return None
     operations = [operation for patch in patches if isinstance(patch, JsonPatch) for operation in patch.operations]
-    definitions, documents = failures.definitions, dict(_documents(keys, failures))
+    definitions = failures.definitions
+    documents = dict(_documents(keys, failures))
     if key not in documents or step.manual:
         return None
     setting = _setting(documents[key], operations)

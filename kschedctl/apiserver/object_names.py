@@ -95,7 +95,8 @@ class ClusterNames:
     """What the input shows about the names in a cluster."""
 
     def __init__(self, cluster: KnownCluster) -> None:
-        self._cluster, records = cluster, cluster.store.all(ObjectNames).values()
+        self._cluster = cluster
+        records = cluster.store.all(ObjectNames).values()
         self._listed = {each.namespace: set(each.names) for each in records}
         self.managed_by_helm = {each.namespace: each.managed_by_helm for each in records}
         self.is_redacted = any(header.redacted for header in cluster.headers)
@@ -127,7 +128,8 @@ class ClusterNames:
     @cached_property
     def in_use(self) -> dict[str, set[str]]:
         """By namespace, what existing pods prove to exist."""
-        names, ownership = defaultdict[str, set[str]](set), Ownership(self._cluster.objects)
+        names = defaultdict[str, set[str]](set)
+        ownership = Ownership(self._cluster.objects)
         with_pods = {obj.namespace for obj in self._cluster.objects if type(obj) is Pod}
         for obj in self._cluster.objects:
             if type(obj) is Pod:
@@ -143,7 +145,10 @@ class Suppliers:
     """The cluster and a release together. A manifest without a namespace counts for any, as its tool sets one."""
 
     def __init__(self, inputs: AdmissionInputs) -> None:
-        cluster, manifests = self._cluster, self._manifests = inputs.cluster, inputs.release
+        cluster = inputs.cluster
+        manifests = inputs.release
+        self._cluster = cluster
+        self._manifests = manifests
         self._ignored_ids = ignored_hooks(manifests.objects, cluster.objects)
         records = names_of(manifests.skipped_objects)
         self._declared = set(map(_key, records))
@@ -190,7 +195,8 @@ class Suppliers:
 
     def _cluster_problem(self, namespace: str, reference: str, manifest: TopLevel | None) -> MissingName | None:
         """Return why a reference may be missing if the release has not created it by then."""
-        keys, (kind, _, name) = {(namespace, reference), ("", reference)}, reference.partition("/")
+        keys = {(namespace, reference), ("", reference)}
+        kind, _, name = reference.partition("/")
         if keys & self.pruned:
             return MissingName(PRUNED, not self._may_be_generated(kind, name), is_pruned=True)
         names = self._cluster.cached(ClusterNames)
@@ -247,7 +253,8 @@ class Suppliers:
 def _generated_secrets(objects: Iterable[SkippedObject], *, only_owned: bool = False) -> Iterator[ObjectNames]:
     """Yield the Secrets that custom resources stand for, with the annotations that decide about their pruning."""
     for obj in objects:
-        row, fields = secret_generator(obj.api_version, obj.kind), Field("", obj.data)
+        row = secret_generator(obj.api_version, obj.kind)
+        fields = Field("", obj.data)
         if row is None or not (row.is_owner if only_owned else row.recreates):
             continue
         if only_owned and reduce(Field.__getitem__, row.orphan_flag, fields).text == "true":

@@ -27,7 +27,8 @@ class LoadedCluster:
     """
 
     def __init__(self, objects: Sequence[TopLevel], headers: Sequence[Header] = ()) -> None:
-        self.objects, self.headers = objects, headers
+        self.objects = objects
+        self.headers = headers
         self._derived_cache: dict[Hashable, Any] = {}
 
     def __reduce__(self) -> tuple[type[LoadedCluster], tuple[Sequence[TopLevel], Sequence[Header]]]:

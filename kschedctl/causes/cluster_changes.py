@@ -91,8 +91,10 @@ def growth(attempt: FailedAttempt) -> Iterator[Remark]:
         return
     if (versions := _versions(attempt.owner_of(attempt.decision.pod), attempt.cluster)) is None:
         return
-    resource, increases = attempt.main.cause.key, []
-    requests, counts = [_request(each, resource) for each in versions], [_replicas(each) for each in versions]
+    resource = attempt.main.cause.key
+    increases = []
+    requests = [_request(each, resource) for each in versions]
+    counts = [_replicas(each) for each in versions]
     if requests[0] < requests[1]:
         new_text, old_text = format_request(resource, requests[1], requests[0])
         increases.append(f"the {resource} request from {old_text} to {new_text}")
@@ -105,7 +107,8 @@ def growth(attempt: FailedAttempt) -> Iterator[Remark]:
 
 def _outlook(workload: Deployment | StatefulSet, attempt: FailedAttempt) -> Iterator[Remark]:
     """Count the new pods that fit without old ones. Say nothing if workloads of another size change there too."""
-    cluster, resource = attempt.cluster, attempt.main.cause.key
+    cluster = attempt.cluster
+    resource = attempt.main.cause.key
     if (column := cluster.resources.column(resource)) is None:
         return
     rows = [cluster.nodes.row_of[node] for node in attempt.nodes]
@@ -119,7 +122,8 @@ def _outlook(workload: Deployment | StatefulSet, attempt: FailedAttempt) -> Iter
             for record in records:
                 free[int(cluster.pods.node[record.id])] += record.pod_class.requests.get(resource, 0)
     needs = attempt.decision.pod.pod_class.requests[resource]
-    slots, total = sum(max(amount, 0) // needs for amount in free.values()), sum(replicas.values())
+    slots = sum(max(amount, 0) // needs for amount in free.values())
+    total = sum(replicas.values())
     pods = plural(total, "new pod") + f" of {len(replicas)} workloads" * (len(replicas) > 1)
     if slots < total:
         fitting = f"at most {slots}" if slots else "none"
@@ -174,7 +178,8 @@ def _current(key: WorkloadKey, cluster: ClusterState) -> Deployment | StatefulSe
 
 def _versions(key: WorkloadKey, cluster: ClusterState) -> list[Deployment | StatefulSet] | None:
     """Return a workload as it was loaded and as it is now."""
-    old, new = _baseline(cluster).workloads.get(key), _current(key, cluster)
+    old = _baseline(cluster).workloads.get(key)
+    new = _current(key, cluster)
     return [old, new] if old and new else None
 
 
@@ -208,7 +213,8 @@ def _lost_share(attempt: FailedAttempt) -> tuple[str, int, int]:
 
 
 def _remaining_replicas(attempt: FailedAttempt) -> Iterator[Remark]:
-    cluster, owner = attempt.cluster, attempt.owner_of(attempt.decision.pod)
+    cluster = attempt.cluster
+    owner = attempt.owner_of(attempt.decision.pod)
     if (workload := _current(owner, cluster)) is None:
         return
     rows = (cluster.pods.node[pod.id] for pod in bound_pods_of(owner, cluster) if not cluster.pods.terminating[pod.id])

@@ -164,7 +164,8 @@ def _list_differences(old: list[Any], new: list[Any], path: Tokens, is_exact: bo
             else:
                 yield from _differences(earlier, each, (*path, index), is_exact)
         return
-    removed, added = [each for each in old if each not in new], [i for i, each in enumerate(new) if each not in old]
+    removed = [each for each in old if each not in new]
+    added = [i for i, each in enumerate(new) if each not in old]
     if len(removed) == len(added):
         for earlier, index in zip(removed, added, strict=True):
             yield from _differences(earlier, new[index], (*path, index), is_exact)
@@ -207,7 +208,8 @@ def _nanos(amount: re.Match[str]) -> int:
 
 
 def _is_same_amount(old: Any, new: Any) -> bool:
-    before, now = _amount(old), _amount(new)
+    before = _amount(old)
+    now = _amount(new)
     return (
         before is not None
         and now is not None

@@ -225,7 +225,8 @@ class PodFacts(Struct, frozen=True, dict=True):
     @cached_property
     def blocked_nodes(self) -> list[Node]:
         """The nodes where a pod that could move belongs, if the main reason alone rules out all of them."""
-        cluster, cause = self.session.cluster, self.main.cause
+        cluster = self.session.cluster
+        cause = self.main.cause
         others = (each for each in self.reasons if each.cause != cause and each.cause.code in NODE_EXCLUDING_CAUSES)
         excluded = {node for each in others for node in each.nodes}
         rejected = {node for each in self.reasons if each.cause.code == cause.code for node in each.nodes}
@@ -242,7 +243,8 @@ def is_movable(record: PodRecord) -> bool:
 
 def pods_by_owner(records: Iterable[PodRecord], cluster: ClusterState) -> dict[WorkloadKey, list[PodRecord]]:
     """Group pods by the top of their chain of owners, which is looked up once for each template."""
-    owners, groups = dict[int, WorkloadKey](), dict[WorkloadKey, list[PodRecord]]()
+    owners = dict[int, WorkloadKey]()
+    groups = dict[WorkloadKey, list[PodRecord]]()
     for record in records:
         if (owner := owners.get(record.pod_class.template)) is None:
             owner = root_owner(record.pod, cluster.objects)

@@ -171,7 +171,8 @@ _UNITS: Final = {HOSTNAME: "node", ZONE: "zone"}
 
 def wording_of(reason: ReasonGroup) -> tuple[str, str]:
     """Return the templates for a reason. A custom plugin's own text is its clause."""
-    cause, code = reason.cause, reason.cause.code
+    cause = reason.cause
+    code = reason.cause.code
     if code == CauseCode.INSUFFICIENT_RESOURCE and reason.too_large:
         code = "NotOffered" if reason.max_allocatable == 0 else "TooLarge"
     elif code == CauseCode.VOLUME_ATTACH_LIMIT and reason.too_large:
@@ -191,7 +192,9 @@ def wording_of(reason: ReasonGroup) -> tuple[str, str]:
 
 def placeholders(reason: ReasonGroup) -> dict[str, str]:
     """Return the values of a reason for the templates."""
-    cause, needs, free = reason.cause, reason.needs or 0, max(reason.closest_free or 0, 0)
+    cause = reason.cause
+    needs = reason.needs or 0
+    free = max(reason.closest_free or 0, 0)
     unit = _UNITS.get(cause.key, f"{cause.key} domain")
     amounts = format_request(cause.key, needs, free, reason.max_allocatable or 0, needs - free)
     return {
@@ -214,7 +217,9 @@ def placeholders(reason: ReasonGroup) -> dict[str, str]:
 
 def request_placeholders(reason: ReasonGroup, setters: Sequence[tuple[str, str]], overhead: int) -> dict[str, str]:
     """Return the values for a request that is too large, as amounts of the containers that set it."""
-    key, needs, free = reason.cause.key, (reason.needs or 0) - overhead, (reason.closest_free or 0) - overhead
+    key = reason.cause.key
+    needs = (reason.needs or 0) - overhead
+    free = (reason.closest_free or 0) - overhead
     amounts = format_request(key, needs, max(free, 0), needs - free, overhead)
     values = {"request": f"{key} request of {' '.join(setters[0])}", "needs": amounts[0]}
     ceiling = f"the pod fits beside the running pods with at most {amounts[1]}"

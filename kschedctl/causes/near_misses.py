@@ -51,7 +51,8 @@ class Vocabulary:
     """The labels, taints, resources and names of a cluster and of some objects that are added to it."""
 
     def __init__(self, session: Session, added: Sequence[TopLevel] = ()) -> None:
-        self._session, self._added = session, added
+        self._session = session
+        self._added = added
 
     @cached_property
     def node_labels(self) -> _Values:
@@ -187,14 +188,16 @@ class _Walk(Struct, frozen=True):
                 yield self._suspect(f"Change {_section(path)} {key} from {value} to {right}", path, value, right)
             elif known and key != HOSTNAME and self.owner.kind == "StorageClass" and path[-1] == 0:
                 # As it is, no node can use the class.
-                evidence, values = SuspectField(self.owner, pointer(*path[:-1])), sorted(known)
+                evidence = SuspectField(self.owner, pointer(*path[:-1]))
+                values = sorted(known)
                 text = f"Set {key} in {_section(path)} to that of the nodes ({format_names(values)})"
                 yield Suspect(text, (evidence,), (replace_op(values, *path[:-1]),))
         elif right := _closest_value(value, self.vocabulary.names(field, self.owner.namespace, self.owner.name) or ()):
             yield self._suspect(f"Change {field} from {value} to {right}", path, value, right)
 
     def _label_map(self, labels: Mapping[str, str], path: Tokens) -> Iterator[Suspect]:
-        known, section = self._labels_for(path), _section(path)
+        known = self._labels_for(path)
+        section = _section(path)
         for key, value in labels.items():
             if right := _closest_key(key, known):
                 operations = (remove_op(*path, key), add_op(value, *path, right))
@@ -217,7 +220,8 @@ class _Walk(Struct, frozen=True):
                 )
                 yield Suspect(f"Change resource {name} to {right}", (replace(first, before=right),), sum(edits, ()))
             elif name in largest and (smaller := _in_smaller_unit(amounts, largest[name])):
-                now, side = next(iter(amounts.values())), next(iter(amounts))
+                now = next(iter(amounts.values()))
+                side = next(iter(amounts))
                 operations = tuple(add_op(each, *path, side, name) for side, each in smaller.items())
                 text = f"Change the {name} {side.removesuffix('s')} from {now} to {smaller[side]}"
                 yield Suspect(text, (replace(first, now=now, before=smaller[side]),), operations)

@@ -108,7 +108,8 @@ def _narrow_by_position(
     reasons: tuple[_Rejection, ...],
 ) -> tuple[list[str], list[str], list[int], list[tuple[int, list[str]]]]:
     nodes = all_nodes = list(dict.fromkeys(node for reason in reasons for node in reason.nodes))
-    positions, limits = range(len(reasons)), list[int]()
+    positions = range(len(reasons))
+    limits = list[int]()
     for code in _NARROWING:
         # The last taint is the cause, so those that reserve nodes go first.
         for position in sorted(
@@ -118,8 +119,10 @@ def _narrow_by_position(
             if not (remaining := [node for node in nodes if node not in rejected]):
                 return all_nodes, nodes, limits, [(position, nodes)]
             if len(remaining) < len(nodes):
-                nodes, limits = remaining, [*limits, position]
-    obstacles, unexplained = [], dict.fromkeys(nodes)
+                nodes = remaining
+                limits = [*limits, position]
+    obstacles = []
+    unexplained = dict.fromkeys(nodes)
     for position in sorted(positions, key=lambda i: reasons[i].difficulty, reverse=True):
         if rejected_nodes := [node for node in reasons[position].nodes if node in unexplained]:
             obstacles.append((position, rejected_nodes))

@@ -133,7 +133,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             yield Remark("Selection", f"of those, {format_names(others, 2)} {leave} only {nodes_phrase(nodes)}")
 
     def _clause(self, reason: ReasonGroup, nodes: Sequence[str]) -> str:
-        origin, template = _origin_of(reason, self.origins), wording_of(reason)[0]
+        origin = _origin_of(reason, self.origins)
+        template = wording_of(reason)[0]
         values = placeholders(reason) | {"requirement": origin.requirement} | self._node_phrases(nodes)
         if reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
             shortages = (each for each in self.reasons if each.cause.code == reason.cause.code)
@@ -148,7 +149,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     def _node_phrases(self, nodes: Sequence[str]) -> dict[str, str]:
         """Name the nodes for a positive and for a negative statement."""
-        count, total = len(nodes), len(self.narrowing.all_nodes)
+        count = len(nodes)
+        total = len(self.narrowing.all_nodes)
         scope = "eligible" if self.limit_origins else "otherwise eligible"
         if count == total > 1:
             return {"nodes": "every node", "any": "any node"}
@@ -165,7 +167,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         generic = {"any": "any eligible node", "nodes": "every eligible node", "holder": "", "claim": "a PVC"}
         if self.origins.daemon_set is not None:
             generic |= dict.fromkeys(("any", "nodes"), "the node of a DaemonSet pod")
-        summary, code = wording_of(self.main)[0].format_map(self._values | generic), self.main.cause.code
+        summary = wording_of(self.main)[0].format_map(self._values | generic)
+        code = self.main.cause.code
         if any(limit.cause.code == CauseCode.VOLUME_TOPOLOGY for limit in self.narrowing.limits):
             summary += " that can reach the pod's volume"
         elif code == CauseCode.CORDONED and self.limit_origins:  # each selector needs its own change
@@ -181,7 +184,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        cause, limits = self.main.cause, self.narrowing.limits
+        cause = self.main.cause
+        limits = self.narrowing.limits
         largest = self.main.max_allocatable
         if self.main.too_large and largest and self.origin.overhead >= largest:
             return f"Correct overhead.podFixed.{cause.key} in the pod's RuntimeClass, because it alone fills a node"
@@ -231,7 +235,8 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`. Preemption comes last, because nothing shows that its victims fit elsewhere."""
-        values, name = placeholders(self.main), self.daemon_set.name
+        values = placeholders(self.main)
+        name = self.daemon_set.name
         if self.main.too_large:
             return f"Lower the {values['key']} request of DaemonSet {name}, or keep it off nodes this small"
         if self.code not in SHORTAGES:
@@ -325,7 +330,8 @@ def _rejection(
     reasons: Sequence[ReasonGroup], narrowing: Narrowing, origins: Origins, surroundings: tuple[Remark, ...]
 ) -> FilterRejection:
     reason = narrowing.obstacles[0][0]
-    origin, code = _origin_of(reason, origins), reason.cause.code
+    origin = _origin_of(reason, origins)
+    code = reason.cause.code
     cause = FilterRejection(
         code=code,
         owner=origin.owner,

@@ -77,10 +77,13 @@ class OldRevision(BlockCause, frozen=True, kw_only=True):
 
 def old_revision(facts: PodFacts) -> OldRevision | None:
     """Detect a pending pod that its StatefulSet does not replace."""
-    session, pod, owner = facts.session, facts.pod.pod, facts.pod.pod.metadata.controller
+    session = facts.session
+    pod = facts.pod.pod
+    owner = facts.pod.pod.metadata.controller
     if owner is None or owner.kind != "StatefulSet" or pod.node_name:
         return None
-    stateful_set, ordinal = session.cluster.objects.find(StatefulSet, owner.name, pod.namespace), pod_ordinal(pod.name)
+    stateful_set = session.cluster.objects.find(StatefulSet, owner.name, pod.namespace)
+    ordinal = pod_ordinal(pod.name)
     if stateful_set is None or (existing := session.find(pod.namespace, pod.name)) is None or existing.pod.node_name:
         return None
     is_current = pod.labels.get(REVISION_LABEL, "") == stateful_set.status.update_revision != ""
@@ -120,7 +123,8 @@ def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
     if facts.main.too_large or facts.main.cause.code in NODE_EXCLUDING_CAUSES or not (found := _in_the_way(facts)):
         return cause
     key, pods, node = found
-    workload, names = facts.ownership.workload(key), sorted(each.name for each in pods)
+    workload = facts.ownership.workload(key)
+    names = sorted(each.name for each in pods)
     max_surge, max_unavailable = _surge_limits(workload)
     are_terminating = all(each.pod.is_terminating for each in pods)
     if facts.is_settled and (are_terminating or max_unavailable):
@@ -162,7 +166,8 @@ def _surge_limits(workload: Workload | None) -> tuple[int | None, int | None]:
 
     if not isinstance(workload, Deployment):
         return None, None
-    replicas, strategy = replica_count(workload) or 0, workload.spec.strategy
+    replicas = replica_count(workload) or 0
+    strategy = workload.spec.strategy
     return (0, replicas) if strategy and strategy.type == "Recreate" else resolve_fenceposts(workload, replicas)
 
 
@@ -189,7 +194,8 @@ def _revision(pod: Pod) -> tuple[str, str]:
 
 def _old_pods(facts: PodFacts, pod: Pod, key: WorkloadKey) -> list[PodRecord]:
     """List the workload's bound pods from earlier revisions than `pod`."""
-    table, ownership = facts.session.cluster.pods, facts.ownership
+    table = facts.session.cluster.pods
+    ownership = facts.ownership
     groups = table.classes.groups.in_namespaces(pod.namespace.__eq__)
     siblings = [
         (each, _revision(source) != _revision(pod))
@@ -200,7 +206,8 @@ def _old_pods(facts: PodFacts, pod: Pod, key: WorkloadKey) -> list[PodRecord]:
     if facts.is_extra_replica and all(differs for _, differs in siblings):
         return []  # the workload is not being rolled out
     others = [each for each, differs in siblings if differs and table.node[each.id] >= 0]
-    workload, replica_set = ownership.workload(key), ownership.workload(ownership.owner_chain(pod)[0])
+    workload = ownership.workload(key)
+    replica_set = ownership.workload(ownership.owner_chain(pod)[0])
     if isinstance(workload, Deployment) and isinstance(replica_set, ReplicaSet):
         return others if is_same_template(workload.spec.template, replica_set.spec.template) else []
     created = pod.metadata.creation_timestamp

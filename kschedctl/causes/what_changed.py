@@ -75,7 +75,8 @@ class WhatChanged:
     ) -> None:
         self._mismatches = mismatches
         self._since = restorations
-        self._cluster, self._release = cluster, release
+        self._cluster = cluster
+        self._release = release
         self._vocabulary = Vocabulary(session, (*release.objects, *names_of(release.skipped_objects)))
         self._node_changes = NodeChanges(Witnesses.of(session, with_handwritten=True))
         self._manifests = {_key(each): each for each in release.objects}
@@ -293,7 +294,8 @@ class WhatChanged:
 
     def _running_spec(self, key: WorkloadKey) -> Any:
         """Return the pod spec of the ready pods, if the workload is rolling out another revision."""
-        pods, live = self._cluster.descendant_pods(key), self._cluster.ownership.workload(key)
+        pods = self._cluster.descendant_pods(key)
+        live = self._cluster.ownership.workload(key)
         if live is None:
             return None
         old_pods = [

@@ -156,7 +156,8 @@ def may_grow_beyond_memory(expression: str, built_size: int = 0) -> bool:
     `built_size` is the size of the values that it reads and that earlier expressions have built.
     """
     code_tokens = [token for token in tokenize(expression) if token[0] not in ("space", "comment")]
-    has_loops, has_binds = (_LOOP_PATTERN.search(expression) is not None, _BIND_PATTERN.search(expression) is not None)
+    has_loops = _LOOP_PATTERN.search(expression) is not None
+    has_binds = _BIND_PATTERN.search(expression) is not None
     size_bits = math.log2(len(expression) + built_size + 1)
     if built_size and (has_loops or "transform" in expression):  # each iteration may copy them
         size_bits += _DEFAULT_GROWTH_BITS

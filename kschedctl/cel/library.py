@@ -58,7 +58,8 @@ def declarations() -> list[Any]:
 
 def policy_declarations(read_unknown: Callable[[str], None]) -> list[Any]:
     """Return the functions that only admission policies have. URLs, IPs and CIDRs are represented by their text."""
-    text, boolean = _Type.STRING, _Type.BOOL
+    text = _Type.STRING
+    boolean = _Type.BOOL
     parsers = {("url", "isURL"): _url, ("ip", "isIP"): _ip, ("cidr", "isCIDR"): _cidr}
     members: dict[str, Overloads] = {
         "getScheme": [(text, [text], lambda url: urlsplit(url).scheme)],

@@ -10,7 +10,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-EQUAL, UNEQUAL, ORDERED, SIZE = "k8s_equal", "k8s_unequal", "k8s_ordered", "k8s_size"
+EQUAL = "k8s_equal"
+UNEQUAL = "k8s_unequal"
+ORDERED = "k8s_ordered"
+SIZE = "k8s_size"
 """EQUAL and UNEQUAL compare a two-element list. ORDERED unwraps a one-element list if it can be ordered."""
 
 _TOKEN = re.compile(
@@ -66,7 +69,8 @@ def _rewrite_level(tokens: Sequence[str]) -> str:
             i = closing_index
         elif token in _SEPARATORS and not (token == "?" and _is_optional(operands[-1])):
             output_tokens += [_join_comparisons(operands, relations), token]
-            operands, relations = [[]], []
+            operands = [[]]
+            relations = []
         elif token in _RELATIONS and not (token == "in" and _last_word(operands[-1]) == "."):
             relations.append(token)
             operands.append([])

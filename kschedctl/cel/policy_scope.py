@@ -120,7 +120,8 @@ class PolicyScope(Struct, frozen=True, dict=True):
         indexes = [i for i, word in enumerate(words) if not word.isspace()]
         code = [*(words[i] for i in indexes), "", "", ""]
         for position, i in enumerate(indexes):
-            word, previous = code[position], code[position - 1]
+            word = code[position]
+            previous = code[position - 1]
             field = code[position + 1 + (code[position + 1] == "?")]
             if word == "." and field in self.hidden_fields and previous not in ("labels", "annotations"):
                 words[i] = f"[k8s_unknown('{field}')]."
@@ -140,9 +141,12 @@ class PolicyScope(Struct, frozen=True, dict=True):
                     words[indexes[position + 1]] = words[indexes[position + 2]] = ""
                     words[i] = f"({self._rewrite(self.variables[name], reads)})"
             elif word in self.known_paths and previous != ".":
-                rest, path, end = "".join(code[position + 1 : position + 30]), word, 0
+                rest = "".join(code[position + 1 : position + 30])
+                path = word
+                end = 0
                 while step := _STEP.match(rest, end):
-                    path, end = f"{path}.{step[1] or step[2]}", step.end()
+                    path = f"{path}.{step[1] or step[2]}"
+                    end = step.end()
                 known = [f"{word}.{known_path}." for known_path in self.known_paths[word]]
                 tests_presence = code[position - 2] + previous == "has(" or rest[end:].startswith(("==null", "!=null"))
                 if not any(f"{path}.".startswith(k) or (tests_presence and k.startswith(f"{path}.")) for k in known):

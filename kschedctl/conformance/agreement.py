@@ -114,7 +114,8 @@ class Agreement(Struct):
             for tally in tallies:
                 tally.preemption_only += difference.preemption_only
         for key in [*case.other_expectations, *sorted(unexpected_keys)]:
-            expected, actual = case.other_expectations.get(key), other_values.get(key)
+            expected = case.other_expectations.get(key)
+            actual = other_values.get(key)
             if key not in unexpected_keys and expected == actual:
                 for tally in tallies:
                     tally.agreeing += 1
@@ -122,7 +123,8 @@ class Agreement(Struct):
             kind, name = key
             if (case.karpenter or case.kueue) and expected and actual:
                 kind = next(fact for fact in expected if expected[fact] != actual[fact])
-                expected, actual = expected[kind], actual[kind]
+                expected = expected[kind]
+                actual = actual[kind]
             self._add_difference(category, case.name, name, Difference(kind, expected, actual))
 
     def _add_failure(self, case_result: CaseResult, pod_count: int, tallies: Sequence[Tally]) -> None:

@@ -49,7 +49,8 @@ def compare(expected_result: GoldenResult, actual_result: GoldenResult | None) -
     if actual_result.get("pod") != expected_result["pod"]:
         return Difference("pod", expected_result["pod"], actual_result.get("pod"))
     for field_name, extract_field in _COMPARED_FIELDS.items():
-        expected_value, actual_value = extract_field(expected_result), extract_field(actual_result)
+        expected_value = extract_field(expected_result)
+        actual_value = extract_field(actual_result)
         if expected_value != actual_value:
             preemption_only = field_name in _PREEMPTION_FIELDS and _same_filter_message(expected_result, actual_result)
             plugin = _responsible_plugin(field_name, expected_result, actual_result)
@@ -192,7 +193,8 @@ def _plugin_with_status_diff(expected_result: GoldenResult, actual_result: Golde
     """Return the plugin of the first node, by name, whose status differs."""
     if _normalize_status(expected_result.get("preFilter")) != _normalize_status(actual_result.get("preFilter")):
         return _responsible_plugin("preFilter", expected_result, actual_result)
-    expected_statuses, actual_statuses = (expected_result.get("failed") or {}, actual_result.get("failed") or {})
+    expected_statuses = expected_result.get("failed") or {}
+    actual_statuses = actual_result.get("failed") or {}
     for node in sorted(expected_statuses.keys() | actual_statuses.keys()):
         if _normalize_status(expected_statuses.get(node)) != _normalize_status(actual_statuses.get(node)):
             return _status_plugin(expected_statuses.get(node)) or _status_plugin(actual_statuses.get(node))

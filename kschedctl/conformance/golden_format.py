@@ -89,7 +89,8 @@ def _golden_scores(scores: ScorePhase, decision: Decision) -> GoldenResult:
 
 
 def _golden_preemption(preemption: PreemptionResult, decision: Decision) -> GoldenResult:
-    node_names, pod_records = decision.cluster.nodes.names, decision.cluster.pods.records
+    node_names = decision.cluster.nodes.names
+    pod_records = decision.cluster.pods.records
     fields: GoldenResult = {"eligible": preemption.eligible}
     if preemption.candidates:
         fields["candidates"] = {

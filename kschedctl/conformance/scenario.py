@@ -118,7 +118,8 @@ def _parse_case(raw_case: Mapping[str, Any]) -> GoldenCase:
         return _parse_karpenter_case(raw_case)
     if isinstance(raw_case, dict) and _has_only_queues(raw_case.get("scenario", raw_case)):
         return _parse_kueue_case(raw_case)
-    scenario, expected_output = raw_case["scenario"], raw_case.get("expected") or {}
+    scenario = raw_case["scenario"]
+    expected_output = raw_case.get("expected") or {}
     expected_results = None if expected_output.get("error") else tuple(expected_output.get("results") or ())
     for expected_result in expected_results or ():
         if not isinstance(expected_result, dict) or not isinstance(expected_result.get("pod"), str):
@@ -138,7 +139,8 @@ def _has_only_queues(scenario: Mapping[str, Any]) -> bool:
 
 def _parse_kueue_case(raw_case: Mapping[str, Any]) -> GoldenCase:
     """Read a recorded run, or a bare scenario."""
-    scenario, workloads = raw_case.get("scenario", raw_case), raw_case.get("expected", {}).get("workloads", {})
+    scenario = raw_case.get("scenario", raw_case)
+    workloads = raw_case.get("expected", {}).get("workloads", {})
     kueue = KueueScenario(tuple(map(_parse_object, scenario["objects"])), workloads, raw_case.get("varies") or {})
     return GoldenCase(scenario["name"], None, () if workloads else None, kueue.decisions(workloads), kueue=kueue)
 

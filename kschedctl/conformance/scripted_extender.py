@@ -44,7 +44,8 @@ class ScriptedExtender:
     @contextmanager
     def logging_verbs(self, *verbs: ExtenderVerb) -> Iterator[None]:
         """Log only calls with these verbs inside the context."""
-        previous_verbs, self._logged_verbs = self._logged_verbs, frozenset(verbs)
+        previous_verbs = self._logged_verbs
+        self._logged_verbs = frozenset(verbs)
         try:
             yield
         finally:
@@ -111,7 +112,9 @@ class ScriptedExtender:
         return next((node_rule for node_rule in node_rules if _matches(node_rule.get("match"), node_name, labels)), {})
 
     def _filter(self, reply_rule: Json, logged_call: Json, request: Json) -> Json:
-        passed_nodes, failed_nodes, unresolvable_nodes = [], {}, {}
+        passed_nodes = []
+        failed_nodes = {}
+        unresolvable_nodes = {}
         for node_name in logged_call["nodes"]:
             node_rule = self._node_rule(reply_rule, node_name)
             if node_rule.get("fail"):

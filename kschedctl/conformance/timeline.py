@@ -120,7 +120,8 @@ def truncate_message(message: str) -> str:
 
 
 def _final_pod_state(scheduler_run: SchedulerRun, pod_key: str) -> GoldenResult:
-    pod, subqueue = scheduler_run.api.pods[pod_key], scheduler_run.queue.subqueue_for(pod_key)
+    pod = scheduler_run.api.pods[pod_key]
+    subqueue = scheduler_run.queue.subqueue_for(pod_key)
     state_fields = {
         "node": pod.node_name,
         "nominated": pod.nominated_node_name,

@@ -246,7 +246,9 @@ class SinglePod(Subject, frozen=True):
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
-        cluster, decision, cause = self.cluster, self.decision, None
+        cluster = self.cluster
+        decision = self.decision
+        cause = None
         source = self.pod if isinstance(self.pod, Pod) else self.pod.pod.source
         rejected_pods = [source] if decision is None and source is not None else []
         if cluster.gaps and rejected_pods:
@@ -308,7 +310,8 @@ class SettledCluster(Subject, frozen=True):
     @cached_property
     def guessed(self) -> list[TrackedPod]:
         """The pending pods that stand for whatever an operator recreates."""
-        store, tasks = self.result.api_state, () if self.is_preparation else self.result.unscheduled
+        store = self.result.api_state
+        tasks = () if self.is_preparation else self.result.unscheduled
         return [task for task in tasks if task.pending and is_guessed(task, store, store.original)]
 
     @cached_property
@@ -320,7 +323,9 @@ class SettledCluster(Subject, frozen=True):
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
-        result, spec, extra_scope = self.result, self.result.spec, self.further
+        result = self.result
+        spec = self.result.spec
+        extra_scope = self.further
         if self.release is not None:
             yield AppliedRelease(self.cluster, self.release, result.api_state.recreated, spec.pruned)
         from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, RemoveNode
@@ -438,7 +443,8 @@ class Disruptions(Subject, frozen=True):
 
     @cached_property
     def _affected_pods(self) -> list[PodRecord]:
-        api_state, cluster = self.result.api_state, self.result.session.cluster
+        api_state = self.result.api_state
+        cluster = self.result.session.cluster
         nodes = api_state.nodes if self.survival.is_required else self.drained_nodes
         rows = (cluster.nodes.row_of[node.name] for node in nodes)
         bound_pods = (cluster.pods.records[pod_id] for row in rows for pod_id in cluster.usage.pods[row])

@@ -43,7 +43,8 @@ def process_entries(entries: Sequence[Entry]) -> None:
     saved_usage = [(node, node.usage.copy()) for node in entries[0].queue.root.subtree()]
     preempted: dict[WorkloadInfo, PreemptionTarget] = {}
     for entry in entries:
-        queue, assignment = entry.queue, entry.assignment
+        queue = entry.queue
+        assignment = entry.assignment
         if assignment.contested and not assignment.targets:
             # Keep borrowers from taking what it waits for, unless it could take that back.
             if queue.spec.preemption.reclaim_within_cohort != "Any":
@@ -72,7 +73,8 @@ def _fits(queue: QueueNode, usage: Usage, targets: Sequence[PreemptionTarget]) -
 def _resources_to_reserve(queue: QueueNode, assignment: Assignment) -> Usage:
     reserved = {}
     for key, amount in assignment.usage.items():
-        unused, limit = queue.nominal[key] - queue.usage[key], queue.borrowing_limit.get(key)
+        unused = queue.nominal[key] - queue.usage[key]
+        limit = queue.borrowing_limit.get(key)
         if not assignment.borrowing:
             reserved[key] = max(0, min(amount, unused))
         else:

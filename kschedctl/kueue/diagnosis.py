@@ -43,7 +43,8 @@ def recorded_status(workload: KueueWorkload) -> str:
 
 def quota_holders(manager: QueueManager, workload: WorkloadInfo) -> list[QuotaHolder]:
     """Return the users of each short resource, largest first: in its own ClusterQueue, and borrowers in the cohort."""
-    queue, holders = manager.queues.get(workload.cluster_queue), []
+    queue = manager.queues.get(workload.cluster_queue)
+    holders = []
     for problem in workload.waiting.problems if queue else ():
         if isinstance(problem, Shortage) and not problem.is_maximum and queue is not None:
             key = problem.flavor, problem.resource
@@ -70,7 +71,8 @@ def blocking_object(workload: WorkloadInfo) -> WorkloadKey:
 
 def describe_wait(manager: QueueManager, workload: WorkloadInfo) -> str:
     """Return the cause in a clause that follows the name of the blocking object."""
-    waiting, queue = workload.waiting, manager.queues.get(workload.cluster_queue)
+    waiting = workload.waiting
+    queue = manager.queues.get(workload.cluster_queue)
     if waiting.code is WaitCode.BEHIND_HEAD and queue and (head := manager.pending[queue].head):
         return f"StrictFIFO keeps it behind {owner_key(head.source)}, which is not admitted"
     if waiting.code is WaitCode.ENDLESS_PREEMPTION:

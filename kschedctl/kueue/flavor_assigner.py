@@ -54,7 +54,9 @@ class FlavorAssigner:
     """Assigns the flavors of a ClusterQueue to one workload. Without `may_preempt`, it has no victims."""
 
     def __init__(self, workload: WorkloadInfo, queue: QueueNode, *, may_preempt: bool) -> None:
-        self._workload, self._queue, self._may_preempt = workload, queue, may_preempt
+        self._workload = workload
+        self._queue = queue
+        self._may_preempt = may_preempt
         self._fungibility = queue.spec.flavor_fungibility
 
     def get_initial_assignments(self) -> Assignment:
@@ -64,14 +66,17 @@ class FlavorAssigner:
             return full_assignment
         pod_sets = self._workload.source.spec.pod_sets
         deltas = [0 if ps.min_count is None else max(ps.count - ps.min_count, 0) for ps in pod_sets]
-        best, total_delta = full_assignment, sum(deltas)
-        low, high = 0, total_delta and total_delta + 1
+        best = full_assignment
+        total_delta = sum(deltas)
+        low = 0
+        high = total_delta and total_delta + 1
         while low < high:
             middle = (low + high) // 2
             counts = [ps.count - delta * middle // total_delta for ps, delta in zip(pod_sets, deltas, strict=True)]
             reduced = self._assign(counts)
             if not reduced.waiting or reduced.targets:
-                best, high = reduced, middle
+                best = reduced
+                high = middle
             else:
                 low = middle + 1
         return best
@@ -95,7 +100,8 @@ class FlavorAssigner:
 
         Kueue reports the first failure in a Go map's order. This reports the one that is hardest to fix.
         """
-        queue, requests = self._queue, {resource: amount * count for resource, amount in pod_set.requests.items()}
+        queue = self._queue
+        requests = {resource: amount * count for resource, amount in pod_set.requests.items()}
         if "pods" in queue.group_index:
             requests["pods"] = count
         requests_by_group: dict[int, Amounts] = {}
@@ -115,7 +121,8 @@ class FlavorAssigner:
         flavors = {}
         for choice in choices:
             for resource, (mode, borrowing) in choice.modes.items():
-                key, flavors[resource] = (choice.flavor, resource), choice.flavor
+                key = (choice.flavor, resource)
+                flavors[resource] = choice.flavor
                 assignment.usage[key] = assignment.usage.get(key, 0) + requests[resource]
                 assignment.borrowing = max(assignment.borrowing, borrowing)
                 if mode != FIT:
@@ -131,7 +138,8 @@ class FlavorAssigner:
         self, index: int, pod_set: PodSetInfo, flavors: list[ResourceFlavor], requests: Amounts, earlier_usage: Usage
     ) -> _FlavorChoice:
         """Follow findFlavorForPodSets for one resource group."""
-        choice, best_mode = _FlavorChoice(), _NO_FIT
+        choice = _FlavorChoice()
+        best_mode = _NO_FIT
         for position in range(self._workload.last_tried.get((index, next(iter(requests))), -1) + 1, len(flavors)):
             flavor = flavors[position]
             if mismatch := check_flavor(pod_set.spec, flavor):
@@ -143,7 +151,9 @@ class FlavorAssigner:
             mode = min(modes.values(), key=self._preference)
             stops = not self._should_try_next_flavor(mode)
             if stops or best_mode is _NO_FIT or self._preference(mode) > self._preference(best_mode):
-                choice.flavor, choice.modes, best_mode = flavor.metadata.name, modes, mode
+                choice.flavor = flavor.metadata.name
+                choice.modes = modes
+                best_mode = mode
             if stops:
                 choice.stopped_at = position if position < len(flavors) - 1 else None
                 break
@@ -164,7 +174,9 @@ class FlavorAssigner:
         ]:
             problems += too_large
             return {}
-        modes, contested, fits = {}, [], True
+        modes = {}
+        contested = []
+        fits = True
         for key, total in totals.items():
             borrowing, may_reclaim = queue.lowest_subtree_that_fits(key, total)
             modes[key[1]] = FIT, borrowing

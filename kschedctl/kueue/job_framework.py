@@ -68,7 +68,8 @@ def _extract_priority(
 
 def with_flavors(spec: PodSpec, flavors: Iterable[ResourceFlavor]) -> PodSpec:
     """Add the flavors' node labels to the node selector, and their tolerations."""
-    selector, tolerations = dict(spec.node_selector or {}), list(spec.tolerations)
+    selector = dict(spec.node_selector or {})
+    tolerations = list(spec.tolerations)
     for flavor in flavors:
         selector |= flavor.spec.node_labels
         tolerations += (toleration for toleration in flavor.spec.tolerations if toleration not in tolerations)

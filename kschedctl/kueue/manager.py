@@ -71,7 +71,9 @@ class QueueManager:
         may_preempt: bool = True,
         retries_early: bool = False,
     ) -> None:
-        self.objects, self._may_preempt, self._retries_early = objects, may_preempt, retries_early
+        self.objects = objects
+        self._may_preempt = may_preempt
+        self._retries_early = retries_early
         self.flavors = {flavor.name: flavor for flavor in objects.all(ResourceFlavor)}
         self.queues = build_queues(objects.all(ClusterQueue), objects.all(Cohort), self.flavors)
         self.pending = {queue: PendingQueue() for queue in self.queues.values()}
@@ -105,7 +107,8 @@ class QueueManager:
         workload.cluster_queue = admission.cluster_queue
         workload.reserved_at = to_seconds(reservation.last_transition_time if reservation else None, self._now)
         self._reserve(workload, workload.recorded_assignment(admission))
-        queue, local_queue = self.queues.get(workload.cluster_queue), self.local_queue(source)
+        queue = self.queues.get(workload.cluster_queue)
+        local_queue = self.local_queue(source)
         is_drained = any(holder and holder.spec.stop_policy == "HoldAndDrain" for holder in (queue, local_queue))
         if is_drained or not source.spec.active or source.condition("Evicted"):
             self._evict(workload)
@@ -126,7 +129,8 @@ class QueueManager:
 
     def pods_that_fit(self, workload: WorkloadInfo) -> int:
         """Return how many pods of a Workload with one pod set fit the unused quota, if that is why it waits."""
-        queue, source = self.queues.get(workload.cluster_queue), workload.source
+        queue = self.queues.get(workload.cluster_queue)
+        source = workload.source
         if queue is None or workload.assigned or not workload.waiting.problems or len(source.spec.pod_sets) != 1:
             return 0
         spec = replace(source.spec, pod_sets=(replace(source.spec.pod_sets[0], min_count=1),))
@@ -186,7 +190,8 @@ class QueueManager:
             has_progressed |= entry.status is EntryStatus.ADMITTED or not self._requeue(entry)
         for entry in entries:
             for target in entry.assignment.targets if entry.status is EntryStatus.PREEMPTS else ():
-                victim, has_progressed = target.workload, True
+                victim = target.workload
+                has_progressed = True
                 victim.preemptions.append(WorkloadPreemption(entry.workload, target.reason))
                 if sum(earlier.by is entry.workload for earlier in victim.preemptions) > _MAX_REPEATED_PREEMPTIONS:
                     self.endless.append(victim)
@@ -205,20 +210,25 @@ class QueueManager:
         return FlavorAssigner(workload, queue, may_preempt=self._may_preempt).get_initial_assignments()
 
     def _admit(self, entry: Entry) -> None:
-        workload, pending = entry.workload, self.pending[entry.queue]
+        workload = entry.workload
+        pending = self.pending[entry.queue]
         self._reserve(workload, entry.assignment.pod_sets)
-        workload.reserved_at, workload.borrows = self._now, not entry.queue.is_within_nominal(workload.usage)
+        workload.reserved_at = self._now
+        workload.borrows = not entry.queue.is_within_nominal(workload.usage)
         pending.sticky = None if pending.sticky is workload else pending.sticky
         self.changed[workload] = None
 
     def _requeue(self, entry: Entry) -> bool:
         """Follow requeueAndUpdate. Return whether the workload stays in line instead of being set aside."""
-        workload, pending, status = entry.workload, self.pending[entry.queue], entry.status
+        workload = entry.workload
+        pending = self.pending[entry.queue]
+        status = entry.status
         waiting = Waiting(WaitCode.SKIPPED) if status is EntryStatus.SKIPPED else entry.assignment.waiting
         assert waiting is not None
         last_tried = entry.assignment.last_tried if status is EntryStatus.NOT_NOMINATED else {}
         # A new message updates the Workload, which makes the queue forget the flavors that were tried.
-        workload.last_tried, workload.waiting = last_tried if waiting == workload.waiting else {}, waiting
+        workload.last_tried = last_tried if waiting == workload.waiting else {}
+        workload.waiting = waiting
         if entry.queue.spec.queueing_strategy == "StrictFIFO":
             stays = waiting.code is not WaitCode.NAMESPACE_MISMATCH
         else:
@@ -231,7 +241,8 @@ class QueueManager:
         return stays
 
     def _reserve(self, workload: WorkloadInfo, pod_sets: list[AssignedPodSet]) -> None:
-        workload.assigned, workload.usage = pod_sets, total_usage(pod_sets)
+        workload.assigned = pod_sets
+        workload.usage = total_usage(pod_sets)
         if (queue := self.queues.get(workload.cluster_queue)) is not None:
             queue.admitted[workload] = None
             queue.add_usage(workload.usage)
@@ -241,7 +252,9 @@ class QueueManager:
             del queue.admitted[workload]
             queue.remove_usage(workload.usage)
             self._unsettled[queue.root] = True
-        workload.assigned, workload.usage, workload.borrows = None, {}, False
+        workload.assigned = None
+        workload.usage = {}
+        workload.borrows = False
 
     def _evict(self, workload: WorkloadInfo) -> None:
         self._release(workload)
@@ -251,7 +264,8 @@ class QueueManager:
     def _enqueue(self, workload: WorkloadInfo) -> None:
         local_queue = self.local_queue(workload.source)
         workload.cluster_queue = local_queue.spec.cluster_queue if local_queue else ""
-        workload.last_tried, queue = {}, self.queues.get(workload.cluster_queue)
+        workload.last_tried = {}
+        queue = self.queues.get(workload.cluster_queue)
         if workload in self.endless:
             workload.waiting = Waiting(WaitCode.ENDLESS_PREEMPTION)
         elif not workload.source.spec.active:

@@ -58,7 +58,8 @@ def classical_preemptions(
     else:
         attempts = (False, True) if must_not_borrow and not by_hierarchy else (True, False)
     for may_borrow in attempts:
-        targets, fits = [], False
+        targets = []
+        fits = False
         for candidate in candidates:
             if _is_valid(candidate, contested, may_borrow):
                 candidate.queue.remove_usage(candidate.workload.usage)
@@ -84,7 +85,8 @@ def _preemptible(
     """Follow SatisfiesPreemptionPolicy and WorkloadUsesResources."""
     if policy == "Never":
         return []
-    priority, allows_equal = preemptor.priority, policy == "LowerOrNewerEqualPriority"
+    priority = preemptor.priority
+    allows_equal = policy == "LowerOrNewerEqualPriority"
     return [
         workload
         for workload in queue.admitted
@@ -109,7 +111,8 @@ def _candidates_in_cohort(
     by_priority: list[PreemptionTarget] = []
     if policy.reclaim_within_cohort == "Never":
         return by_hierarchy, by_priority
-    while_borrowing, has_advantage = policy.borrow_within_cohort, False
+    while_borrowing = policy.borrow_within_cohort
+    has_advantage = False
     for below, cohort in zip([queue, *queue.ancestors], queue.ancestors, strict=False):
         has_advantage = has_advantage or not any(below.borrows_with(key, amount) for key, amount in requests.items())
         requests = {key: max(0, amount - below.local_available(key)) for key, amount in requests.items()}

@@ -26,7 +26,8 @@ class QuotaNode:
     """
 
     def __init__(self, name: str, resource_groups: Iterable[QuotaResourceGroup] = ()) -> None:
-        self.name, self.height = name, 0
+        self.name = name
+        self.height = 0
         self.parent: QuotaNode | None = None
         self.ancestors: list[QuotaNode] = []
         self.children: list[QuotaNode] = []
@@ -68,7 +69,8 @@ class QuotaNode:
         usage = self.usage[key]
         if self.parent is None:
             return self.subtree_quota[key] - usage
-        from_parent, local_quota = self.parent.available(key), self.local_quota[key]
+        from_parent = self.parent.available(key)
+        local_quota = self.local_quota[key]
         if (limit := self.borrowing_limit.get(key)) is not None:
             from_parent = min(from_parent, self.subtree_quota[key] - max(local_quota, usage) + limit)
         return from_parent + local_quota - usage if local_quota > usage else from_parent
@@ -87,7 +89,8 @@ class QuotaNode:
     def add_usage(self, usage: Usage) -> None:
         """Charge usage, and pass the part above the local quota up the tree."""
         for key, added in usage.items():
-            node, amount = self, added
+            node = self
+            amount = added
             while True:
                 unused = node.local_quota[key] - node.usage[key]
                 node.usage[key] += amount
@@ -100,13 +103,15 @@ class QuotaNode:
     def remove_usage(self, usage: Usage) -> None:
         """Undo `add_usage`."""
         for key, removed in usage.items():
-            node, amount = self, removed
+            node = self
+            amount = removed
             while True:
                 in_parent = node.usage[key] - node.local_quota[key]
                 node.usage[key] -= amount
                 if in_parent <= 0 or node.parent is None:
                     break
-                node, amount = node.parent, min(amount, in_parent)
+                node = node.parent
+                amount = min(amount, in_parent)
 
     def borrows_with(self, key: FlavorResource, amount: int = 0) -> bool:
         """Return whether the usage and an additional amount exceed the subtree's quota."""

@@ -39,7 +39,8 @@ class UnmodeledFeatures:
         """Yield each feature that could change the decision for a workload, or the nodes of its pods."""
         if (queue := self._manager.queues.get(workload.cluster_queue)) is None:
             return
-        flavors, is_admitted = sorted({flavor for flavor, _ in workload.usage}), workload.assigned is not None
+        flavors = sorted({flavor for flavor, _ in workload.usage})
+        is_admitted = workload.assigned is not None
         known_flavors = filter(None, map(self._manager.flavors.get, flavors))
         if topology_flavor := next((flavor for flavor in known_flavors if flavor.spec.topology_name), None):
             yield f"topology-aware scheduling in ResourceFlavor {topology_flavor.name}"
@@ -52,7 +53,8 @@ class UnmodeledFeatures:
         if is_admitted and not workload.source.is_waiting and not workload.preemptions:
             return  # Kueue has already decided
         if defaults := [row for row in KUEUE_DEFAULTS if row.holds_in(self._version)]:
-            traits, version = set(self._traits(workload, queue)), ".".join(map(str, self._version))
+            traits = set(self._traits(workload, queue))
+            version = ".".join(map(str, self._version))
             yield from (f"Kueue {version} {row.effect}, which" for row in defaults if traits.intersection(row.traits))
         rules = queue.spec.admission_checks_strategy.admission_checks
         checks = [rule.name for rule in rules if not rule.on_flavors or set(flavors) & set(rule.on_flavors)]
@@ -68,7 +70,8 @@ class UnmodeledFeatures:
 
     def _traits(self, workload: WorkloadInfo, queue: QueueNode) -> Iterator[str]:
         """Yield what a changed default of a later version can depend on."""
-        objects, source = self._manager.objects, workload.source
+        objects = self._manager.objects
+        source = workload.source
         for owner in source.metadata.owner_references:
             yield owner.kind
             if owner.kind in _JOB_TYPES and (

@@ -24,7 +24,9 @@ def webhook_problems(
     old: Job | Deployment | StatefulSet, new: Job | Deployment | StatefulSet, *, has_ready_pod: bool
 ) -> Iterator[FieldProblem]:
     """Say why Kueue refuses an update. A field that the manifest omits is no change."""
-    old_labels, new_labels, is_running = old.metadata.labels, new.metadata.labels, has_ready_pod
+    old_labels = old.metadata.labels
+    new_labels = new.metadata.labels
+    is_running = has_ready_pod
     if isinstance(old, Job) and isinstance(new, Job):
         is_running = not (old.spec.suspend if new.spec.suspend is None else new.spec.suspend)
     if is_running and is_queued(new) and new_labels[QUEUE_LABEL] != old_labels.get(QUEUE_LABEL):

@@ -67,7 +67,9 @@ class WorkloadInfo:
     """
 
     def __init__(self, source: KueueWorkload, pod_resources: PodResources, now: int) -> None:
-        self.source, self._pod_resources, self.priority = source, pod_resources, source.spec.priority
+        self.source = source
+        self._pod_resources = pod_resources
+        self.priority = source.spec.priority
         self.uid = source.metadata.uid or source.full_name
         eviction = source.condition("Evicted")
         restarts_wait = eviction is not None and eviction.reason in ("PodsReadyTimeout", "AdmissionCheck")
@@ -78,7 +80,8 @@ class WorkloadInfo:
         self.cluster_queue = ""
         self.assigned: list[AssignedPodSet] | None = None
         self.usage: Usage = {}
-        self.reserved_at, self.borrows = now, False
+        self.reserved_at = now
+        self.borrows = False
         self.waiting = NOT_TRIED
         self.last_tried: dict[tuple[int, str], int] = {}
         self.preemptions: list[WorkloadPreemption] = []
@@ -86,7 +89,8 @@ class WorkloadInfo:
     @cached_property
     def pod_sets(self) -> list[PodSetInfo]:
         """Follow totalRequestsFromPodSets."""
-        counts, pod_sets = self._counts_after_reclaim(), []
+        counts = self._counts_after_reclaim()
+        pod_sets = []
         for pod_set in self.source.spec.pod_sets:
             requests, problem = self._pod_resources.evaluate(pod_set.template.spec, self.source.namespace)
             pod_sets.append(PodSetInfo(pod_set.name, pod_set.template.spec, requests, counts[pod_set.name], problem))
@@ -98,11 +102,13 @@ class WorkloadInfo:
 
     def recorded_assignment(self, admission: KueueAdmission) -> list[AssignedPodSet]:
         """Follow totalRequestsFromAdmission."""
-        remaining_counts, assigned = self._counts_after_reclaim(), []
+        remaining_counts = self._counts_after_reclaim()
+        assigned = []
         total_counts = {pod_set.name: pod_set.count for pod_set in self.source.spec.pod_sets}
         for pod_set in admission.pod_set_assignments:
             count = total_counts.get(pod_set.name, 0) if pod_set.count is None else pod_set.count
-            amounts, remaining = to_amounts(pod_set.resource_usage), remaining_counts.get(pod_set.name, count)
+            amounts = to_amounts(pod_set.resource_usage)
+            remaining = remaining_counts.get(pod_set.name, count)
             if remaining < count:
                 amounts = {resource: amount // count * remaining for resource, amount in amounts.items()}
             assigned.append(AssignedPodSet(pod_set.name, count, pod_set.flavors, amounts))

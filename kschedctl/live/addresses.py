@@ -41,7 +41,8 @@ def proxy_for(server: SplitResult, proxy_url: str, environment: Mapping[str, str
     proxy_variable = f"{server.scheme.upper()}_PROXY"
     proxy = environment.get(proxy_variable) or environment.get(proxy_variable.lower(), "")
     no_proxy = environment.get("NO_PROXY") or environment.get("no_proxy", "")
-    host, port = server.hostname or "", server.port or (443 if server.scheme == "https" else 80)
+    host = server.hostname or ""
+    port = server.port or (443 if server.scheme == "https" else 80)
     bypassed = ["127.0.0.0/8", "::1", *no_proxy.lower().split(",")]
     if not proxy or host == "localhost" or any(_matches_no_proxy(entry.strip(), host, port) for entry in bypassed):
         return None

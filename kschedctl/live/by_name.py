@@ -27,7 +27,8 @@ from kschedctl.sources.typed_decoding import SchemaMismatchError
 
 def get_config_maps(reader: RetryingReader, objects: Iterable[TopLevel]) -> tuple[Listing, MissingKind | None]:
     """Return the ConfigMaps that the autoscaler among `objects`, or a managed one, uses, and why any is missing."""
-    kind, listing = AUTOSCALER_CONFIG_MAPS, Listing()
+    kind = AUTOSCALER_CONFIG_MAPS
+    listing = Listing()
     raw_config_maps, missing_kind = _get_all(reader, kind, _config_map_paths(objects))
     for raw_config_map in raw_config_maps:
         try:
@@ -39,7 +40,8 @@ def get_config_maps(reader: RetryingReader, objects: Iterable[TopLevel]) -> tupl
 
 def get_leases(reader: RetryingReader) -> tuple[Listing, MissingKind | None]:
     """Return the Leases of the control plane, and why any is missing."""
-    (api_version,), evidence = LEASES.api_versions, Evidence()
+    (api_version,) = LEASES.api_versions
+    evidence = Evidence()
     paths = [f"/apis/{api_version}/namespaces/{namespace}/leases/{name}" for namespace, name in CONTROL_PLANE_LEASES]
     raw_leases, missing_kind = _get_all(reader, LEASES, paths)
     for raw_lease in raw_leases:

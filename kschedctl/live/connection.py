@@ -54,7 +54,8 @@ class Connection:
         as_user: str | None = None,
         as_groups: Sequence[str] = (),
     ) -> None:
-        self._client, self._lock = client, threading.Lock()
+        self._client = client
+        self._lock = threading.Lock()
         cluster = ClusterEntry(server=client.configuration.host, proxy_url=client.configuration.proxy or "")
         user = UserEntry(as_user=as_user or "", as_groups=tuple(as_groups))
         self._configure(SelectedContext(context, "", cluster, user), {}, SecretMask())
@@ -62,7 +63,8 @@ class Connection:
         self._connection_pool = client.rest_client.pool_manager
 
     def _configure(self, context: SelectedContext, environment: Mapping[str, str], secret_mask: SecretMask) -> None:
-        cluster, user = context.cluster, context.user
+        cluster = context.cluster
+        user = context.user
         url = parse_url(cluster.server, f"the server of context {context.name!r}", ("https", "http"))
         self.server = without_credentials(url)
         self.context = context.name
@@ -71,7 +73,8 @@ class Connection:
         self._secret_mask = secret_mask
         self._proxy = proxy_for(url, cluster.proxy_url, environment)
         secret_mask.add(url.password or "", (self._proxy and self._proxy.password) or "")
-        username, password = unquote(url.username or ""), unquote(url.password or "")
+        username = unquote(url.username or "")
+        password = unquote(url.password or "")
         self._url_auth = secret_mask.basic_header(username, password) if url.username else ""
         self._headers = [
             ("Accept", "application/json"),

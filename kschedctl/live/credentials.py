@@ -124,7 +124,8 @@ def _provider_token(provider: AuthProviderEntry, secret_mask: SecretMask) -> str
 
 def _issuer_ca(provider: AuthProviderEntry) -> str:
     """Return an OIDC issuer's CAs as base64, by default the system's. Without them, the client verifies nothing."""
-    path, data = provider.config.get(_ISSUER_CA, ""), provider.config.get(f"{_ISSUER_CA}-data", "")
+    path = provider.config.get(_ISSUER_CA, "")
+    data = provider.config.get(f"{_ISSUER_CA}-data", "")
     if not (path or data):
         import certifi  # the Kubernetes client requires it
 

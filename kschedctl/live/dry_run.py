@@ -77,7 +77,8 @@ class DryRunClient:
     """
 
     def __init__(self, connection: Connection, timeout: float = 120.0) -> None:
-        self._connection, self._timeout = connection, timeout
+        self._connection = connection
+        self._timeout = timeout
         self._replies: dict[tuple[str, str, bytes], Reply] = {}
         self._process_id = os.getpid()
         self._unused_seconds = timeout

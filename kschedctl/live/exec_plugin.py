@@ -80,9 +80,11 @@ class ExecRunner(Struct, frozen=True):
         self._register_secrets(exec_plugin)
         exit_code, plugin_stdout, plugin_stderr = self._execute(exec_plugin)
         try:
-            status, problem = self._decode(exec_plugin, plugin_stdout), ""
+            status = self._decode(exec_plugin, plugin_stdout)
+            problem = ""
         except (ValueError, msgspec.DecodeError, RecursionError) as error:
-            status, problem = None, str(error)
+            status = None
+            problem = str(error)
         if exit_code:
             reason = " ".join(self.mask.apply_to_log(plugin_stderr).split())
             raise _plugin_error(exec_plugin, f"failed with exit code {exit_code}" + (f": {reason}" if reason else ""))

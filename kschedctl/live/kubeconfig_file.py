@@ -148,7 +148,8 @@ def _resolve_paths(named_entry: _Named, directory: str) -> None:
         check_input(resolved_path)
         return resolved_path
 
-    cluster, user = named_entry.cluster, named_entry.user
+    cluster = named_entry.cluster
+    user = named_entry.user
     cluster.certificate_authority = resolve_path(cluster.certificate_authority)
     user.client_certificate = resolve_path(user.client_certificate)
     user.client_key = resolve_path(user.client_key)

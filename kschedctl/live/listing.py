@@ -164,7 +164,8 @@ class _Lister:
         listing = self._listing
         self._add_items(page.items or ())
         listing.resource_version = listing.resource_version or page.metadata.resource_version
-        listed_count, remaining_count = len(listing.objects), page.metadata.remaining_item_count
+        listed_count = len(listing.objects)
+        remaining_count = page.metadata.remaining_item_count
         if remaining_count is not None:
             self._on_progress(listed_count, listed_count + remaining_count)
         else:

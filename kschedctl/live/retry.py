@@ -87,15 +87,18 @@ class RetryingReader:
             ClusterError: The server is unreachable, rejects the credentials, or misses the deadline.
             Stopped: `stop` was called.
         """
-        backoff, start_time = _INITIAL_BACKOFF, self._clock()
+        backoff = _INITIAL_BACKOFF
+        start_time = self._clock()
         while True:
             retry_after = 0.0
             try:
                 response = self._get_once(path, query or {})
             except NoConnection as error:
-                failure_reason, retry_seconds = str(error), inf
+                failure_reason = str(error)
+                retry_seconds = inf
             except IncompleteResponse as error:
-                failure_reason, retry_seconds = str(error), _OPTIONAL_RETRY_SECONDS if optional else inf
+                failure_reason = str(error)
+                retry_seconds = _OPTIONAL_RETRY_SECONDS if optional else inf
             else:
                 if response.status != _TOO_MANY_REQUESTS and response.status not in _SERVER_ERRORS:
                     return response

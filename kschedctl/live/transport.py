@@ -89,7 +89,8 @@ def connection_pool(
         urllib3.disable_warnings(urllib3.exceptions.InsecureRequestWarning)
     if proxy is None:
         return urllib3.PoolManager(**pool_settings)
-    username, password = unquote(proxy.username or ""), unquote(proxy.password or "")
+    username = unquote(proxy.username or "")
+    password = unquote(proxy.password or "")
     secret_mask.add(password)
     if proxy.scheme.startswith("socks"):
         from urllib3.contrib.socks import SOCKSProxyManager

@@ -75,7 +75,8 @@ class AutoscalerFlags(Struct, frozen=True, rename="kebab"):
 
     def with_flags(self, args: Sequence[str]) -> tuple[AutoscalerFlags, list[str]]:
         """Apply a command line. Also return the names of the flags whose values are invalid."""
-        flags, invalid_flag_names = self, []
+        flags = self
+        invalid_flag_names = []
         for flag_name, flag_text in split_flags(args):
             try:
                 flags = flags.with_flag(flag_name, flag_text) if flag_name in FLAG_FIELDS else flags

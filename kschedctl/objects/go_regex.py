@@ -62,7 +62,8 @@ def find_all(pattern: str, text: str) -> Iterator[str]:
     if error := pattern_error(pattern):
         raise RegexError(error)
     bare_pattern = _without_groups(pattern)
-    search_start, previous_end = 0, -1
+    search_start = 0
+    previous_end = -1
     while search_start <= len(text):
         skipped_text = _capture_group(rf"(?s:(.*?))(?:{bare_pattern})", text, search_start)
         if skipped_text is None:

@@ -68,7 +68,8 @@ class _PdqSorter(Generic[T]):
                 range_start = self._partition_equal(range_start, range_end, pivot)
                 continue
             pivot_index, was_partitioned = self._partition(range_start, range_end, pivot)
-            left_length, right_length = pivot_index - range_start, range_end - pivot_index
+            left_length = pivot_index - range_start
+            right_length = range_end - pivot_index
             was_balanced = min(left_length, right_length) >= length // 8
             if left_length < right_length:
                 self.sort(range_start, pivot_index, bad_pivots_left)
@@ -103,7 +104,8 @@ class _PdqSorter(Generic[T]):
             root = child
 
     def _break_patterns(self, range_start: int, length: int) -> None:
-        xorshift_state, mask = length, (1 << length.bit_length()) - 1
+        xorshift_state = length
+        mask = (1 << length.bit_length()) - 1
         start = range_start + 2 * (length // 4) - 1
         for position in range(start, start + 3):
             xorshift_state ^= (xorshift_state << 13) & _MASK64
@@ -167,7 +169,8 @@ class _PdqSorter(Generic[T]):
     def _partition_equal(self, range_start: int, range_end: int, pivot: int) -> int:
         """Move the items that equal the pivot to the front, and return the index where the rest begin."""
         self._swap(range_start, pivot)
-        i, j = range_start + 1, range_end - 1
+        i = range_start + 1
+        j = range_end - 1
         while True:
             while i <= j and not self._less(range_start, i):
                 i += 1
@@ -176,12 +179,14 @@ class _PdqSorter(Generic[T]):
             if i > j:
                 return i
             self._swap(i, j)
-            i, j = i + 1, j - 1
+            i = i + 1
+            j = j - 1
 
     def _partition(self, range_start: int, range_end: int, pivot: int) -> tuple[int, bool]:
         """Partition around the pivot. Return its index and whether the range was already partitioned."""
         self._swap(range_start, pivot)
-        i, j = range_start + 1, range_end - 1
+        i = range_start + 1
+        j = range_end - 1
         already_partitioned = True
         while True:
             while i <= j and self._less(i, range_start):
@@ -192,5 +197,6 @@ class _PdqSorter(Generic[T]):
                 self._swap(j, range_start)
                 return j, already_partitioned
             self._swap(i, j)
-            i, j = i + 1, j - 1
+            i = i + 1
+            j = j - 1
             already_partitioned = False

@@ -80,7 +80,8 @@ def _nest_under_path(value: Any, path_tokens: Sequence[str | int]) -> Any:
 
 def merge_add(document: Any, operation: Operation) -> Iterator[Operation]:
     """Rewrite an `add` of an object or list that now exists so that it merges instead."""
-    value, path = operation.get("value"), operation["path"]
+    value = operation.get("value")
+    path = operation["path"]
     existing_value = value_at(document, path) if operation["op"] == "add" and isinstance(value, (dict, list)) else None
     if isinstance(value, list) and isinstance(existing_value, list):
         yield from ({"op": "add", "path": f"{path}/-", "value": list_element} for list_element in value)

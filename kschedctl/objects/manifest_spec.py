@@ -58,7 +58,8 @@ def dry_run_of(spec: PodSpec) -> DryRunPod | None:
 
 def with_dry_run_of(original: TopLevel, edited: _T) -> _T:
     """Restore the dry run that a pod or workload lost when it was edited as JSON-like data."""
-    spec, edited_spec = pod_spec_of(original), pod_spec_of(edited)
+    spec = pod_spec_of(original)
+    edited_spec = pod_spec_of(edited)
     if not isinstance(spec, ManifestPodSpec) or spec.dry_run is None or edited_spec is None:
         return edited
     written = edited_spec.written if isinstance(edited_spec, ManifestPodSpec) else spec.written

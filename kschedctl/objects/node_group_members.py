@@ -80,7 +80,9 @@ class GroupMatcher:
 
 
 def _node_lookup_keys(node: Node) -> Iterator[tuple[str | None, ...]]:
-    metadata, labels, annotations = node.metadata, node.metadata.labels, node.metadata.annotations
+    metadata = node.metadata
+    labels = node.metadata.labels
+    annotations = node.metadata.annotations
     yield "annotation", short_group_name(annotations.get(NODE_GROUP_ANNOTATION, ""))
     yield "eks", labels.get(_EKS_POOL)
     yield "eksctl", labels.get(_EKSCTL_POOL)
@@ -91,7 +93,8 @@ def _node_lookup_keys(node: Node) -> Iterator[tuple[str | None, ...]]:
         case ["azure:", *_, scale_set, "virtualMachines", _]:
             yield "scale-set", scale_set
     # Without a provider ID, rely on nodes being named after their instances.
-    name_prefix, zone = node.name, metadata.first_label((ZONE, BETA_ZONE))
+    name_prefix = node.name
+    zone = metadata.first_label((ZONE, BETA_ZONE))
     while name_prefix := _without_suffix(name_prefix):
         yield "gce", zone, name_prefix
     for pattern, _source in _NODE_NAME_PATTERNS:

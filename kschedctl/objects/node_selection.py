@@ -57,10 +57,12 @@ def _split_requirements(selector_text: str) -> list[str]:
 
 def _parse_requirement(requirement_text: str, selector_text: str) -> Requirement:
     if match := _IN_SET.fullmatch(requirement_text) or _COMPARISON.fullmatch(requirement_text):
-        key, operator = match["key"], _OPERATORS[match["operator"]]
+        key = match["key"]
+        operator = _OPERATORS[match["operator"]]
         label_values = tuple(value.strip() for value in match["values"].split(","))
     else:
-        key, label_values = requirement_text.removeprefix("!").strip(), ()
+        key = requirement_text.removeprefix("!").strip()
+        label_values = ()
         operator = "DoesNotExist" if requirement_text.startswith("!") else "Exists"
     lacks_number = operator in COMPARISON_OPERATORS and parse_int(label_values[0]) is None
     if not (lacks_number or label_key_problems(key) or any(map(label_value_problems, label_values))):

@@ -54,9 +54,11 @@ def missing_object_hint(kind: str, name: str) -> str:
 
 def format_devices(devices: Sequence[str], nodes: Collection[str]) -> str:
     """Name DRA devices given as `pool/name`: `device "full" on n1`. Most pools are named after their node."""
-    pool, location_suffix = devices[0].rpartition("/")[0] if devices else "", ""
+    pool = devices[0].rpartition("/")[0] if devices else ""
+    location_suffix = ""
     if pool in nodes and all(device.rpartition("/")[0] == pool for device in devices):
-        devices, location_suffix = [device.rpartition("/")[2] for device in devices], f" on {pool}"
+        devices = [device.rpartition("/")[2] for device in devices]
+        location_suffix = f" on {pool}"
     device_names = format_names([f'"{device}"' for device in devices], 4)
     return f"{'devices' if devices[1:] else 'device'} {device_names}{location_suffix}"
 

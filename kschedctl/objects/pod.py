@@ -97,7 +97,8 @@ class PodSpec(KubeObject, frozen=True):
 
     def map_containers(self, transform: Callable[[Container], Container]) -> Self:
         """Return the spec with `transform` applied to its containers and init containers."""
-        containers, init_containers = map(transform, self.containers), map(transform, self.init_containers)
+        containers = map(transform, self.containers)
+        init_containers = map(transform, self.init_containers)
         return replace(self, containers=tuple(containers), init_containers=tuple(init_containers))
 
 

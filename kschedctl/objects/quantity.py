@@ -200,7 +200,8 @@ def parse_quantity(raw_quantity: str | int | float, max_length: int = MAX_DIGITS
     digits = integer_digits.lstrip("0") or "0"
     is_negative = sign == "-"
     if base == 10:
-        exponent10, mantissa10 = exponent - len(fraction_digits), digits + fraction_digits
+        exponent10 = exponent - len(fraction_digits)
+        mantissa10 = digits + fraction_digits
         if len(mantissa10) <= _MAX_INT64_DIGITS and exponent10 >= _NANO:
             is_canonical = exponent10 % 3 == 0 and not mantissa10.endswith("000") and mantissa10[0] != "0"
             kept_text = quantity_text if is_canonical else None
@@ -281,7 +282,8 @@ def _canonical_string(quantity: Quantity) -> str:
         return "0"
     if quantity.family is QuantityFormat.BINARY and abs(quantity.nano) >= 1024 * 10**9 and quantity.nano % 10**9 == 0:
         return _canonical_binary(quantity.nano // 10**9)
-    mantissa, exponent = quantity.mantissa, quantity.exponent
+    mantissa = quantity.mantissa
+    exponent = quantity.exponent
     while mantissa % 10 == 0:
         mantissa //= 10
         exponent += 1

@@ -36,7 +36,9 @@ def required_references(template: Any) -> dict[str, str]:
 
     A missing imagePullSecret is only logged, and the kubelet skips a volume that no container mounts.
     """
-    spec, references, mounted = _at(template, "spec"), dict[str, str](), list[object]()
+    spec = _at(template, "spec")
+    references = dict[str, str]()
+    mounted = list[object]()
 
     def add(kind: str, path: str, parent: Any, *fields: str) -> None:
         name = _at(parent, *fields)

@@ -250,7 +250,8 @@ def _parse_fields(
 
 def _requirement_problems(requirement: Requirement, field_path: str) -> list[str]:
     """Return the errors, with field paths, for a requirement whose operator is valid."""
-    values, operator = requirement.values, requirement.operator
+    values = requirement.values
+    operator = requirement.operator
     problems = []
     if key_problems := label_key_problems(requirement.key):
         problems.append(_invalid_error(_child_path(field_path, "key"), requirement.key, "; ".join(key_problems)))

@@ -79,7 +79,8 @@ def with_digest(obj: _T, raw_workload: Mapping[str, Any] | msgspec.Raw | memoryv
     if not isinstance(obj, (*ROLLOUT_KINDS, Job, ReplicaSet)) or obj.spec.template.kschedctl_digest:
         return obj
     # A Deployment has the digest itself. A custom resource is not stored, so its active ReplicaSets have it.
-    owner, template = obj.metadata.controller, obj.spec.template
+    owner = obj.metadata.controller
+    template = obj.spec.template
     has_digest = not (isinstance(obj, ReplicaSet) and (owner is None or owner.kind == "Deployment"))
     if isinstance(obj, ReplicaSet) and obj.spec.replicas == 0:
         return obj
@@ -135,7 +136,8 @@ def compute_digest(template: Mapping[str, Any]) -> str:
 
 def ignored_fields(template: Mapping[str, Any]) -> object:
     """Return the fields of a template that the digest covers, without default values."""
-    spec, metadata = template.get("spec") or {}, template.get("metadata") or {}
+    spec = template.get("spec") or {}
+    metadata = template.get("metadata") or {}
     digest_fields = {name: value for name, value in spec.items() if name not in TYPED_POD_FIELDS}
     digest_fields["serviceAccountName"] = spec.get("serviceAccountName") or spec.get("serviceAccount")
     entries = (metadata.get("annotations") or {}).items()

@@ -38,7 +38,8 @@ def is_tolerated(tolerations: Iterable[Toleration], taint: Taint, *, allow_compa
 
 
 def _compare_numeric_values(toleration: Toleration, taint: Taint) -> bool:
-    toleration_value, taint_value = _parse_canonical_int(toleration.value), _parse_canonical_int(taint.value)
+    toleration_value = _parse_canonical_int(toleration.value)
+    taint_value = _parse_canonical_int(taint.value)
     if toleration_value is None or taint_value is None:
         return False
     return taint_value < toleration_value if toleration.operator == "Lt" else taint_value > toleration_value

@@ -71,7 +71,8 @@ def format_request(resource: str, amount: int, *others: int) -> list[str]:
 
 def format_subtraction(resource: str, larger_amount: int, smaller_amount: int) -> list[str]:
     """Format two amounts so that their difference adds up: `2312Mi` and `2048Mi`, not `2.3Gi` and `2Gi`."""
-    amounts, unit = (larger_amount, smaller_amount), _default_unit_index(larger_amount - smaller_amount)
+    amounts = (larger_amount, smaller_amount)
+    unit = _default_unit_index(larger_amount - smaller_amount)
     if all(amount * 10 % 1024 ** _default_unit_index(amount) == 0 for amount in amounts):  # nothing is rounded
         return format_distinct_amounts(resource, amounts)
     return [_format_in_unit(resource, amount, max(0, _default_unit_index(amount) - unit)) for amount in amounts]

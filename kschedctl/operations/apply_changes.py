@@ -32,13 +32,18 @@ def with_change_groups_applied(
 
     A fix is found in the settled cluster, so the pods that earlier changes displace must not take what it adds.
     """
-    before, changes, texts = cluster, list[Change](), list[str]()
+    before = cluster
+    changes = list[Change]()
+    texts = list[str]()
     for own_changes, own_texts in groups:
         # A copy of a node that the last group removed can only be made together with that group.
         copied = {each.like for each in own_changes if isinstance(each, AddNode) and each.first and each.like}
         if not copied or copied <= set(cluster.session.cluster.nodes.names):
-            before, changes, texts = cluster, [], []
-        changes, texts = [*changes, *own_changes], [*texts, *own_texts]
+            before = cluster
+            changes = []
+            texts = []
+        changes = [*changes, *own_changes]
+        texts = [*texts, *own_texts]
         cluster = with_changes_applied(
             before, changes, texts, may_target_manifests=may_target_manifests, manifests=manifests
         )

@@ -50,7 +50,8 @@ def with_autoscaler_preview(
         autoscaled = simulate(session.with_autoscaling(replace(session.autoscaling, enabled=True)))
     except KschedError as error:  # the answer for the current nodes still stands
         return replace(report, cluster=_with_no_preview_caveat(cluster, report.cluster, error.message)), None
-    outcome, pods = ScaleUpOutcome.from_simulation(autoscaled), {pod.name: pod for pod in simulation_result.pending}
+    outcome = ScaleUpOutcome.from_simulation(autoscaled)
+    pods = {pod.name: pod for pod in simulation_result.pending}
     if any(pod.no_scale_up_reasons for pod in outcome.unscheduled):
         add_causes(simulation_result, cluster, outcome.unscheduled)
 

@@ -37,7 +37,8 @@ def with_drain_advice(
 ) -> tuple[ExpectationResult, list[BlockedWorkload]]:
     """Add the pods' reasons and the next steps of `drain` to a check about drains, and list what blocks them."""
     blocked: dict[WorkloadKey, BlockedWorkload] = {}
-    violations, drain_reports = check_result.findings, list[Drain]()
+    violations = check_result.findings
+    drain_reports = list[Drain]()
     upgrade = upgrade_expectation if check_result.upgrade else None
     for nodes in dict.fromkeys(violation.drained for violation in violations if violation.drained):
         with ExitStack() as fork_stack:

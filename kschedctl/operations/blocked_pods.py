@@ -80,7 +80,8 @@ class CandidateFinder(Struct, frozen=True):
         return replace(blocked, group_fixes=advice.fixes)
 
     def _blocked(self, session: Session, pod: Pod | PodRecord, patched_pods: Sequence[Pod]) -> PodToFix:
-        ownership, unbound_pod = session.cluster.objects.ownership, as_unbound_pod(pod)
+        ownership = session.cluster.objects.ownership
+        unbound_pod = as_unbound_pod(pod)
         return PodToFix(unbound_pod, ownership.root_owner(unbound_pod), self.target(patched_pods, ownership))
 
     def target(self, pods: Sequence[Pod], ownership: Ownership) -> PatchTarget:
@@ -98,7 +99,8 @@ def blocked_at_end(
     cluster: Cluster, definitions: Definitions, result: SimulationResult, pod: TrackedPod, *, has_trials: bool
 ) -> PodToFix | None:
     """Return the candidates for a pod that is unschedulable at the end of a simulation of a cluster."""
-    session, record = result.session, pod.record
+    session = result.session
+    record = pod.record
     if record is None or record.pod.source is None or uncollected_claims(cluster.input, [pod.pod]):
         return None
     closed = newly_unschedulable_nodes(cluster.session.cluster, session.cluster) | cluster.closed

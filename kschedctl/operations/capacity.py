@@ -122,7 +122,8 @@ def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: O
     cluster = prepared.cluster
     changes = prepared.options.changes
     target_sets = question.target
-    manifest_set, header = prepared.release, prepared.head
+    manifest_set = prepared.release
+    header = prepared.head
     ignored_hook_ids = ignored_hooks(manifest_set.objects, cluster.objects, finished=True)
     long_running = replace(
         manifest_set, objects=tuple(obj for obj in manifest_set.objects if id(obj) not in ignored_hook_ids)
@@ -158,7 +159,8 @@ def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: O
     if target_sets is None and len(sources) == 1 and reaches and any(map(_is_autoscaler, question.references)):
         missing_pods = reaches[0].maximum - reaches[0].running
         target_sets = max(math.ceil(missing_pods / sources[0].pods_per_set), 0)
-    target_result, additions = None, list[AddNode]()
+    target_result = None
+    additions = list[AddNode]()
     if target_sets is not None:
         current_sets = filled.fill_result.sets
         missing_nodes = None

@@ -234,7 +234,8 @@ def _grouped_by_root(found: Sequence[FoundRisk]) -> list[FoundRisk]:
 
 
 def _risk_report(risk: FoundRisk, risks: ClusterRisks, question: CheckQuestion, observer: Observer) -> WorkloadRisk:
-    workload, worst = named(risk.workload), risk.impacts[0]
+    workload = named(risk.workload)
+    worst = risk.impacts[0]
     ranks = question.baseline.worst_ranks if question.baseline else {}
     earlier_rank = ranks.get((workload, risk.event), ranks.get((named(risks.former_key(risk.workload)), risk.event)))
     return WorkloadRisk(

@@ -185,7 +185,8 @@ class Cluster(Struct, frozen=True, dict=True):
         given_settings: WrittenScheduler | None = None
         newest_kubelet_version: str | None = None
         scheduler_settings = scheduler if isinstance(scheduler, WrittenScheduler) else WrittenScheduler()
-        headers, platform = loaded.headers, get_platform(scheduler_settings.platform)
+        headers = loaded.headers
+        platform = get_platform(scheduler_settings.platform)
         if platform == UNDETECTED:
             platform = detect_platform(loaded.objects, running_version(loaded) or "")
         if not isinstance(scheduler, SchedulerConfiguration):

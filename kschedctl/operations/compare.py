@@ -124,7 +124,8 @@ class _ComparisonSide:
         prepared = PreparedSimulation.read(cluster, replace(question, changes=changes), BytesIO(stdin), observer)
         if question.anew:
             prepared = replace(prepared, cluster=cluster.with_objects(with_pods_unbound(cluster.objects)))
-        self.prepared, self._observer = prepared, observer
+        self.prepared = prepared
+        self._observer = observer
 
     def run(self, pod_counting_spec: SimulationSpec, pods_to_explain: frozenset[str] = frozenset()) -> ComparedSide:
         """Simulate this side, counting pods as that plan does, and explain the pods named in `pods_to_explain`."""

@@ -211,7 +211,8 @@ def _workloads_on_one_node(result: ConsolidationResult) -> list[str]:
     """Return the workloads that the removals gather on one node, the largest first."""
     if not result.drains:
         return []
-    before, after = result.simulation.api_state, result.drains[-1].api_state
+    before = result.simulation.api_state
+    after = result.drains[-1].api_state
     moved = {before.workload_of(each.pod) for removal in result.removals for each in removal.evicted_pods}
     counts = {}
     for key in sorted(moved):

@@ -161,7 +161,8 @@ def drain(
         scale_down = with_records(checks, cluster.session, is_changed=is_changed)
         report = replace(report, scale_down=scale_down_reports(scale_down))
     fixes = order_fixes(repeated, result, prepared.release, report.verdict)
-    report, scale_up = replace(report, fixes=fixes), None
+    report = replace(report, fixes=fixes)
+    scale_up = None
     if result.pending and result.session.has_autoscaler:
         from kschedctl.operations.autoscaler_preview import with_autoscaler_preview
 

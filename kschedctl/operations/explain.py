@@ -184,7 +184,8 @@ def explain_request(
     pod = evaluation_request.pod
     if detail_nodes is None and isinstance(pod, PodRecord) and is_not_started(pod.pod):
         return explain_bound(evaluation_request.cluster, [pod])[0]
-    kueue, scale_up = evaluation_request.kueue_decision(), evaluation_request.simulate_scale_up()
+    kueue = evaluation_request.kueue_decision()
+    scale_up = evaluation_request.simulate_scale_up()
     with scale_up.new_nodes_applied() if scale_up else nullcontext():
         report, found = _explain(
             evaluation_request, fix_costs, detail_nodes, scale_up, with_node_capacities=with_node_capacities
@@ -251,7 +252,8 @@ def _with_cause(
     from kschedctl.causes.facts import PodFacts
     from kschedctl.reports.explain.blocked_rollout import predecessors_report
 
-    cluster, source = request.cluster, pod.pod.source
+    cluster = request.cluster
+    source = pod.pod.source
     is_pending = isinstance(request.pod, PodRecord) and not request.pod.pod.node_name
     unscheduled = scale_up.preview.unscheduled if scale_up and scale_up.preview else ()
     facts = PodFacts(

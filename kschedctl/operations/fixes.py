@@ -129,7 +129,9 @@ class Advice:
         review_cycles: int = 0,
         base: ManifestSet | None = None,
     ) -> None:
-        self._prepared, self._first, self._part = prepared, first, FailedPart(main)
+        self._prepared = prepared
+        self._first = first
+        self._part = FailedPart(main)
         cluster = prepared.cluster
         question = whole_question(cluster, prepared.release, options, first, main, review or self._review, base)
         self._trials = Trials(replace(question, review_cycles=review_cycles), len(first.tasks), first)
@@ -143,7 +145,8 @@ class Advice:
     def _review(self, result: SimulationResult, inputs: TrialInputs) -> Review:
         if not result.succeeds:
             return Review([self._part])
-        cluster, settled = self._prepared.cluster, replace(self._prepared, release=inputs.release).settled(result)
+        cluster = self._prepared.cluster
+        settled = replace(self._prepared, release=inputs.release).settled(result)
         return review_of_checks([*cluster.summary.caveats, *cluster.caveats(settled)])
 
     @best_effort
@@ -160,7 +163,8 @@ class Advice:
         """Add fixes to the first few groups of pending pods. `scale_up` is a preview of what the autoscalers do."""
         cycles = _CYCLES_IF_FIXED if self._best and self._best.is_complete else _CYCLES_FOR_WORKLOADS
         self._trials.allow(cycles if self._can_ask else 0)
-        first, pending = self._first, {pod.name: pod for pod in self._first.tasks if pod.pending}
+        first = self._first
+        pending = {pod.name: pod for pod in self._first.tasks if pod.pending}
         is_large = first.session.cluster.nodes.count > _MAX_SMALL_CLUSTER_NODES
         count = (
             1 if len(first.tasks) > _MAX_PODS_FOR_SEVERAL else _MAX_WORKLOADS_IF_LARGE if is_large else _MAX_WORKLOADS

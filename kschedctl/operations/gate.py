@@ -165,7 +165,8 @@ def _with_modes(
     scenario: Scenario, fail_mode: FailMode | None, rollout: RolloutMode | None, namespace: str | None
 ) -> Scenario:
     """Apply the caller's settings to a scenario's own changes and expectations."""
-    context, expectations = scenario.context, scenario.expectations
+    context = scenario.context
+    expectations = scenario.expectations
     context = replace(context, rollout=RolloutMode(rollout or context.rollout), namespace=namespace)
     if fail_mode is not None:
         fail_mode = FailMode(fail_mode)
@@ -240,7 +241,8 @@ def _run_scenario(
     if scenario.base and not scenario.manifests:
         raise UsageError("base requires manifests", place=scenario.locate_field("base"), hint="Pass them with -f.")
     revisions = read_revisions(scenario, cluster, question.changes, stdin_stream.reopen, observer)
-    release, base = revisions.release, revisions.base
+    release = revisions.release
+    base = revisions.base
     base_error = "" if revisions.base_error is None else error_text(revisions.base_error)
     if base is not None:
         release = with_unchanged_resources(base, release, cluster.objects)

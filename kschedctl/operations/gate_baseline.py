@@ -77,7 +77,8 @@ class Baseline(Struct, frozen=True, dict=True):
 
     def inputs(self, manifests: ManifestSet) -> ScenarioInputs:
         """Return what it takes to simulate the scenario with these manifests."""
-        options, spec = scheduling_options(self.cluster, self.question), simulation_spec(self.question, manifests)
+        options = scheduling_options(self.cluster, self.question)
+        spec = simulation_spec(self.question, manifests)
         return ScenarioInputs(self.cluster.session, options, spec)
 
     def check(self, result: SimulationResult) -> tuple[list[ExpectationResult], Impact | None]:
@@ -114,13 +115,16 @@ class Baseline(Struct, frozen=True, dict=True):
         caveats = [caveat for caveat in caveats if caveat.blocks or caveat.is_open]
         if self.base is None or self._context is None or not caveats:
             return []
-        cluster_input, result = self.cluster.input, self._context.result
+        cluster_input = self.cluster.input
+        result = self._context.result
         outcomes = [outcome for outcomes in self._results_by_rule.values() for outcome in outcomes]
         scenario = CheckedScenario(cluster_input, result, self.expectations, outcomes)
         premises = [*self.cluster.summary.caveats, *self.cluster.caveats(scenario)]
         base_caveats = [*premises, *self._caveats_of_base]
-        identities, base_claims = set(map(_identity, base_caveats)), _claims(*base_caveats)
-        unchanged, changed = unchanged_keys(self.base, self.release), self._changed_keys
+        identities = set(map(_identity, base_caveats))
+        base_claims = _claims(*base_caveats)
+        unchanged = unchanged_keys(self.base, self.release)
+        changed = self._changed_keys
 
         def is_in_base(caveat: Caveat) -> bool:
             # A message may list lines or other objects, which the change moves or removes.

@@ -64,16 +64,16 @@ def read_revisions(
 
     if not scenario.base:
         return Revisions(read(scenario.manifests))
-    release_paths, base_paths = (
-        _present(scenario.manifests, scenario.base),
-        _present(scenario.base, scenario.manifests),
-    )
+    release_paths = _present(scenario.manifests, scenario.base)
+    base_paths = _present(scenario.base, scenario.manifests)
     for path in filter(_is_missing, base_paths):
         hint = "For a new application, pass an empty directory, or the same path in a Git worktree of the base."
         raise InputError("base revision not found", place=Place(file=path), hint=hint)
     # Patches, priorities and dry runs belong to the change.
     plain_cluster = replace(cluster, patches=(), priorities=(), dry_run_client=None)
-    base, base_error, base_problems = None, None, list[tuple[bytes, KschedError]]()
+    base = None
+    base_error = None
+    base_problems = list[tuple[bytes, KschedError]]()
     try:
         base, base_problems = _Files(base_paths, open_stdin, is_base=True).read(
             lambda paths: read_manifests(plain_cluster, paths, namespace=scenario.namespace, observer=SILENT)
@@ -81,7 +81,8 @@ def read_revisions(
         if base_problems and _is_blank(base) and not any(_has_kind(text) for text, _ in base_problems):
             raise base_problems[0][1]  # not a revision with a mistake, but the wrong file
     except KschedError as error:
-        base, base_error = None, problems_of(error)[0]
+        base = None
+        base_error = problems_of(error)[0]
     release, shared = _Files(release_paths, open_stdin, is_base=False).read(read, base_problems if base else ())
     shared_problems = [problem for _, problem in shared]
     raise_all(shared_problems if _is_blank(release) else [])
@@ -92,7 +93,8 @@ class _Files:
     """The files of one revision, from which invalid documents can be removed."""
 
     def __init__(self, paths: Sequence[str], open_stdin: _OpenStdin, *, is_base: bool) -> None:
-        self._is_base, self._paths = is_base, [ResolvedPath(path) for path in paths]
+        self._is_base = is_base
+        self._paths = [ResolvedPath(path) for path in paths]
         for path, resolved in zip(paths, self._paths, strict=True):
             resolved.inputs = resolve(path, open_stdin() if path == STDIN else None, is_cluster=False)
             # A release's file must not be empty, because a failed render leaves such a file.
@@ -102,7 +104,8 @@ class _Files:
         self, read: Callable[[Sequence[str]], ManifestSet], known: Sequence[tuple[bytes, KschedError]] = ()
     ) -> tuple[ManifestSet, list[tuple[bytes, KschedError]]]:
         """Return the manifests, and the text and problem of each skipped document. A release skips only `known`."""
-        known_texts, known_messages = {text for text, _ in known}, {problem.message for _, problem in known}
+        known_texts = {text for text, _ in known}
+        known_messages = {problem.message for _, problem in known}
         skipped: list[tuple[bytes, KschedError]] = []
         while True:  # each stage of validation runs only once the earlier ones pass
             try:
@@ -120,7 +123,8 @@ class _Files:
                         if (self._is_base or is_known) and problem.hint not in RENDER_HINTS and text:
                             lines = (repaired or b"") + b"\n" * content[span].count(b"\n")
                             content = content[: span.start] + lines + content[span.stop :]
-                            inputs.files[index], inputs.is_single_file = Input.from_bytes(file.name, content), False
+                            inputs.files[index] = Input.from_bytes(file.name, content)
+                            inputs.is_single_file = False
                             skipped.append((text, problem))
             raise_all(problems if len(skipped) == count else [])
 
@@ -131,7 +135,8 @@ def _invalid_documents(file: Input, problems: Sequence[KschedError]) -> list[tup
         (each.place.line or 0, each) for each in problems if each.place and each.place.file == file.display_name
     ]
     content = bytes(file.read()) if located else b""
-    parts, problem_by_span = list(split_parts(content)), dict[tuple[int, int], KschedError]()
+    parts = list(split_parts(content))
+    problem_by_span = dict[tuple[int, int], KschedError]()
     for line, problem in located:
         earlier = [(start, end) for start, end, first_line in parts if first_line <= line]
         problem_by_span.setdefault(earlier[-1] if earlier else (0, len(content)), problem)

@@ -42,7 +42,8 @@ def repository_sources(
         return []
 
     def source_of(place: SourcePlace) -> Place | None:
-        obj, line = objects.get((place.file, place.document)), place.line or 1
+        obj = objects.get((place.file, place.document))
+        line = place.line or 1
         kind, _, name = user_facing_key(obj) if obj else ("", "", "")
         line_text = b"".join(lines_of(place.file or "")[line - 1 : line]).decode(errors="replace")
         return repository.source_of(Place(place.file, template=place.template), kind, name, line_text)

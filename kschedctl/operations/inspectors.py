@@ -60,7 +60,8 @@ def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, s
     definitions = Definitions(ManifestSet(), Store(cluster.objects), admission=admission)
 
     def inspect_and_suggest(decision: Decision) -> object:
-        inspection, pod = inspect_decision(decision), decision.pod
+        inspection = inspect_decision(decision)
+        pod = decision.pod
         is_fixable = decision.outcome is Outcome.UNSCHEDULABLE and not decision.group and pod.pod.source
         if not is_fixable or next(searches, None) is None:
             return inspection
@@ -87,10 +88,12 @@ def add_causes(result: SimulationResult, cluster: Cluster, preview: Sequence[Tra
 
     `preview` are those that stay so with autoscaling, if the simulation had none.
     """
-    refusals, api_state = {pod.workload: pod.no_scale_up_reasons for pod in preview}, result.api_state
+    refusals = {pod.workload: pod.no_scale_up_reasons for pod in preview}
+    api_state = result.api_state
     _add_scheduler_refusals(result, cluster)
     for index, (pod, *others) in enumerate(unschedulable_groups(result)):
-        inspection, pool_reasons = pod.inspected, refusals.get(pod.workload, pod.no_scale_up_reasons)
+        inspection = pod.inspected
+        pool_reasons = refusals.get(pod.workload, pod.no_scale_up_reasons)
         if index >= _MAX_TRACED or pod.record is None:
             cause = with_pool_reasons(inspection.find_symptom(), pool_reasons) if preview else None
         else:

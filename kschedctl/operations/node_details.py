@@ -98,7 +98,8 @@ def _fixes_for_node(
     from kschedctl.causes.steps.context import as_unbound_pod
     from kschedctl.operations.pod_fixes import candidates_for
 
-    session, row = request.cluster.session, decision.cluster.nodes.row_of[node_name]
+    session = request.cluster.session
+    row = decision.cluster.nodes.row_of[node_name]
     feasible_rows = [] if decision.feasible is None else decision.feasible.tolist()
     if row in feasible_rows:
         fixes = preferences_for_node(session, request.pod, row, _higher_ranked_rows(decision, row))

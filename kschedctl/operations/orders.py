@@ -40,7 +40,8 @@ def repeat_question(
         return RepeatedQuestion()
     run_first = partial(question.run, session, options, replace(spec, measures_slack=True, record_events=False))
     first = first or (None if question.passed else run_first())
-    comparison, repeated = compare_orders(question, session, options, spec, first), RepeatedQuestion()
+    comparison = compare_orders(question, session, options, spec, first)
+    repeated = RepeatedQuestion()
     if comparison is not None:
         release = ManifestSet(tuple(spec.manifests))
         fixes = _fixes_for_all_orders(comparison, session, options, spec, first or run_first(), release)

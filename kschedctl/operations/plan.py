@@ -122,7 +122,8 @@ def _plan(
     cluster = prepared.cluster
     spec = prepared.plan(manifests=sorted(prepared.release.objects, key=lambda obj: not isinstance(obj, DaemonSet)))
     spec = replace(spec, measures_slack=cluster.options.orders != 1)
-    inspect, first_results = Inspector(keep_node_results=False).inspect, []
+    inspect = Inspector(keep_node_results=False).inspect
+    first_results = []
     # A node type may copy a node that a change adds.
     nodes = build_api_state(cluster.objects, spec).nodes
     if type_file is not None:
@@ -211,7 +212,8 @@ def _repeats(
     prepared: PreparedSimulation, planned: SimulationResult, failure_tolerance: FailureTolerance
 ) -> Iterator[RepeatedQuestion]:
     """Try the planned cluster in other orders. The cheapest plan is tight by design."""
-    session, options = prepared.cluster.session, prepared.scheduling
+    session = prepared.cluster.session
+    options = prepared.scheduling
     if not can_repeat(session, options, planned.spec):
         return
     survived: list[FatalFailure] = []

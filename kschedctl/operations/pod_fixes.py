@@ -122,9 +122,11 @@ class _Asked(Struct, frozen=True, dict=True):
 
     def spec(self, store: Store) -> SimulationSpec:
         """Let controllers continue their work, add the additional replicas, and recreate the running pods."""
-        resumed, changes = list(self.refused), list[Change]()
+        resumed = list(self.refused)
+        changes = list[Change]()
         for request in self.requests:
-            pod, workload = request.pod, request.workload
+            pod = request.pod
+            workload = request.workload
             if isinstance(pod, PodRecord) and pod.pod.source:
                 resumed += [key for key in [store.workload_of(pod.pod.source)] if key.kind in _ROLLOUT_KINDS]
                 is_replaced = pod.pod.node_name and is_recreated(pod.pod)
@@ -153,7 +155,8 @@ class _Asked(Struct, frozen=True, dict=True):
 
     def _fit_beside_old_pods(self, inputs: TrialInputs) -> Iterator[bool]:
         """Try one new pod of each updated Deployment as the command does: before a rollout removes any old one."""
-        manifests, store = inputs.spec.manifests, self.cluster.records.store
+        manifests = inputs.spec.manifests
+        store = self.cluster.records.store
         others = [each for each in manifests if not isinstance(each, (Pod, *WORKLOAD_TYPES))]
         for each in manifests:
             if isinstance(each, Deployment) and store.descendant_pods(workload_key(each)):
@@ -183,7 +186,8 @@ def fixes_for_pod(
 ) -> list[Fix]:
     """Return the fixes for a pod without a node. `scale_up` is a preview of what the autoscalers do."""
     blockers = [each for each in report.cluster.caveats if each.blocks]
-    session, candidates = request.cluster.session, replace(candidates_for(request), limits=limits, costs=costs)
+    session = request.cluster.session
+    candidates = replace(candidates_for(request), limits=limits, costs=costs)
     is_running = isinstance(request.pod, PodRecord) and request.pod.pod.node_name
     if waits_for_group(session, request.pod) and not is_running:
         blocked = candidates.for_group(session, request.pod, request.gang_candidates)
@@ -204,7 +208,8 @@ def _confirmed(
     blockers: Sequence[Caveat],
     mismatches: Sequence[Mismatch] = (),
 ) -> list[Fix]:
-    cluster, definitions = request.loaded_cluster, candidates.definitions
+    cluster = request.loaded_cluster
+    definitions = candidates.definitions
     asked = _Asked(cluster, [replace(request, equivalent_pods=())])
     question = WholeQuestion(
         session=cluster.session,
@@ -239,7 +244,8 @@ def _confirmed(
 def _pod_count(request: PodEvaluationRequest, blocked: PodToFix) -> int:
     """Estimate how many pods a trial schedules. Setting up four nodes is as much work as one."""
     session = request.cluster.session
-    workload, nodes = session.cluster.objects.ownership.workload(blocked.workload), session.cluster.nodes.count
+    workload = session.cluster.objects.ownership.workload(blocked.workload)
+    nodes = session.cluster.nodes.count
     replicas = nodes if blocked.workload.kind == "DaemonSet" else (workload and replica_count(workload)) or 1
     return max(replicas, 1 + len(request.equivalent_pods), len(request.gang_candidates)) + nodes // 4
 
@@ -253,11 +259,13 @@ def fixes_for_all(
     pod_count = sum(1 + len(request.equivalent_pods) for request in requests)
     if not cluster.options.fixes or cluster.session.scheduler.transport:
         return []
-    asked, options = _Asked(cluster, requests, refused), trial_options(cluster.options)
+    asked = _Asked(cluster, requests, refused)
+    options = trial_options(cluster.options)
     if pod_count + len(asked.rivals) > _MAX_PODS_TO_SIMULATE:
         return []
     with candidate_errors():
-        spec, make_inspector = asked.spec(cluster.records.store), inspector(cluster, head_of(cluster))
+        spec = asked.spec(cluster.records.store)
+        make_inspector = inspector(cluster, head_of(cluster))
         first = simulate(cluster.session, options, spec, inspector=make_inspector)
         add_causes(first, cluster)
         if cluster.earlier is not None:

@@ -162,7 +162,8 @@ class PodEvaluationRequest(Struct, frozen=True):
             scale_up.new_nodes_applied() if scale_up else nullcontext(),
             evaluate_pod(self.cluster.session, self.pod, self.gang_candidates) as decision,
         ):
-            name, pod_count = self.pod.full_name, 1 + len(self.equivalent_pods)
+            name = self.pod.full_name
+            pod_count = 1 + len(self.equivalent_pods)
             if isinstance(decision, AdmissionRejection):
                 return summarize_invalid_pod(name, pod_count)
             return summarize_decision(decision, name, pod_count)

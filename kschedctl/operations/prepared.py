@@ -39,7 +39,9 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
         cls, cluster: Cluster, options: SimulationOptions, stdin: BinaryIO | None = None, observer: Observer = SILENT
     ) -> PreparedSimulation:
         """Read the manifests. See `read_manifests` for the errors."""
-        paths, namespace, changes = options.manifests, options.namespace, options.changes
+        paths = options.manifests
+        namespace = options.namespace
+        changes = options.changes
         release = read_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer, changes=changes)
         return cls(cluster, options, release)
 

@@ -78,7 +78,8 @@ def _workload_decision(admission: QueueAdmission, workload: WorkloadInfo, reason
 
 def waiting_workloads(cluster: Cluster, namespace: str | None, only: WorkloadKey | None) -> Iterator[WaitingWorkload]:
     """Yield the Workloads that wait and have no pods yet, and the suspended Jobs in queues that have no Workload."""
-    session, objects = cluster.session, cluster.session.cluster.objects
+    session = cluster.session
+    objects = cluster.session.cluster.objects
     store = cluster.records.store
 
     def is_selected(key: WorkloadKey) -> bool:
@@ -112,7 +113,8 @@ def waiting_workloads(cluster: Cluster, namespace: str | None, only: WorkloadKey
             text_reason = replace(reason, text=cause_text(reason))
             yield WaitingWorkload(key, _job_size(cluster, key), text_reason, _decision(cluster, admission, pod))
     for workload in filter(None, workloads):
-        key, pod_count = owner_key(workload.source), sum(pod_set.count for pod_set in workload.pod_sets)
+        key = owner_key(workload.source)
+        pod_count = sum(pod_set.count for pod_set in workload.pod_sets)
         findings = tuple(admission_findings(admission, features, [workload]))
         if (hold_reason := admission.hold_reason(workload)) is None:
             text = f"it is still suspended, although it fits the quota of ClusterQueue {workload.cluster_queue}"
@@ -134,7 +136,8 @@ def _without_queues(
     """Quote the Workloads' statuses, because the input lacks what a simulation needs."""
     unknown_text = "it waits for Kueue, and the input lacks its queues"
     for source in sources:
-        status, queue = recorded_status(source), WorkloadKey("LocalQueue", source.namespace, source.spec.queue_name)
+        status = recorded_status(source)
+        queue = WorkloadKey("LocalQueue", source.namespace, source.spec.queue_name)
         reason = BlockReason(Stage.HOLD, RECORDED_WAIT, queue, f"{queue}: {status}" if status else unknown_text)
         pod_count = sum(pod_set.count for pod_set in source.spec.pod_sets)
         yield WaitingWorkload(owner_key(source), pod_count, reason, is_certain=bool(status))

@@ -74,7 +74,9 @@ class Diagnoser:
     """
 
     def __init__(self, cluster: Cluster, refusals: Mapping[WorkloadKey, Caveat], *, diagnoses: bool = True) -> None:
-        self._cluster, self.refusals, self.caveats = cluster, refusals, list[Caveat]()
+        self._cluster = cluster
+        self.refusals = refusals
+        self.caveats = list[Caveat]()
         self._inspector = Inspector(keep_node_results=bool(cluster.gaps))
         self._diagnoses_left = _MAX_DIAGNOSES * diagnoses
         self._entries: dict[Hashable, BlockedWorkload | None] = {}

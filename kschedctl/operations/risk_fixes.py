@@ -50,14 +50,16 @@ _NEW_PODS: Final = FailedPart(Question(), lambda pod: not pod.was_pending)
 def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix]:
     """Return the fixes with which the workloads of a group no longer have its cause, in any of its events."""
     group = sorted(group, key=lambda risk: list(RiskEvent).index(risk.event))
-    event, code = group[0].event, group[0].blocked.cause.code
+    event = group[0].event
+    code = group[0].blocked.cause.code
     if isinstance(cause := group[0].blocked.cause, ReplicasTogether):
         return _spread_fixes(risks, group, cause.topology_key)
     if not group[0].is_fixable or group[0].cycles * MIN_RUNS > MAX_CYCLES:
         return []
     if event is RiskEvent.ZONE_LOSS and code == CauseCode.VOLUME_TOPOLOGY:
         return []  # only giving up the data would help
-    cluster, keys = risks.cluster, {risk.workload for risk in group}
+    cluster = risks.cluster
+    keys = {risk.workload for risk in group}
     if event is RiskEvent.NOW and not group[0].cycles:  # the cluster has recorded a refusal
         return fixes_for_all(cluster, (), sorted(keys))
     prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
@@ -149,10 +151,12 @@ def _spread_step(deployment: Deployment, topology_key: str) -> ChangeStep:
         "labelSelector": to_builtins(deployment.spec.selector),
         "matchLabelKeys": [HASH_LABEL],
     }
-    key, path = workload_key(deployment), "/spec/template/spec/topologySpreadConstraints"
+    key = workload_key(deployment)
+    path = "/spec/template/spec/topologySpreadConstraints"
     has_others = bool(deployment.spec.template.spec.topology_spread_constraints)
     operation = {"op": "add", "path": path + "/-" * has_others, "value": constraint if has_others else [constraint]}
-    text, patch = f"Add a topology spread constraint on {topology_key}", JsonPatch(Reference(*key).path, (operation,))
+    text = f"Add a topology spread constraint on {topology_key}"
+    patch = JsonPatch(Reference(*key).path, (operation,))
     return ChangeStep(
         FixKind.SPREAD_ADD, text, changes=(patch,), subject=str(key), workloads=frozenset([key]), places=(str(key),)
     )

@@ -133,7 +133,10 @@ class ClusterRisks:
         self._suspects = suspects
         self._fail_on = fail_on
         self._assumes_mode_for = assumes_mode_for
-        self.cluster, self.settled, self.fail_mode, self._is_review = cluster, settled, fail_mode, is_review
+        self.cluster = cluster
+        self.settled = settled
+        self.fail_mode = fail_mode
+        self._is_review = is_review
         self._store = store = settled.api_state
         pods = pods_by_workload(store)
         self.pods = {key: pods[key] for key in pods if selects(key, self._objects(key, pods[key]))}

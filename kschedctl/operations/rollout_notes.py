@@ -54,7 +54,8 @@ def _uneven_spread_notes(
         return []
     manifests = with_spread_per_revision(spec.manifests, [spread.workload for spread in violated_spreads])
     fixed_manifests = [fixed for fixed, original in zip(manifests, spec.manifests, strict=True) if fixed != original]
-    evenly_spread, verification_text = set[tuple[WorkloadKey, str]](), "verified"
+    evenly_spread = set[tuple[WorkloadKey, str]]()
+    verification_text = "verified"
     if fixed_manifests and (len(result.tasks) <= _MAX_PODS_TO_RESIMULATE or spec.replay is not None):
         evenly_spread = _evenly_spread(run_plan(cluster.session, options, replace(spec, manifests=manifests)))
     elif fixed_manifests:

@@ -28,7 +28,9 @@ class PodScaleUp:
 
     def __init__(self, cluster: Cluster, pod: Pod | PodRecord, gang_candidates: Sequence[Pod]) -> None:
         session = cluster.session
-        self._cluster, self._session, self._counts_new_nodes = cluster, session, session.autoscaling.enabled
+        self._cluster = cluster
+        self._session = session
+        self._counts_new_nodes = session.autoscaling.enabled
         with evaluate_pod(session, pod, gang_candidates) as decision:
             outcome = Outcome.INVALID if isinstance(decision, AdmissionRejection) else decision.outcome
             # kube-scheduler nominates a node before an autoscaler acts, so only the victims can get new nodes.

@@ -47,7 +47,9 @@ def scenario_advice(
 
     `first`, `outcomes` and `blockers` are the scenario's results.
     """
-    cluster, expectations, main = baseline.cluster, baseline.expectations, Question()
+    cluster = baseline.cluster
+    expectations = baseline.expectations
+    main = Question()
     prepared = PreparedSimulation(cluster, baseline.question, baseline.release)
     # A blocker that these checks do not find comes from elsewhere, so no trial can show that it is gone.
     rechecked = {each.code for each in cluster.caveats(prepared.settled(first))} if blockers else set()

@@ -30,7 +30,8 @@ def repeat_scenario(
 
     `first` and `outcomes` are the results in the order of the input. See `Question` for `is_one_of_many`.
     """
-    session, options = inputs.base_session, inputs.options
+    session = inputs.base_session
+    options = inputs.options
     # Expectations that run many trials or a search would take too long to repeat as a whole.
     direct_expectations = replace(
         expectations,

@@ -84,8 +84,11 @@ class _DryRun:
         namespace: str,
         changes: Sequence[Change],
     ) -> None:
-        self._manifests, self._client, self._namespace = manifests, client, namespace
-        self._cluster_objects, self._release = cluster_objects, Release(manifests.objects, cluster_objects)
+        self._manifests = manifests
+        self._client = client
+        self._namespace = namespace
+        self._cluster_objects = cluster_objects
+        self._release = Release(manifests.objects, cluster_objects)
         self._unapplied_ids = {id(obj) for obj in self._release.skipped}
         self._recreated_ids = set(map(id, deleted_manifests(manifests.objects, changes).values()))
         self.changed: dict[ObjectName, None] = {}
@@ -122,8 +125,10 @@ class _DryRun:
         return [self._manifests.objects[index] for index in document.object_indexes]
 
     def _send_manifest(self, document: ManifestDocument) -> tuple[ObjectName, Reply | None]:
-        data, objects = document.data, self._objects_of(document)
-        kind, written = data["kind"], Field("", data)["metadata"]
+        data = document.data
+        objects = self._objects_of(document)
+        kind = data["kind"]
+        written = Field("", data)["metadata"]
         typed = objects[0] if objects and objects[0].kind == kind and not embedded_template_path(objects[0]) else None
         resource = self._client.resource(data["apiVersion"], kind)
         is_namespaced = isinstance(resource, Reply) or resource.get("namespaced")
@@ -160,7 +165,8 @@ class _DryRun:
         pod = obj if isinstance(obj, Pod) else next(iter(expansion.pods if expansion else ()), None)
         if pod is None or not isinstance(spec, ManifestPodSpec):
             return obj
-        reply, is_embedded = Reply(0), embedded_template_path(obj) is not None
+        reply = Reply(0)
+        is_embedded = embedded_template_path(obj) is not None
         if stale := next(self._changes_to_admission(pod), None):
             answer = DryRunAnswer(DryRunOutcome.SKIPPED, depends_on(stale.kind, stale.name))
         else:
@@ -176,7 +182,8 @@ class _DryRun:
         try:
             returned = reply.stored and reduce_object(decode(reply.stored, Pod))
         except SchemaMismatchError:
-            returned, answer = None, DryRunAnswer(DryRunOutcome.FAILED, "the response is not a pod")
+            returned = None
+            answer = DryRunAnswer(DryRunOutcome.FAILED, "the response is not a pod")
         name = ObjectName(*workload_key(obj))
         self.pod_answers[name] = answer if returned else replace(answer, place=self._manifests.source_locations[index])
         if not returned:
@@ -195,7 +202,8 @@ class _DryRun:
 def _pod_body(pod: Pod, written_spec: ManifestPodSpec, stored_template: Document | None) -> Document:
     """Build a pod from its template and from what its controller adds."""
     template = Field("", stored_template or written_spec.written)
-    spec, own_metadata = dict(template["spec"].value or {}), msgspec.to_builtins(pod.metadata)
+    spec = dict(template["spec"].value or {})
+    own_metadata = msgspec.to_builtins(pod.metadata)
     own_spec, template_spec = (msgspec.to_builtins(without_manifest(typed)) for typed in (pod.spec, written_spec))
     for key, value in own_spec.items():
         if key == "volumes":

@@ -69,7 +69,8 @@ def explain_missing_first(
 ) -> Iterator[Explanation]:
     """Explain each request. For a workload in the cluster, first explain the pods that it already lacks."""
     for request in requests:
-        is_refused, notes = False, list[str]()
+        is_refused = False
+        notes = list[str]()
         if (workload := request.workload) is not None and request.base_cluster is not None:
             key = WorkloadKey(workload.kind, workload.namespace, workload.name)
             stuck = StuckWorkloads(request.base_cluster, None, key)
@@ -155,7 +156,9 @@ class StuckWorkloads:
     """The pods that a cluster lacks, optionally only in one namespace or of one workload."""
 
     def __init__(self, cluster: Cluster, namespace: str | None = None, workload: WorkloadKey | None = None) -> None:
-        self.cluster, self.namespace, self._workload = cluster, namespace, workload
+        self.cluster = cluster
+        self.namespace = namespace
+        self._workload = workload
         self._records: Records = cluster.records
         self._fixes_by_rivals: dict[tuple[WorkloadKey, ...], list[Fix]] = {}
         self._fixes_by_workload: dict[WorkloadKey, list[FixReport]] = {}
@@ -183,10 +186,12 @@ class StuckWorkloads:
     @cached_property
     def reports(self) -> list[Explanation]:
         """The reports on everything but unscheduled pods: first the shortfalls, then the bound Pending pods."""
-        cluster, records = self.cluster, self._records
+        cluster = self.cluster
+        records = self._records
         bound_pods = [pod for pod in cluster.session.loaded_pods if is_not_started(pod.pod) and self._is_selected(pod)]
         bound_names = {pod.full_name for pod in bound_pods}
-        shortfall_by_pod, groups = {}, dict[object, list[Shortfall]]()
+        shortfall_by_pod = {}
+        groups = dict[object, list[Shortfall]]()
         queued = self._queued_workloads()
         queued_keys = {workload.key for workload in queued}
         for shortfall in self._shortfalls:
@@ -295,7 +300,8 @@ class StuckWorkloads:
         refusals = ((rival.record.message if rival.record else rival.reason.text, rival.count) for rival in rivals)
         increases = recorded_increases(shortfalls[0].record.message, workload.namespace, refusals)
         remedies = self._search_fixes(workload, [each.workload for each in rivals])
-        store, remark = self._records.store, ""
+        store = self._records.store
+        remark = ""
         if (owner := store.ownership.workload(workload)) is not None:
             limit_ranges = [each for each in store.all(LimitRange) if each.namespace == workload.namespace]
             remark = defaults_remark(increases, pod_template(owner).spec, limit_ranges)
@@ -311,7 +317,8 @@ class StuckWorkloads:
         from kschedctl.reports.compat_keys import remedy_reports
         from kschedctl.reports.suggest.build import fix_report
 
-        found, keys = self._fixes_by_rivals, tuple(dict.fromkeys(rivals))
+        found = self._fixes_by_rivals
+        keys = tuple(dict.fromkeys(rivals))
         if keys not in found:
             found[keys] = fixes_for_all(self.cluster, (), keys) if len(found) < _MAX_REFUSAL_SEARCHES else []
         self._fixes_by_workload[workload] = [fix_report(fix) for fix in found[keys] if workload not in fix.remaining]
@@ -328,8 +335,10 @@ class StuckWorkloads:
                     yield resource, requested, largest
 
     def _explanation(self, shortfalls: Sequence[Shortfall]) -> Explanation:
-        cluster, shortfall = self.cluster, shortfalls[0]
-        summary, workload = cluster.summary, shortfall.workload
+        cluster = self.cluster
+        shortfall = shortfalls[0]
+        summary = cluster.summary
+        workload = shortfall.workload
         if not shortfall.is_certain:
             finding = WORKLOAD_WAITING.finding(f"{workload} lacks pods: {shortfall.reason.text}", [workload])
             summary = with_caveats(summary, caveat_of(finding, cluster.allowed_caveats))
@@ -382,16 +391,19 @@ class StuckWorkloads:
         pod_reports = reports[: len(self.pending)] or [
             explain_request(request, None, with_node_capacities=False).outline() for request in self.pending
         ]
-        overview, summary = overview_of(self.pending), self.cluster.summary
+        overview = overview_of(self.pending)
+        summary = self.cluster.summary
         shortfalls = [report for report in self.reports if report.shortfall is not None]
         is_certain = any(report.simulated_answer() == "no" for report in (*pod_reports, *shortfalls))
         # A pod that fits is stuck only if the checks say so, and its own report may not be printed.
         caveats = (each for report in pod_reports if report.scheduled for each in report.cluster.caveats)
         summary = with_caveats(summary, *(each for each in caveats if each.may_change_answer and not is_certain))
-        lead_lines, headline = [], pending_headline(overview) if self.pending[1:] else ""
+        lead_lines = []
+        headline = pending_headline(overview) if self.pending[1:] else ""
         if headline:
             if self.cluster.autoscales and (scale_up := self.pending[0].simulate_scale_up()):
-                summary, headline = scale_up.summarize(summary), f"{headline} (with autoscaling)"
+                summary = scale_up.summarize(summary)
+                headline = f"{headline} (with autoscaling)"
             lead_lines = [f"{headline}. {EVALUATED_ALONE_NOTE}", follow_up_command("simulate", summary)]
         if not shortfalls and all(report.scheduled for report in pod_reports):
             document = pending_overview.overview_document(overview, headline, summary)

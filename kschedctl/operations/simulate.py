@@ -129,7 +129,8 @@ def simulate_with_report(
     Set `will_drain` if the caller will drain nodes afterward, to include the caveats for that. Unset `repeats` if
     it has another idea of success, and so compares the orders of events itself.
     """
-    prepared, wants_detail = PreparedSimulation(cluster, question, manifest_set), question.detail
+    prepared = PreparedSimulation(cluster, question, manifest_set)
+    wants_detail = question.detail
     options = scheduling_options(cluster, question)
     spec = simulation_spec(question, manifest_set, stdin)
     spec = replace(spec, count_excess_pods=True, measures_slack=cluster.options.orders != 1)
@@ -157,7 +158,8 @@ def simulate_with_report(
         unevaluated_pods=list(settled_cluster.unevaluated),
     )
     fixes = order_fixes(repeated, result, manifest_set, report.verdict)
-    report, scale_up = replace(report, fixes=fixes), None
+    report = replace(report, fixes=fixes)
+    scale_up = None
     if result.pending and result.session.has_autoscaler:
         from kschedctl.operations.autoscaler_preview import with_autoscaler_preview
 

@@ -79,7 +79,9 @@ def _stream_results(
 ) -> Iterator[Any]:
     # Scattered data is lost with its workers. The result of a task is computed again from the scheduler's copy.
     remote_job = dask_client.submit(copy, pickled_job, key=pickled_job.key)
-    unsubmitted_items, running_futures, finished_futures = iter(work_items), set[Any](), SimpleQueue[Any]()
+    unsubmitted_items = iter(work_items)
+    running_futures = set[Any]()
+    finished_futures = SimpleQueue[Any]()
     last_active_time = monotonic()
     while True:
         for work_item in islice(unsubmitted_items, max_in_flight - len(running_futures)):

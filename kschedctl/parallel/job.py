@@ -47,7 +47,8 @@ class PickledJob:
     ) -> None:
         import cloudpickle
 
-        self.key, self._version = f"kschedctl-{os.urandom(16).hex()}", __version__
+        self.key = f"kschedctl-{os.urandom(16).hex()}"
+        self._version = __version__
         with ExitStack() as exit_stack:
             for module in by_value_modules:
                 cloudpickle.register_pickle_by_value(module)

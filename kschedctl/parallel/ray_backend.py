@@ -88,8 +88,10 @@ def _connect(address: str) -> None:
 
 def _stream_results(pickled_job: PickledJob, work_items: Sequence[object], max_in_flight: int) -> Iterator[Any]:
     # Ray would unpickle a top-level reference for every task, but leaves one in a list alone.
-    remote_task, job_reference = ray.remote(_run_item), [ray.put(pickled_job)]
-    unsubmitted_items, running_tasks = iter(work_items), list[Any]()
+    remote_task = ray.remote(_run_item)
+    job_reference = [ray.put(pickled_job)]
+    unsubmitted_items = iter(work_items)
+    running_tasks = list[Any]()
     while True:
         running_tasks += [
             remote_task.remote(pickled_job.key, job_reference, work_item)

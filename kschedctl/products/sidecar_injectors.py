@@ -55,7 +55,8 @@ def _parse_toggle(settings: Mapping[str, str], toggle_key: str) -> bool | None:
 
 
 def _istio_applies(pod: Pod, namespace: ObjectMeta) -> bool | None:
-    labels, namespace_setting = pod.metadata.labels, _parse_toggle(namespace.labels, _ISTIO_NAMESPACE)
+    labels = pod.metadata.labels
+    namespace_setting = _parse_toggle(namespace.labels, _ISTIO_NAMESPACE)
     pod_setting = _parse_toggle(labels if _ISTIO in labels else pod.metadata.annotations, _ISTIO)
     if pod.spec.host_network or pod_setting is False or namespace_setting is False:
         return False

@@ -171,7 +171,8 @@ class Report(ReportObject, frozen=True, kw_only=True):
     """
 
     def __post_init__(self) -> None:
-        answer, caveats = self.simulated_answer(), self.all_caveats()
+        answer = self.simulated_answer()
+        caveats = self.all_caveats()
         findings = [*(self.failures() if answer == "no" else ()), *caveats]
         if answer == "error":
             findings[:0] = (replace(each, weight="unknown") for each in self.failures())

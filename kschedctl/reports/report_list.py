@@ -37,10 +37,13 @@ class ReportList:
         find_shared_fixes: Callable[[], list[FixReport]] = list,
         caveats: Sequence[Caveat] = (),
     ) -> None:
-        self._reports, self._find_shared_fixes, self._caveats = reports, find_shared_fixes, dict.fromkeys(caveats)
+        self._reports = reports
+        self._find_shared_fixes = find_shared_fixes
+        self._caveats = dict.fromkeys(caveats)
         self._verdicts = Counter[str]("unknown" for each in caveats if each.is_open)
         self._own_fixes = list[FixReport]()
-        self._outcomes, self._blocked = dict[bool, str | None](), dict[NamedObject, Blocked]()
+        self._outcomes = dict[bool, str | None]()
+        self._blocked = dict[NamedObject, Blocked]()
 
     def __iter__(self) -> Iterator[Any]:
         for report in self._reports:

@@ -96,7 +96,8 @@ def _cause_fact(group: Sequence[Problem]) -> Fact:
     first = group[0]
     main, *lines = map(_clipped, first.facts)
     rows = [_merged(same) for same in grouped(group, lambda each: (each.title, *each.cells.values()))]
-    others, table = [each for each in rows[1:] if each.title], None
+    others = [each for each in rows[1:] if each.title]
+    table = None
     essential = [f"at {first.location}"] if first.location else []
     if len(others) == 1 and not others[0].cells:
         pods = f" ({plural(others[0].pods, 'pod')})" if others[0].pods else ""
@@ -133,7 +134,8 @@ def _total_text(group: Sequence[Problem]) -> str:
     requests = [(*each.request, each.pods) for each in group if each.request]
     if len(requests) < len(group) or len({resource for resource, _, _ in requests}) > 1:
         return text
-    resource, amount = requests[0][0], sum(amount * pods for _, amount, pods in requests)
+    resource = requests[0][0]
+    amount = sum(amount * pods for _, amount, pods in requests)
     return f"{text}, which request {format_resource_amount(resource, amount)} {resource}"
 
 

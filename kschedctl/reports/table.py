@@ -153,7 +153,8 @@ class TableBuilder(Generic[Item]):
     """The columns and rows of a table with one row per item. Each column is defined together with its cells."""
 
     def __init__(self, items: Sequence[Item], is_highlighted: Callable[[Item], bool] = lambda _: False) -> None:
-        self._items, self._is_highlighted = items, is_highlighted
+        self._items = items
+        self._is_highlighted = is_highlighted
         self._cell_builders: list[Callable[[Item], Iterable[Cell]]] = []
         self.columns: list[Column] = []
 

@@ -90,7 +90,8 @@ def with_leading_facts(document: ReportDocument, rows: Sequence[tuple[str, str]]
 def blocker_facts(blockers: Sequence[Caveat], max_causes: int | None = _MAX_CAUSES) -> list[tuple[str, str]]:
     """Return the cause and the next step of the first few blockers."""
     blockers = list({caveat.message: caveat for caveat in blockers}.values())
-    shown_blockers, omitted_blockers = blockers[:max_causes], blockers[max_causes or len(blockers) :]
+    shown_blockers = blockers[:max_causes]
+    omitted_blockers = blockers[max_causes or len(blockers) :]
     return [
         *(("cause", caveat.message) for caveat in shown_blockers),
         *([("cause", f"{plural(len(omitted_blockers), 'more blocker')}, see -o json")] if omitted_blockers else []),

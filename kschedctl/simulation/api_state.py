@@ -187,7 +187,8 @@ class ApiState(Store):
 
     def configure(self, session: Session, release: ManifestSet | None = None) -> None:
         """Take the time, the feature gates and admission from a session. Writes need them before it starts."""
-        looked_at, self._gates = session.cluster.looked_at, session.scheduler.configuration.gates
+        looked_at = session.cluster.looked_at
+        self._gates = session.scheduler.configuration.gates
         self.snapshot_time = None if looked_at is None else looked_at / 1e9
         self.instance_types = session.autoscaling.instance_types
         self.admission_inputs = self.admission_inputs or session.admission_inputs.with_release(release)
@@ -251,7 +252,8 @@ class ApiState(Store):
         forked_state.scale_up.unmodeled = self.scale_up.unmodeled  # a verdict may rest on a fork
         forked_state.watch.terminating = dict(self.watch.terminating)
         forked_state._deletions = {key: copy(self._deletions[key]) for key in self.watch.terminating}
-        forked_state.journal, forked_state.uncreated_pods = (self.session.cluster.journal, dict(self.uncreated_pods))
+        forked_state.journal = self.session.cluster.journal
+        forked_state.uncreated_pods = dict(self.uncreated_pods)
         return forked_state
 
     @property
@@ -291,7 +293,8 @@ class ApiState(Store):
             pending_record = None if tracked_pod is None or tracked_pod.placed else tracked_pod.record
             self.watch.pods.append((old_object, new_object, pending_record))  # type: ignore[arg-type]
         elif tracked_pod is not None and isinstance(new_object, Pod):
-            tracked_pod.pod, tracked_pod.record = replace(tracked_pod.pod, spec=new_object.spec), None
+            tracked_pod.pod = replace(tracked_pod.pod, spec=new_object.spec)
+            tracked_pod.record = None
 
     def create(self, obj: TopLevel) -> None:
         """Create an object that pods depend on. An existing PVC keeps its volume."""
@@ -348,7 +351,8 @@ class ApiState(Store):
         if tracked_pod.pod is pod:
             tracked_pod.pod = pod_with_claims
         self._write_journaled(Pod, key, pod_with_claims)
-        self.tracked_by_key[key], self.uncreated_pods[key] = tracked_pod, is_admitted
+        self.tracked_by_key[key] = tracked_pod
+        self.uncreated_pods[key] = is_admitted
         tracked_pod.record = tracked_pod.blocked = None
         self.watch.created.append(tracked_pod)
 
@@ -356,7 +360,8 @@ class ApiState(Store):
         """Have the scheduler try a pod that is already pending."""
         stored_pod = self.get_or_add_pod(pod)
         tracked_pod = TrackedPod(stored_pod, pod_record, self.workload_of(pod), PodOrigin.PENDING, key=pod_key(pod))
-        self.tracked_pods[tracked_pod], self.tracked_by_key[tracked_pod.key] = None, tracked_pod
+        self.tracked_pods[tracked_pod] = None
+        self.tracked_by_key[tracked_pod.key] = tracked_pod
         self.watch.created.append(tracked_pod)
         return tracked_pod
 
@@ -502,7 +507,8 @@ class ApiState(Store):
         self.evictions.append(preempted)
 
     def _create_replacement(self, deletion: Deletion, new_pod: Pod, origin: PodOrigin) -> None:
-        deleted_pod, tracked_pod = deletion.pod, deletion.tracked_pod
+        deleted_pod = deletion.pod
+        tracked_pod = deletion.tracked_pod
         rebuilt_pod = rebuild_from_template(self, self.loaded, new_pod)
         new_pod = rebuilt_pod or new_pod
         if tracked_pod is None:
@@ -558,6 +564,7 @@ class ApiState(Store):
 
 
 def _bound_pods(cluster: ClusterState) -> Iterator[Pod]:
-    node_row_by_pod, node_names = cluster.pods.node, cluster.nodes.names
+    node_row_by_pod = cluster.pods.node
+    node_names = cluster.nodes.names
     for index in np.flatnonzero(node_row_by_pod >= 0).tolist():
         yield running_pod(cluster.pods.records[index].pod, node_names[node_row_by_pod[index]])

@@ -62,7 +62,8 @@ def apply_object(world: ApiState, obj: TopLevel, rollout: RolloutMode = RolloutM
 
 def _updated_volume(world: ApiState, manifest: PersistentVolume, live: PersistentVolume) -> PersistentVolume:
     """Keep the `claimRef.uid` that the controller wrote, as an apply does. A copy of the live PV replaces it."""
-    claim_ref, live_ref = manifest.spec.claim_ref, live.spec.claim_ref
+    claim_ref = manifest.spec.claim_ref
+    live_ref = live.spec.claim_ref
     if live_ref is not None and (live.status.phase == "Bound" or not (claim_ref or live_ref.uid)):
         claim_ref = live_ref
     elif live_ref is not None and live_ref.uid and not (claim_ref and claim_ref.uid):

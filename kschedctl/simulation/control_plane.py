@@ -36,7 +36,8 @@ class Stall(NamedTuple):
 
 def is_untried(records: Records, pod: Pod) -> bool:
     """Return whether a pod has had no scheduling attempt, although nothing keeps it out of the queue."""
-    spec, status = pod.spec, pod.status
+    spec = pod.spec
+    status = pod.status
     if status.phase != "Pending" or spec.node_name or status.conditions or pod.is_terminating:
         return False
     return not (spec.scheduling_gates or spec.resource_claims or spec.pod_group or records.events_of(pod))
@@ -96,7 +97,8 @@ def _stall(
     records: Records, component: str, waiting: dict[WorkloadKey, str | None], problem: str, work: Iterable[str | None]
 ) -> Stall | None:
     """Weigh a component's Lease and the times since which objects are `waiting` against the times of its `work`."""
-    now, leases = records.time.now or 0, {lease.name: lease.spec for lease in records.store.all(Lease)}
+    now = records.time.now or 0
+    leases = {lease.name: lease.spec for lease in records.store.all(Lease)}
     lease = leases.pop(component, None)
     expiry = (epoch_seconds(lease.renew_time) or now) + lease.lease_duration_seconds if lease else now
     if not records.time.is_known or (now - expiry <= RETRY_GRACE and not waiting):

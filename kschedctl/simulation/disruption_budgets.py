@@ -66,7 +66,8 @@ class PdbState(Struct, eq=False):
 
     def blocks_without(self, pod_count: int) -> bool:
         """Return whether it would allow no eviction after a scale-down by some pods, even if all were healthy."""
-        spec, expected_pods = self.source.spec, self.expected_pods - pod_count
+        spec = self.source.spec
+        expected_pods = self.expected_pods - pod_count
         if spec.max_unavailable is not None:
             return not scaled_value(spec.max_unavailable, expected_pods, round_up=True)
         return scaled_value(spec.min_available or 0, expected_pods, round_up=True) >= expected_pods
@@ -128,8 +129,10 @@ class DisruptionBudgets:
 
     def changed(self) -> Collection[PdbState]:
         """Return the PDBs that may decide differently than at the last call."""
-        api_state, last_inputs = self._api_state, self._last_inputs
-        revision, uncreated_pods = api_state.ownership.revision, set(api_state.uncreated_pods)
+        api_state = self._api_state
+        last_inputs = self._last_inputs
+        revision = api_state.ownership.revision
+        uncreated_pods = set(api_state.uncreated_pods)
         self._last_inputs = api_state.watch_pods(), revision, uncreated_pods
         if last_inputs is None or last_inputs[1] != revision or (written_pods := last_inputs[0].read_new()) is None:
             return list(self._pdb_state_by_name.values())
@@ -180,7 +183,9 @@ class DisruptionBudgets:
         if pdb_state in self._synced_pdbs:
             return pdb_state
         self._synced_pdbs.add(pdb_state)
-        api_state, pdb, status = self._api_state, pdb_state.source, pdb_state.source.status
+        api_state = self._api_state
+        pdb = pdb_state.source
+        status = pdb_state.source.status
         pods = _PodCounts.for_selector(api_state, pdb.namespace, pdb_state.selector, api_state.uncreated_pods)
         status_counts = pods.status_counts(api_state, pdb)
         loaded = api_state.loaded
@@ -276,16 +281,20 @@ class _PodCounts:
         if (pod_counts := store.shared_cache.get((namespace, selector))) is None:
             pod_counts = store.shared_cache[namespace, selector] = cls()
         assert isinstance(pod_counts, _PodCounts)
-        pods, counted_pods = store.candidate_pods(namespace, selector), pod_counts._counted_pods
-        uncreated_keys, writes = pods.keys() & uncreated_pods.keys(), pod_counts._writes
+        pods = store.candidate_pods(namespace, selector)
+        counted_pods = pod_counts._counted_pods
+        uncreated_keys = pods.keys() & uncreated_pods.keys()
+        writes = pod_counts._writes
         written_pods = writes.read_new() if writes and writes.log.end - writes.position < len(pods) else None
         if written_pods is None:
             keys = [*pods, *sorted(counted_pods.keys() - pods.keys())]
         else:
             keys = [*map(pod_key, written_pods), *(uncreated_keys ^ pod_counts._uncreated_keys)]
-        pod_counts._uncreated_keys, pod_counts._writes = uncreated_keys, store.watch_pods()
+        pod_counts._uncreated_keys = uncreated_keys
+        pod_counts._writes = store.watch_pods()
         for key in keys:
-            pod, counted = None if key in uncreated_keys else pods.get(key), counted_pods.get(key)
+            pod = None if key in uncreated_keys else pods.get(key)
+            counted = counted_pods.get(key)
             if counted is not None and counted[0] is pod:
                 continue
             if counted is not None:

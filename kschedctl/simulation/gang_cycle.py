@@ -33,7 +33,8 @@ def evaluate_gang_member(session: Session, pod: PodRecord) -> Iterator[Decision]
 
     The caller undoes those placements.
     """
-    cluster, gang_key = session.cluster, workload_gang_key(pod)
+    cluster = session.cluster
+    gang_key = workload_gang_key(pod)
     assert gang_key is not None
     min_count = _min_count(session, gang_key)
     if min_count is None:

@@ -88,7 +88,8 @@ def pending_members(session: Session, pod: PodRecord) -> list[PodRecord]:
     """Return the pending pods of a pod's gang or top-level group, including the pod."""
     if (own_group_key := pod_group_key(pod)) is None:
         return pending_gang_members(session, pod)
-    cluster, members = session.cluster, GroupMembers.for_cluster(session.cluster)
+    cluster = session.cluster
+    members = GroupMembers.for_cluster(session.cluster)
     root_group = group_and_ancestors(cluster, own_group_key)[-1:]
     with cluster.fork():
         members.add_queued_pod(pod)
@@ -137,7 +138,9 @@ def _member_decision(member: MemberDecision, group_decision: GroupDecision) -> D
 
 def summarize_group(decision: GroupDecision) -> GroupSummary:
     """Summarize a group's scheduling attempt."""
-    root_group, node_names, pod_records = (decision.root, decision.cluster.nodes.names, decision.cluster.pods.records)
+    root_group = decision.root
+    node_names = decision.cluster.nodes.names
+    pod_records = decision.cluster.pods.records
     members = GroupMembers.for_cluster(decision.cluster)
     leaf_pod_groups = list(root_group.leaves())
     is_group_waiting = any(verdict.outcome is GroupOutcome.WAITING for verdict in decision.verdicts)

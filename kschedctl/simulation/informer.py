@@ -42,7 +42,8 @@ class Informer:
     """
 
     def __init__(self, api_state: ApiState, session: Session) -> None:
-        self.api_state, self.session = api_state, session
+        self.api_state = api_state
+        self.session = session
         self.pod_creation = PodCreation(api_state, session, self._start_on_node)
         self.run: SchedulerRun | None = None
         self.meter: SlackMeter | None = None
@@ -53,7 +54,8 @@ class Informer:
 
     def sync(self) -> None:
         """Deliver all writes, and create the pods that can be created."""
-        api_state, watch_events = self.api_state, self.api_state.watch
+        api_state = self.api_state
+        watch_events = self.api_state.watch
         while watch_events.objects or watch_events.pods or watch_events.created or watch_events.bound:
             if any(kind is not Node for kind, _ in watch_events.objects):
                 api_state.commit_claims()
@@ -61,8 +63,13 @@ class Informer:
                 (old, api_state.find(kind, key[1], key[0])) for (kind, key), old in watch_events.objects.items()
             ]
             changes = [(old, new) for old, new in versions if old is not new]
-            pods, created_pods, bound_pods = watch_events.pods, watch_events.created, watch_events.bound
-            watch_events.objects, watch_events.pods, watch_events.created, watch_events.bound = {}, [], [], []
+            pods = watch_events.pods
+            created_pods = watch_events.created
+            bound_pods = watch_events.bound
+            watch_events.objects = {}
+            watch_events.pods = []
+            watch_events.created = []
+            watch_events.bound = []
             pods_to_retry = [replica for bound in bound_pods for replica in self.pod_creation.next_replica(bound.pod)]
             self._put_nodes([default_node(new) for _, new in changes if isinstance(new, Node)])
             for old_pod, new_pod, pending_record in pods:
@@ -95,8 +102,10 @@ class Informer:
 
     def find_record(self, pod: Pod) -> PodRecord | None:
         """Return a bound pod from the scheduler's cache, or None if it or its node is not in the cache."""
-        cluster, pod_name = self.session.cluster, pod.metadata.name
-        node_row, pod_records = cluster.nodes.row_of.get(pod.spec.node_name), cluster.pods.records
+        cluster = self.session.cluster
+        pod_name = pod.metadata.name
+        node_row = cluster.nodes.row_of.get(pod.spec.node_name)
+        pod_records = cluster.pods.records
         for pod_id in () if node_row is None else cluster.usage.pods[node_row]:
             if pod_records[pod_id].pod.metadata.name == pod_name and pod_records[pod_id].namespace == pod.namespace:
                 return pod_records[pod_id]
@@ -160,7 +169,8 @@ class Informer:
     def _write_objects(self, object_changes: Sequence[_Change]) -> None:
         if not object_changes:
             return
-        session, api_state = self.session, self.api_state
+        session = self.session
+        api_state = self.api_state
         upserted = [session.admission.admit_object(new) for _, new in object_changes if new is not None]
         deleted = [old for old, new in object_changes if old is not None and new is None]
         quotas = (obj for obj in upserted if isinstance(obj, ResourceQuota))

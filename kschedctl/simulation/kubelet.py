@@ -65,7 +65,8 @@ class Kubelet:
 
     @cached_property
     def _filter_plugins(self) -> list[AnyPlugin]:
-        version, gates = self._configuration.version, self._configuration.gates
+        version = self._configuration.version
+        gates = self._configuration.gates
         (default_profile,) = load_configuration(None, version, gates, self._configuration.registry).profiles
         return [
             plugin_type(PluginContext(version.facts, gates, default_profile.args(plugin_type.spec.name)))
@@ -80,7 +81,8 @@ class Kubelet:
         return next(self._rejections(pod, cluster, node_row), None)
 
     def _rejections(self, pod: PodRecord, cluster: ClusterState, node_row: int) -> Iterator[KubeletRejection]:
-        rows, node = Rows(cluster, np.array([node_row])), cluster.nodes.objects[node_row]
+        rows = Rows(cluster, np.array([node_row]))
+        node = cluster.nodes.objects[node_row]
         for plugin in self._filter_plugins:
             pre_filter_result = plugin.pre_filter(pod, cluster)
             if pre_filter_result.status is not None:

@@ -31,7 +31,9 @@ class NewPods:
     """
 
     def __init__(self, session: Session, max_copies: int = 0) -> None:
-        self._session, self._controllers, self._max_copies = session, hook_controllers(), max_copies
+        self._session = session
+        self._controllers = hook_controllers()
+        self._max_copies = max_copies
         self._tracked_pods: dict[tuple[str, str], TrackedPod] = {}
 
     @cached_property
@@ -39,7 +41,8 @@ class NewPods:
         from kschedctl.simulation.api_state import ApiState
 
         api_state = ApiState.of_cache(self._session.cluster)
-        api_state.session, api_state.autoscaling = self._session, self._session.autoscaling
+        api_state.session = self._session
+        api_state.autoscaling = self._session.autoscaling
         return api_state
 
     @cached_property
@@ -101,7 +104,8 @@ class NewPods:
             self._api_state.bind(tracked_pod, pod_record, node)
 
     def _run_admission_hooks(self, pod_record: PodRecord) -> PodRecord | BlockedDecision:
-        cluster, tracked_pod = (self._session.cluster, self._tracked_pods[pod_record.namespace, pod_record.name])
+        cluster = self._session.cluster
+        tracked_pod = self._tracked_pods[pod_record.namespace, pod_record.name]
         hook_result = self._pod_hooks.admit(pod_record.pod)
         if isinstance(hook_result, BlockReason):
             tracked_pod.block(hook_result)

@@ -293,7 +293,8 @@ def _track_missing_replacement(api_state: ApiState, pod: Pod) -> None:
         api_state.tracked_pods.pop(earlier, None)
     tracked_pod = TrackedPod(pod, None, workload, PodOrigin.DISPLACED, running_on=pod.spec.node_name, key=key)
     tracked_pod.block(BlockReason(Stage.CREATE, BlockCode.NEVER_EVICTED, workload, text))
-    api_state.tracked_pods[tracked_pod], api_state.tracked_by_key[key] = None, tracked_pod
+    api_state.tracked_pods[tracked_pod] = None
+    api_state.tracked_by_key[key] = tracked_pod
 
 
 def evict_intolerant_pods(api_state: ApiState, nodes: Collection[str], taint: Taint, shutdown: ShutdownMode) -> None:

@@ -19,7 +19,8 @@ class EventOrder:
     """
 
     def __init__(self, seed: int = 0) -> None:
-        self._seed, self.was_read = seed, False
+        self._seed = seed
+        self.was_read = False
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, EventOrder) and self._seed == other._seed

@@ -48,7 +48,9 @@ class PodCreation:
     def __init__(
         self, api_state: ApiState, session: Session, start_on_node: Callable[[TrackedPod, PodRecord], None]
     ) -> None:
-        self._api_state, self._session, self._start_on_node = api_state, session, start_on_node
+        self._api_state = api_state
+        self._session = session
+        self._start_on_node = start_on_node
         self.schedulable: list[TrackedPod] = []
         self.hooks = PodHooks(api_state)
         self._hook_blocked_pods: dict[TrackedPod, None] = {}
@@ -86,7 +88,8 @@ class PodCreation:
         return [*self._over_quota_pods.pop(pod.namespace, ()), *hook_blocked_pods, *self.next_replica(pod)]
 
     def _take_blocked_by_hook(self) -> list[TrackedPod]:
-        hook_blocked_pods, self._hook_blocked_pods = list(self._hook_blocked_pods), {}
+        hook_blocked_pods = list(self._hook_blocked_pods)
+        self._hook_blocked_pods = {}
         return hook_blocked_pods
 
     def next_replica(self, pod: Pod) -> list[TrackedPod]:
@@ -108,7 +111,9 @@ class PodCreation:
                 self.schedulable.append(tracked_pod)
 
     def _create_pod(self, tracked_pod: TrackedPod) -> None:
-        api_state, session, pod_record = self._api_state, self._session, tracked_pod.record
+        api_state = self._api_state
+        session = self._session
+        pod_record = tracked_pod.record
         pod = api_state.pod(tracked_pod.key)
         assert pod is not None
         if pod_record is None:
@@ -199,8 +204,10 @@ class PodCreation:
             for pod in chain.from_iterable(self._over_quota_pods.values())
             if pod.origin is PodOrigin.NEW and pod.workload.kind in _UNCAPPED_BACKOFF_KINDS
         )
-        rejected_pods, self._rejected_pods = self._rejected_pods, []
-        waiting_pods, self._waiting_replicas = ([*self._waiting_replicas.values(), *self._take_blocked_by_hook()], {})
+        rejected_pods = self._rejected_pods
+        self._rejected_pods = []
+        waiting_pods = [*self._waiting_replicas.values(), *self._take_blocked_by_hook()]
+        self._waiting_replicas = {}
         self.create([], [*rejected_pods, *waiting_pods])
         return bool(self.schedulable) or any(tracked_pod.placed for tracked_pod in (*rejected_pods, *waiting_pods))
 
@@ -247,13 +254,15 @@ class PodCreation:
         first_unready_pod = self._first_unready_replica(pod)
         if first_unready_pod is None or pod_ordinal(first_unready_pod.name) >= pod_ordinal(pod.name):
             return None
-        key, wait_text = pod_key(first_unready_pod), first_unready_pod.name
+        key = pod_key(first_unready_pod)
+        wait_text = first_unready_pod.name
         if first_unready_pod.spec.node_name and key not in self._api_state.uncreated_pods:
             wait_text += f", which is {'terminating' if first_unready_pod.is_terminating else 'not ready'}"
         return BlockReason(Stage.CREATE, BlockCode.EARLIER_REPLICA, WorkloadKey("Pod", *key), wait_text)
 
     def _first_unready_replica(self, pod: Pod) -> Pod | None:
-        api_state, owner = self._api_state, self._ordered_stateful_set(pod)
+        api_state = self._api_state
+        owner = self._ordered_stateful_set(pod)
         if owner is None:
             return None
         if (key := workload_key(owner)) not in self._replica_keys_by_owner:

@@ -39,7 +39,8 @@ class PodHooks:
     """The hooks of one simulation, in the order in which they act."""
 
     def __init__(self, world: ApiState, hooks: Iterable[PodHook] = ()) -> None:
-        self._api_state, self._hooks = world, list(hooks)
+        self._api_state = world
+        self._hooks = list(hooks)
 
     def add(self, hook: PodHook) -> None:
         """Add a hook that applies to this simulation only."""

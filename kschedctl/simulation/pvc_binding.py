@@ -78,7 +78,8 @@ def sync_volume(store: Store, volume: PersistentVolume) -> PersistentVolume:
 
 def _check_volume_satisfy_claim(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     """Follow upstream checkVolumeSatisfyClaim. The selector applies only if neither object names the other."""
-    spec, claim_ref = claim.spec, volume.spec.claim_ref
+    spec = claim.spec
+    claim_ref = volume.spec.claim_ref
     if spec.volume_name not in ("", volume.name):
         return False
     if claim_ref is not None and (claim_ref.namespace, claim_ref.name) != (claim.namespace, claim.name):
@@ -112,11 +113,13 @@ def assumed_volume_objects(store: Store, cluster: ClusterState) -> Iterator[TopL
     if cluster_storage is None:
         return
     for name, claim_reference in cluster_storage.assumed.claim_by_volume.items():
-        claim, volume = (cluster_storage.catalog.claims[claim_reference.key], cluster_storage.catalog.volumes[name])
+        claim = cluster_storage.catalog.claims[claim_reference.key]
+        volume = cluster_storage.catalog.volumes[name]
         yield replace(volume, spec=replace(volume.spec, claim_ref=_claim_ref(claim)))
         yield bind_claim(claim, volume)
     for claim_key, name in cluster_storage.assumed.node_by_claim.items():
-        claim, node = (cluster_storage.catalog.claims[claim_key], cluster.nodes.objects[cluster.nodes.row_of[name]])
+        claim = cluster_storage.catalog.claims[claim_key]
+        node = cluster.nodes.objects[cluster.nodes.row_of[name]]
         storage_class = resolve_storage_class(store, claim) or StorageClass()
         labels = node.metadata.labels
         keys = _topology_keys(store, node, storage_class.provisioner)

@@ -77,7 +77,9 @@ class QueueAdmission:
 
     def __init__(self, world: ApiState, max_copies: int | None) -> None:
         assert world.session is not None
-        self._world, self._session, self._max_copies = world, world.session, max_copies
+        self._world = world
+        self._session = world.session
+        self._max_copies = max_copies
         self.decided: dict[WorkloadInfo, None] = {}
         self.suspended: set[WorkloadKey] = set()
         self._submitted: set[Key] = set()
@@ -119,7 +121,8 @@ class QueueAdmission:
 
     def workload_of(self, pod: Pod, job: QueuedJob | None = None) -> WorkloadInfo | None:
         """Return the Workload of a pod, if there is one."""
-        job, workloads = job or queued_job(pod.metadata, self._world.find), self.manager.workloads
+        job = job or queued_job(pod.metadata, self._world.find)
+        workloads = self.manager.workloads
         if self._max_copies:
             return workloads.get(self._workload_key(job)) if job else None
         if workload := workloads.get((pod.namespace, pod.metadata.labels.get(POD_GROUP_LABEL, ""))):
@@ -202,7 +205,8 @@ class QueueAdmission:
         return next((by_name[name] for name in names if name in by_name), None)
 
     def _with_flavors(self, pod: Pod, workload: WorkloadInfo, pod_set: AssignedPodSet) -> Pod:
-        flavors, spec = self.manager.flavors, pod.spec
+        flavors = self.manager.flavors
+        spec = pod.spec
         template = next((ps.template for ps in workload.source.spec.pod_sets if ps.name == pod_set.name), None)
         if spec.node_selector and template is not None:  # a replacement has the labels of its earlier flavors
             own_keys = template.spec.node_selector or {}
@@ -215,7 +219,8 @@ class QueueAdmission:
 
     def _submit_requested_jobs(self, first_pod: Pod) -> None:
         """Queue the jobs of all requested pods. In the input's order, all arrive before Kueue's next cycle."""
-        world, jobs = self._world, dict[Key, tuple[QueuedJob, Pod]]()
+        world = self._world
+        jobs = dict[Key, tuple[QueuedJob, Pod]]()
         keys = []
         if pod_key(first_pod) not in self._single_pods and not (self._submitted and self._max_copies):
             self.refresh()
@@ -349,7 +354,8 @@ class QueueAdmission:
         return is_changed
 
     def _has_lost_pod(self, workload: WorkloadInfo) -> bool:
-        source, world = workload.source, self._world
+        source = workload.source
+        world = self._world
         owner = source.metadata.owner_references[0]
         if _GROUP_LABEL in source.metadata.labels:
             return False
@@ -367,14 +373,16 @@ class QueueAdmission:
 
     def _is_outdated(self, workload: WorkloadInfo) -> bool:
         """Return whether a job was deleted, has finished, or now has other pods or another queue."""
-        source, world = workload.source, self._world
+        source = workload.source
+        world = self._world
         if (owner := next((ref for ref in source.metadata.owner_references if ref.kind != "Pod"), None)) is None:
             return False
         templates = templates_of(owner, source.namespace, world)
         if (recorded := world.original.find(KueueWorkload, source.name, source.namespace)) is not None:
             if templates == (old_templates := templates_of(owner, source.namespace, world.original)):
                 return False
-            old_by_name, is_admitted = {old.name: old for old in old_templates}, bool(recorded.status.admission)
+            old_by_name = {old.name: old for old in old_templates}
+            is_admitted = bool(recorded.status.admission)
             if source.spec is recorded.spec and any(  # its successor may have the same name
                 is_resubmitted(old_by_name.get(new.name, new), new, is_admitted=is_admitted) for new in templates
             ):
@@ -392,7 +400,8 @@ class QueueAdmission:
         )
 
     def _remove(self, workload: WorkloadInfo) -> None:
-        source, key = workload.source, owner_key(workload.source)
+        source = workload.source
+        key = owner_key(workload.source)
         self._has_lost_workload = True  # it held quota, or was ahead of others
         self.manager.remove(workload)
         self.decided.pop(workload, None)
@@ -413,7 +422,9 @@ class QueueAdmission:
     def on_idle(self) -> bool:
         """Apply Kueue's decisions to pods that exist. Return whether held pods are worth another try."""
         is_changed = self.refresh()
-        world, stopped_pods, self._stopped_pods = self._world, self._stopped_pods, []
+        world = self._world
+        stopped_pods = self._stopped_pods
+        self._stopped_pods = []
         for pod in filter(None, map(world.pod, map(pod_key, stopped_pods))):
             world.evict_pod(pod, ShutdownMode.IMMEDIATE, PodOrigin.PREEMPTED)
         is_changed |= bool(stopped_pods or self.manager.evicted)
@@ -424,14 +435,16 @@ class QueueAdmission:
 
     def _resume_waiting_jobs(self) -> bool:
         """Request the pods of Jobs that waited in the input and are admitted now."""
-        world, has_resumed = self._world, False
+        world = self._world
+        has_resumed = False
         origin: PodOrigin | None = None
         for workload in self.manager.workloads.values():
             if workload.assigned is None or workload.source.status.admission or workload in self.decided:
                 continue
             job = world.ownership.workload(owner_key(workload.source))
             if isinstance(job, Job) and not self.hold_reason(workload) and not world.pods_of(job):
-                self.decided[workload], has_resumed = None, True
+                self.decided[workload] = None
+                has_resumed = True
                 job = replace(job, spec=replace(job.spec, suspend=False))
                 origin = origin or (PodOrigin.NEW if self.has_changed_queues() else PodOrigin.PENDING)
                 for pod in expand_job(job, world.pod_names_in(job.namespace)).pods[: workload.assigned[0].count]:
@@ -446,7 +459,9 @@ class QueueAdmission:
         )
 
     def _evict_victims(self) -> None:
-        world, victims, self.manager.evicted = self._world, self.manager.evicted, {}
+        world = self._world
+        victims = self.manager.evicted
+        self.manager.evicted = {}
         cluster = self._session.cluster
         self.suspended.update(owner_key(victim.source) for victim in victims)
         for namespace in dict.fromkeys(victim.source.namespace for victim in victims):
@@ -467,7 +482,9 @@ class QueueAdmission:
 
     def _apply_partial_admissions(self) -> bool:
         """Lower the parallelism of the Jobs that were admitted with fewer pods."""
-        world, allowance, self._allowance = self._world, self._allowance, {}
+        world = self._world
+        allowance = self._allowance
+        self._allowance = {}
         for workload, _ in allowance:
             key = owner_key(workload.source)
             if workload.assigned is None or not isinstance(job := world.ownership.workload(key), Job):
@@ -483,7 +500,8 @@ class QueueAdmission:
 def try_admission(session: Session, pods: Sequence[Pod] = ()) -> QueueAdmission:
     """Return Kueue's decisions for the cluster's Workloads and the jobs of some pods. The session is unchanged."""
     world = ApiState.of_cache(session.cluster)
-    world.session, world.autoscaling = session, session.autoscaling
+    world.session = session
+    world.autoscaling = session.autoscaling
     admission = QueueAdmission(world, 0)
     admission.refresh()
     for pod in pods:

@@ -59,7 +59,8 @@ def owner_pod_sets(owner: OwnerReference, templates: list[_Template], group: str
     integration = queue_integration(owner.api_version, owner.kind)
     pod_sets = []
     for workload in templates:
-        template, count = workload.spec.template, replica_count(workload) or 0
+        template = workload.spec.template
+        count = replica_count(workload) or 0
         if isinstance(workload, Job):
             pod_sets.append(job_pod_set(workload))
             continue

@@ -47,7 +47,8 @@ class QuotaLedger:
         self, cluster: ClusterState, loaded_records: Sequence[PodRecord], objects: ObjectStore | None = None
     ) -> None:
         self.objects = NewObjectAdmitter(cluster, objects or cluster.objects)
-        self._cluster, self._loaded_records = cluster, loaded_records
+        self._cluster = cluster
+        self._loaded_records = loaded_records
         self._indexed_object_store: object = None
         self._quotas_by_namespace: dict[str, list[ResourceQuota]] = {}
         self._charges_by_namespace: dict[str, list[tuple[AdmittedPod, int]]] = {}
@@ -57,7 +58,8 @@ class QuotaLedger:
     def quotas_in(self, namespace: str) -> Sequence[ResourceQuota]:
         """Return the quotas of a namespace."""
         if self._indexed_object_store is not self._cluster.objects:
-            self._indexed_object_store, self._quotas_by_namespace = self._cluster.objects, {}
+            self._indexed_object_store = self._cluster.objects
+            self._quotas_by_namespace = {}
             for quota in self._cluster.objects.all(ResourceQuota).values():
                 self._quotas_by_namespace.setdefault(quota.namespace, []).append(quota)
         return self._quotas_by_namespace.get(namespace, ())
@@ -120,7 +122,8 @@ class QuotaLedger:
     def _over_quota(
         self, quota: ResourceQuota, text: str, pod: AdmittedPod, entries: Sequence[str], *, are_unset: bool = False
     ) -> BlockReason:
-        key, controller = WorkloadKey("ResourceQuota", quota.namespace, quota.name), pod.metadata.controller
+        key = WorkloadKey("ResourceQuota", quota.namespace, quota.name)
+        controller = pod.metadata.controller
         owner = controller and self._cluster.objects.find(StatefulSet, controller.name, pod.namespace)
         settings = quota_settings(quota, entries, pod.spec, owner, are_unset=are_unset)
         return BlockReason(Stage.CREATE, BlockCode.QUOTA, key, text, tuple(entries) if are_unset else (), settings)

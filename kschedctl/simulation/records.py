@@ -101,7 +101,8 @@ class Records:
     """
 
     def __init__(self, objects: Sequence[TopLevel], headers: Sequence[Header] = ()) -> None:
-        self.objects, self._headers = objects, headers
+        self.objects = objects
+        self._headers = headers
 
     @cached_property
     def store(self) -> Store:
@@ -149,7 +150,8 @@ class Records:
 
     def events_of(self, obj: TopLevel) -> list[Record]:
         """Return the Events about an object since its last change, the latest first."""
-        key, metadata = key_of(obj), obj.metadata
+        key = key_of(obj)
+        metadata = obj.metadata
         events = self._events_by_subject.get(key._replace(namespace=key.namespace or "default"))
         if not events or is_status_outdated(obj):
             return []

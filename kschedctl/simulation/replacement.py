@@ -49,7 +49,8 @@ def replacement_for(store: Store, deletion: Deletion, *, is_deleted: bool) -> Po
     A ReplicaSet replaces a pod as soon as it starts terminating. A StatefulSet, a DaemonSet and a Job with
     `podReplacementPolicy: Failed` wait until it is gone.
     """
-    pod, owner = deletion.pod, deletion.pod.metadata.controller
+    pod = deletion.pod
+    owner = deletion.pod.metadata.controller
     if owner is None or deletion.replacement is not None or is_static_pod(pod) or is_node_agent(owner):
         return None
     if owner.kind == "DaemonSet":
@@ -70,7 +71,8 @@ def is_guessed(task: TrackedPod, store: Store, loaded_store: Store) -> bool:
 
     That is so if the old pod never had a node, or if one of its PVCs was deleted too.
     """
-    pod, owner = task.pod, task.pod.metadata.controller
+    pod = task.pod
+    owner = task.pod.metadata.controller
     if task.origin is not PodOrigin.DISPLACED or owner is None or kind_of(owner.api_version, owner.kind):
         return False
     claims = (volume.persistent_volume_claim for volume in pod.spec.volumes)
@@ -83,7 +85,8 @@ def rebuild_from_template(store: Store, loaded_store: Store, replacement: Pod) -
 
     Otherwise return None: a copy of the old pod is more accurate, because it includes what webhooks added.
     """
-    owner_reference, labels = replacement.metadata.controller, replacement.metadata.labels
+    owner_reference = replacement.metadata.controller
+    labels = replacement.metadata.labels
     if owner_reference is None or HASH_LABEL in labels or (kind := _EDITED_IN_PLACE.get(owner_reference.kind)) is None:
         return None
     if (owner := store.find(kind, owner_reference.name, replacement.namespace)) is None:
@@ -122,7 +125,8 @@ def _requests_more(template: PodSpec, pod: Pod) -> bool:
 
 
 def _replacement_daemon_pod(store: Store, pod: Pod, owner: str) -> Pod | None:
-    node, daemon_set = store.find(Node, pinned_node(pod)), store.find(DaemonSet, owner, pod.namespace)
+    node = store.find(Node, pinned_node(pod))
+    daemon_set = store.find(DaemonSet, owner, pod.namespace)
     if node is None or (daemon_set is not None and not should_run_on(daemon_pod_spec(daemon_set), node)):
         return None
     return replacement_pod(replace(pod, spec=pin_to_node(pod.spec, node.name)))
@@ -144,7 +148,8 @@ def replacement_pod(pod: Pod, name: str | None = None, node: str = "") -> Pod:
 
 def running_pod(pod: AdmittedPod, node: str) -> Pod:
     """Return the API object of a pod that is bound to a node. A newly bound pod is running and ready."""
-    source_pod, claim_statuses = pod.source, pod.status.resource_claim_statuses
+    source_pod = pod.source
+    claim_statuses = pod.status.resource_claim_statuses
     if source_pod is not None and source_pod.spec.node_name == node and source_pod.metadata is pod.metadata:
         return source_pod
     status = replace(_RUNNING, resource_claim_statuses=claim_statuses) if claim_statuses else _RUNNING

@@ -50,11 +50,13 @@ def add_replicas(api_state: ApiState, pods: Sequence[Pod], size: int) -> list[Tr
     """Grow the ReplicaSet that owns `pods`. If it is not in the input, copy one of them."""
     if size <= len(pods):
         return []
-    pod, used_names = pods[0], api_state.pod_names_in(pods[0].namespace)
+    pod = pods[0]
+    used_names = api_state.pod_names_in(pods[0].namespace)
     count = split_pod_count(size - len(pods), api_state.max_equivalent_pods, pod)[0]
     if (replica_set := api_state.find(ReplicaSet, _owner_name(pod), pod.namespace)) is not None:
         return [api_state.create_pod(new_pod) for new_pod in expand_replicas(replica_set, count, used_names).pods]
-    node, is_admitted = template_node_name(pod, api_state.find), api_state.uncreated_pods.get(pod_key(pod), True)
+    node = template_node_name(pod, api_state.find)
+    is_admitted = api_state.uncreated_pods.get(pod_key(pod), True)
     return [
         api_state.create_pod(replacement_pod(pod, name, node), is_admitted=is_admitted)
         for name in islice(generated_names(f"{_owner_name(pod) or pod.name}-", used_names), count)

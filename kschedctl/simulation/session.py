@@ -89,7 +89,8 @@ class Session:
         autoscaling: AutoscalingSettings | None = None,
         admission_inputs: AdmissionInputs | None = None,
     ) -> None:
-        self.objects, self.mutator = objects, mutator
+        self.objects = objects
+        self.mutator = mutator
         self.autoscaling = autoscaling or AutoscalingSettings(LoadedCluster(objects))
         gates = configuration.gates
         context = admission_context(objects, gates, reject_missing_classes=reject_missing_classes)
@@ -99,9 +100,12 @@ class Session:
         if base_session is not None and base_session.admission.context == context:
             self.admission = base_session.admission
             pod_classes = base_session.cluster.pods.classes
-            reused_records, similar_nodes = base_session._records, base_session.cluster.nodes
+            reused_records = base_session._records
+            similar_nodes = base_session.cluster.nodes
         else:
-            self.admission, reused_records, similar_nodes = AdmissionChain(context), None, None
+            self.admission = AdmissionChain(context)
+            reused_records = None
+            similar_nodes = None
             pod_classes = PodClasses(resize_rules(gates))
         self.scheduler_names = frozenset(profile.scheduler_name for profile in configuration.profiles)
         self.admission_inputs = admission_inputs or replace(
@@ -183,7 +187,8 @@ class Session:
     def with_scheduler(self, scheduler: Scheduler) -> Session:
         """Return a view of the same cache with another scheduler."""
         session_copy = copy(self)
-        session_copy.scheduler, session_copy._other_scheduler = scheduler, None
+        session_copy.scheduler = scheduler
+        session_copy._other_scheduler = None
         return session_copy
 
     def with_autoscaling(self, settings: AutoscalingSettings | None) -> Session:
@@ -207,7 +212,8 @@ class Session:
         """Replace everything that is neither a node nor a pod. The cluster's journal undoes it."""
         group_members = GroupMembers.for_cluster(self.cluster)
         if any(objects.all(kind) != self.cluster.objects.all(kind) for kind in _READ_BY_ADMISSION):
-            gates, reject_missing = (self.scheduler.configuration.gates, self.admission.context.missing_classes_refuse)
+            gates = self.scheduler.configuration.gates
+            reject_missing = self.admission.context.missing_classes_refuse
             self.cluster.journal.record(partial(setattr, self, "admission", self.admission), visible_to_plugins=False)
             context = admission_context(list(objects), gates, reject_missing_classes=reject_missing)
             self.admission = AdmissionChain(context)

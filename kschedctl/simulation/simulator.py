@@ -51,9 +51,11 @@ class Simulator:
     """
 
     def __init__(self, api_state: ApiState, session: Session, controllers: list[Controller] | None = None) -> None:
-        self.api_state, self.session = api_state, session
+        self.api_state = api_state
+        self.session = session
         if api_state.session is None:  # a fork keeps the settings of its parent
-            failed_domains, api_state.autoscaling = api_state.autoscaling.failed_domains, session.autoscaling
+            failed_domains = api_state.autoscaling.failed_domains
+            api_state.autoscaling = session.autoscaling
             api_state.fail_domains(failed_domains)
         api_state.session = session
         api_state.configure(session)
@@ -93,7 +95,8 @@ class Simulator:
         for pod_write in api_state.watch.pods if api_state.all(ResourceQuota) else ():
             simulator.informer.pod_creation.on_write(*pod_write)
         simulator._autoscaler_updates = autoscaler_updates(api_state)
-        api_state.watch.objects, api_state.watch.pods = {}, []
+        api_state.watch.objects = {}
+        api_state.watch.pods = []
         if pending:
             simulator.enqueue_pending()
         return simulator
@@ -218,9 +221,12 @@ class Simulator:
         Do not use this simulator while the fork is open.
         """
         self.sync()
-        cluster, api_state = self.session.cluster, self.api_state.forked()
-        undo_mark, fork = cluster.mark(), Simulator(api_state, self.session)
-        fork.make_loop, fork.informer.resizing_pods = self.make_loop, self.informer.resizing_pods
+        cluster = self.session.cluster
+        api_state = self.api_state.forked()
+        undo_mark = cluster.mark()
+        fork = Simulator(api_state, self.session)
+        fork.make_loop = self.make_loop
+        fork.informer.resizing_pods = self.informer.resizing_pods
         for tracked_pod in self._sync_unscheduled_pods():
             in_permit = tracked_pod.record is not None and cluster.pods.node[tracked_pod.record.id] >= 0
             if not in_permit and (pod := api_state.pod(tracked_pod.key)) is not None:

@@ -31,7 +31,8 @@ class SlackMeter:
     """
 
     def __init__(self) -> None:
-        self.slack, self.cycles = inf, 0
+        self.slack = inf
+        self.cycles = 0
         self.skips_hopeless_pods = False
         self._placements: dict[tuple[object, ...], tuple[PodClass, int, Ints]] = {}
         self._domain_keys: dict[int, tuple[tuple[str, ...], bool]] = {}
@@ -41,7 +42,9 @@ class SlackMeter:
     def on_decision(self, decision: Decision, *, was_pending: bool) -> None:
         """Remember the nodes that a pod could have used."""
         self.cycles += 1
-        pod_class, row, feasible = decision.pod.pod_class, decision.selected, decision.feasible
+        pod_class = decision.pod.pod_class
+        row = decision.selected
+        feasible = decision.feasible
         if row is None or feasible is None:
             if (
                 self.slack
@@ -70,7 +73,8 @@ class SlackMeter:
 
     def measure(self, cluster: ClusterState) -> None:
         """Update `slack` for the pods that were scheduled since the last call."""
-        placements, self._placements = list(self._placements.values()), {}
+        placements = list(self._placements.values())
+        self._placements = {}
         if not (placements and self.slack):
             return
         if cluster.nodes.names != self._node_names:  # the rows have other meanings now
@@ -79,7 +83,8 @@ class SlackMeter:
         self._classes.update(pod_class.index for pod_class, _, _ in placements)
         candidates = [self._candidates(cluster, *placement) for placement in placements]
         counts = [len(candidate_rows) for candidate_rows in candidates]
-        rows, starts = np.concatenate(candidates), np.cumsum([0, *counts[:-1]])
+        rows = np.concatenate(candidates)
+        starts = np.cumsum([0, *counts[:-1]])
         class_indexes = [pod_class.index for pod_class, _, _ in placements]
         requests = np.repeat(cluster.pods.classes.requests[class_indexes], counts, axis=0)
         largest = np.maximum(cluster.pods.classes.requests[list(self._classes)].max(axis=0), 1)
@@ -95,7 +100,8 @@ class SlackMeter:
 
     def _candidates(self, cluster: ClusterState, pod_class: PodClass, row: int, sample: Ints) -> Ints:
         """Return the pod's node, then the others in its domains. Another order may leave it no other domain."""
-        nodes, other_rows = cluster.nodes.objects, [other for other in sample.tolist() if other != row]
+        nodes = cluster.nodes.objects
+        other_rows = [other for other in sample.tolist() if other != row]
         for key in self._domain_keys[pod_class.index][0]:
             value = nodes[row].metadata.labels.get(key)
             other_rows = [other for other in other_rows if nodes[other].metadata.labels.get(key) == value]

@@ -241,7 +241,8 @@ class Store:
             self._indexes.by_owner = None
 
     def _all_pods(self) -> dict[Key, Pod]:
-        lazy_pods, self._indexes.lazy_pods = self._indexes.lazy_pods, None
+        lazy_pods = self._indexes.lazy_pods
+        self._indexes.lazy_pods = None
         for pod in lazy_pods() if lazy_pods else ():
             if (key := pod_key(pod)) not in self._indexes.deleted:
                 self._pods.setdefault(key, pod)

@@ -163,17 +163,20 @@ class TrackedPod(Struct, eq=False):
         self.unblock()
         self.blocked = reason
         if reason.stage is Stage.HOLD:
-            self.outcome, self.message = Outcome.GATED, reason.text
+            self.outcome = Outcome.GATED
+            self.message = reason.text
 
     def unblock(self) -> None:
         """Forget what blocked the pod."""
         if self.blocked is not None and self.blocked.stage is Stage.HOLD:
-            self.outcome, self.message = None, ""
+            self.outcome = None
+            self.message = ""
         self.blocked = None
 
     def record_failure(self, decision: Decision) -> None:
         """Record a failed scheduling attempt."""
-        self.outcome, self.message = decision.outcome, decision.event or decision.message
+        self.outcome = decision.outcome
+        self.message = decision.event or decision.message
         self.post_filter_message = decision.message if decision.event else ""
         self.event_reasons = decision.event_reasons
 

@@ -60,7 +60,8 @@ def _allowed_segments(store: Store, storage_class: StorageClass) -> list[_Segmen
     terms = [term.match_label_expressions for term in storage_class.allowed_topologies]
     segments: set[_Segment] = set()
     for node in store.all(Node):
-        csi_node, labels = store.find(CsiNode, node.name), node.metadata.labels
+        csi_node = store.find(CsiNode, node.name)
+        labels = node.metadata.labels
         drivers = [d for d in (csi_node.spec.drivers if csi_node else ()) if d.name == storage_class.provisioner]
         keys = drivers[0].topology_keys if drivers else [expression.key for term in terms for expression in term]
         is_allowed = not terms or any(all(labels.get(e.key) in e.values for e in term) for term in terms)

@@ -193,7 +193,8 @@ def _with_karpenter_settings(deployment: _T, container_data: Mapping[str, Any]) 
 def _parse_command(container: Container, command_words: Sequence[str]) -> AutoscalerCommand:
     from kschedctl.objects.autoscaler_flags import FLAG_FIELDS, split_flags
 
-    flags, node_groups = [], []
+    flags = []
+    node_groups = []
     for flag_name, flag_value in split_flags(command_words):
         if flag_name in FLAG_FIELDS:
             flags.append(f"--{flag_name}={flag_value}")

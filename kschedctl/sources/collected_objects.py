@@ -87,7 +87,8 @@ class CollectedObjects(Struct):
             names = {key: metadata.get(key) for key in ("name", "namespace")} if isinstance(metadata, dict) else {}
             fingerprint = hash(repr(raw_object))  # shows a gate whether it changes
             raw_object = {"apiVersion": "v1", "kind": "Secret", "metadata": names, "data": {"hash": str(fingerprint)}}
-        object_indexes, position = range(first_object_index, len(self.objects)), self.provenance.origins[-1].position
+        object_indexes = range(first_object_index, len(self.objects))
+        position = self.provenance.origins[-1].position
         self.documents.append(ManifestDocument(raw_object, object_indexes, position, field_path))
 
     def check_unknown_fields(self, raw_object: Any, field_path: FieldPath, type_: type[KubeObject]) -> None:

@@ -98,7 +98,8 @@ def namespace_only_note(objects: Iterable[TopLevel]) -> Note | None:
     Objects without a resourceVersion are ignored: a handwritten file may well describe a whole cluster.
     """
     exported = [obj for obj in objects if obj.metadata.resource_version]
-    pod_counts, command = Counter(obj.namespace for obj in exported if type(obj) is Pod), "kubectl get pods -A"
+    pod_counts = Counter(obj.namespace for obj in exported if type(obj) is Pod)
+    command = "kubectl get pods -A"
     if not pod_counts:
         return None
     if "kube-system" not in pod_counts:
@@ -113,7 +114,8 @@ def namespace_only_note(objects: Iterable[TopLevel]) -> Note | None:
 
 def _reported_pods(objects: Sequence[TopLevel]) -> Counter[str]:
     """Count the pods that the workloads of each namespace report in their status."""
-    counts, of_deployments = Counter[str](), Counter[str]()
+    counts = Counter[str]()
+    of_deployments = Counter[str]()
     for obj in objects:
         if isinstance(obj, DaemonSet):
             counts[obj.namespace] += obj.status.current_number_scheduled

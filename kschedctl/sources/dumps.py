@@ -56,7 +56,8 @@ class Dump(Struct):
                 yield path, self.open_file(path)
 
     def _bundle_inputs(self, path: str) -> Iterator[tuple[str, Input]]:
-        source, kind = self.open_file(path), self.layout.kind_of(path)
+        source = self.open_file(path)
+        kind = self.layout.kind_of(path)
         assert kind is not None
         if not path.endswith(support_bundle.ERRORS_SUFFIX) or path.count("/") > 1:
             yield path, support_bundle.with_kind(source, kind)

@@ -59,9 +59,11 @@ def field_types(type_: type[Struct]) -> Iterator[FieldType]:
         is_optional, member_type = _without_null(field.type)
         container_kind = None
         if (generic_origin := get_origin(member_type)) in (tuple, list):
-            container_kind, member_type = ContainerKind.LIST, _without_null(get_args(member_type)[0])[1]
+            container_kind = ContainerKind.LIST
+            member_type = _without_null(get_args(member_type)[0])[1]
         elif generic_origin is dict:
-            container_kind, member_type = ContainerKind.MAP, _without_null(get_args(member_type)[1])[1]
+            container_kind = ContainerKind.MAP
+            member_type = _without_null(get_args(member_type)[1])[1]
         yield FieldType(field.name, field.encode_name, is_optional, container_kind, member_type)
 
 

@@ -39,7 +39,9 @@ def input_time(objects: Iterable[TopLevel], headers: Sequence[Header] = ()) -> I
     if taken_at := _seconds(header.taken_at for header in headers):
         return InputTime(min(taken_at), True)
     heartbeats: list[str | None] = [header.latest_time for header in headers]
-    events, written, others = list[str | None](), list[str | None](), set[str | None]()
+    events = list[str | None]()
+    written = list[str | None]()
+    others = set[str | None]()
     for obj in objects:
         written.append(obj.metadata.creation_timestamp)
         if type(obj) is Pod:
@@ -55,7 +57,8 @@ def input_time(objects: Iterable[TopLevel], headers: Sequence[Header] = ()) -> I
                 if type(obj) is Node and (condition.type, condition.status) == ("Ready", "True"):
                     heartbeats.append(condition.last_heartbeat_time)
     times = _seconds({*heartbeats, *events, *written, *others})
-    beats, control_plane_times = _seconds(heartbeats), _seconds(written)
+    beats = _seconds(heartbeats)
+    control_plane_times = _seconds(written)
     if not (signs_of_life := sorted(beats or _seconds(events))):
         return InputTime(max(times, default=None), False)
     # One wrong clock must not age everything else, so the newest time does not set the limit.

@@ -49,7 +49,8 @@ def json_line_map(
         elif token in b",:":
             current_key = current_key if token == b":" else None
         elif open_containers and open_containers[-1][1] and current_key is None:
-            current_key, key_line = _decode_key(token), line_number
+            current_key = _decode_key(token)
+            key_line = line_number
             if duplicate_keys is not None and current_key in open_containers[-1][0].children:
                 duplicate_keys.append((line_number, current_key))
         else:

@@ -46,10 +46,14 @@ def read_list(content: Buffer, decode_item: Callable[[msgspec.Raw], Any]) -> Lis
 
 
 def _split_raw_items(content: Buffer, list_header_match: re.Match[bytes], items_end: int) -> Iterator[msgspec.Raw]:
-    indent, item_opening = list_header_match[2], list_header_match[3]
+    indent = list_header_match[2]
+    item_opening = list_header_match[3]
     separator = indent + b"}," + indent + item_opening  # a long pattern lets the search skip most of the text
-    content_view, item_start, released_offset = memoryview(content), list_header_match.end(), 0
-    item_end_distance, next_item_distance = len(indent) + 1, len(separator) - len(item_opening)
+    content_view = memoryview(content)
+    item_start = list_header_match.end()
+    released_offset = 0
+    item_end_distance = len(indent) + 1
+    next_item_distance = len(separator) - len(item_opening)
     while (separator_offset := content.find(separator, item_start, items_end)) >= 0:
         yield msgspec.Raw(content_view[item_start : separator_offset + item_end_distance])
         item_start = separator_offset + next_item_distance

@@ -35,8 +35,10 @@ def kueue_problems(obj: TopLevel) -> Iterator[FieldMismatch]:
 
 
 def _cluster_queue_problems(queue: ClusterQueue) -> Iterator[FieldMismatch]:
-    spec, is_v1beta1 = queue.spec, queue.api_version.endswith("v1beta1")
-    preemption, fungibility = spec.preemption, spec.flavor_fungibility
+    spec = queue.spec
+    is_v1beta1 = queue.api_version.endswith("v1beta1")
+    preemption = spec.preemption
+    fungibility = spec.flavor_fungibility
     if spec.cohort and not is_v1beta1:
         yield FieldMismatch.of_rule(("spec", "cohort"), "not a field of v1beta2; write cohortName")
     if spec.cohort_name and is_v1beta1:
@@ -97,7 +99,8 @@ def _quota_problems(groups: Sequence[QuotaResourceGroup], unset_parent: str) -> 
                     ("borrowingLimit", quota.borrowing_limit),
                     ("lendingLimit", quota.lending_limit),
                 ):
-                    field_path, is_limit = (*path, "resources", row, name), name != "nominalQuota"
+                    field_path = (*path, "resources", row, name)
+                    is_limit = name != "nominalQuota"
                     if raw_amount is None:
                         yield from (
                             () if is_limit else [FieldMismatch.of_rule(field_path, "missing; set it to a quantity")]

@@ -91,7 +91,8 @@ class LoadedObjects(Struct, frozen=True, dict=True):
 
     def select(self, kept: Sequence[int]) -> LoadedObjects:
         """Return the objects at some ascending indexes, with their sources."""
-        objects, documents = [self.objects[i] for i in kept], tuple(select_documents(self.documents, kept))
+        objects = [self.objects[i] for i in kept]
+        documents = tuple(select_documents(self.documents, kept))
         return replace(self, objects=objects, _provenance=self._provenance.select(kept), documents=documents)
 
     def place_of(self, obj: TopLevel | int, field: FieldPath = ()) -> Place:
@@ -164,7 +165,9 @@ def load(
 
 def concat_loaded(first_loaded: LoadedObjects, second_loaded: LoadedObjects) -> LoadedObjects:
     """Concatenate the results of two loads."""
-    first, second, offset = first_loaded._provenance, second_loaded._provenance, len(first_loaded.objects)
+    first = first_loaded._provenance
+    second = second_loaded._provenance
+    offset = len(first_loaded.objects)
     shifted_origins = [replace(origin, first_index=origin.first_index + offset) for origin in second.origins]
     provenance = Provenance([*first.origins, *shifted_origins], [*first.paths, *second.paths])
     full_objects = [loaded.full_objects for loaded in (first_loaded, second_loaded) if loaded.full_objects]

@@ -50,7 +50,8 @@ class DuplicateChecker:
                 times, so within it the higher resourceVersion wins.
         """
         problems: list[KschedError] = []
-        objects, provenance = self._collector.objects, self._collector.provenance
+        objects = self._collector.objects
+        provenance = self._collector.provenance
         for i in range(first_object_index, len(objects)):
             obj = objects[i]
             name = obj.metadata.name
@@ -61,7 +62,8 @@ class DuplicateChecker:
             earlier_index = self._index_by_identity.setdefault(identity, i)
             if earlier_index == i:
                 continue
-            version, earlier_version = (_resource_version_key(obj), _resource_version_key(objects[earlier_index]))
+            version = _resource_version_key(obj)
+            earlier_version = _resource_version_key(objects[earlier_index])
             in_dump = dump_start is not None and earlier_index >= dump_start
             if _without_resource_version(obj) == _without_resource_version(objects[earlier_index]):
                 self._kept_by_duplicate[i] = earlier_index
@@ -155,7 +157,8 @@ class Loader:
         """Remove duplicates and return headers that describe the inputs other than snapshots."""
         self._duplicate_checker.remove()
         self.problems = _with_one_untyped_list(self.problems)
-        collector, evidence = self.collector, self.collector.evidence.objects
+        collector = self.collector
+        evidence = self.collector.evidence.objects
         for obj in (*evidence, *collector.names.objects):
             collector.add_object(obj, ())
         collector.ignored[UNUSED_EVIDENCE] -= len(evidence)
@@ -188,7 +191,8 @@ class Loader:
         return FullObjects(files=self._unreduced_inputs, parameter_types={*dict(parameter_types(objects)).values()})
 
     def _load_dump(self, path: str, dump: Dump, dump_start: int) -> None:
-        first_object_index, read_file_count = len(self.collector.objects), 0
+        first_object_index = len(self.collector.objects)
+        read_file_count = 0
         for file, source in dump.inputs():
             problem_count = len(self.problems)
             # An empty pod list is a failed write, not a namespace without pods.
@@ -209,7 +213,8 @@ class Loader:
 
     def _load_input(self, source: Input, *, may_be_empty: bool, dump_start: int | None = None) -> None:
         collector = self.collector
-        first_object_index, first_page = len(collector.objects), len(collector.lists.pages)
+        first_object_index = len(collector.objects)
+        first_page = len(collector.lists.pages)
         try:
             parsed_input, cleaned = self._parse(source)
         except InputError as error:
@@ -260,7 +265,8 @@ class Loader:
         """Put objects without a namespace in that of their Helm release; `default` is left for `-n` to override."""
         objects = self.collector.objects
         for i in range(first_object_index, len(objects)) if helm_releases else ():
-            obj, line = objects[i], self.collector.provenance.place_of(i).line or 0
+            obj = objects[i]
+            line = self.collector.provenance.place_of(i).line or 0
             next_release_index = bisect_right(helm_releases, line, key=lambda release: release[0])
             namespace = helm_releases[next_release_index - 1][1] if next_release_index else "default"
             if namespace != "default" and KIND_BY_TYPE[type(obj)].namespaced and not obj.metadata.namespace:
@@ -268,7 +274,8 @@ class Loader:
 
     def _unnamed_object_errors(self, first_object_index: int) -> list[KschedError]:
         """Report cluster objects without a name. Admission checks the names in manifests."""
-        objects, provenance = self.collector.objects, self.collector.provenance
+        objects = self.collector.objects
+        provenance = self.collector.provenance
         return [
             InputError(
                 f"{KIND_BY_TYPE[type(objects[i])].kind} without metadata.name; cluster objects must have a name",

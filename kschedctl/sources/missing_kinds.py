@@ -70,7 +70,8 @@ def not_served(kind: Kind) -> MissingKind:
 
 def unsupported_version(kind: Kind, versions: tuple[str, ...]) -> MissingKind:
     """Describe a kind that the cluster serves only in unsupported API versions."""
-    served_versions, supported_versions = ", ".join(versions), ", ".join(kind.versions)
+    served_versions = ", ".join(versions)
+    supported_versions = ", ".join(kind.versions)
     return MissingKind(
         resource=kind.resource,
         reason="OtherVersion",

@@ -44,7 +44,8 @@ class NamesByNamespace(dict[str, dict[str, bool | None]]):
                 named = msgspec.convert(source, _Named)
         except msgspec.ValidationError:
             return False
-        metadata, names = named.metadata, self.setdefault(named.metadata.namespace or "default", {})
+        metadata = named.metadata
+        names = self.setdefault(named.metadata.namespace or "default", {})
         if kind == OBJECT_NAMES.kind:
             names |= {name: named.managed_by_helm.get(name) for name in named.names}
         else:  # a file that was written by hand may omit the labels

@@ -48,7 +48,8 @@ def _with_strategy(strategy_field: str, strategy_type: str, **rolling_update_def
 
     def convert(raw_object: Data) -> Data:
         raw_object = _with_selector(raw_object)
-        spec, strategy = raw_object.get("spec"), mapping_at(raw_object, "spec", strategy_field)
+        spec = raw_object.get("spec")
+        strategy = mapping_at(raw_object, "spec", strategy_field)
         if not isinstance(spec, Mapping) or strategy.get("type", strategy_type) != strategy_type:
             return raw_object
         defaulted_strategy: dict[str, Any] = {**strategy, "type": strategy_type}

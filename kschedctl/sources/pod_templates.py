@@ -18,7 +18,9 @@ def fold_pods(pods: Iterable[Pod]) -> tuple[list[bytes], list[PodRow]]:
     index_by_template: dict[bytes, int] = {}
     pod_rows = []
     for pod in pods:
-        metadata, spec, status = pod.metadata, pod.spec, pod.status
+        metadata = pod.metadata
+        spec = pod.spec
+        status = pod.status
         template = replace(
             pod,
             api_version="",

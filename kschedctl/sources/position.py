@@ -67,13 +67,16 @@ class LazyListLines:
     """The lines of a YAML List that was read item by item. A lookup parses only the item that it needs."""
 
     def __init__(self, source: Input, document: YamlDocument, layout: ListLayout) -> None:
-        self._source, self._layout = source, layout
-        self._first_line, self._start_line = document.first_line, document.line
+        self._source = source
+        self._layout = layout
+        self._first_line = document.first_line
+        self._start_line = document.line
         self._last_item_line_map: tuple[int, LineMap] | None = None  # an item's problems are looked up consecutively
 
     def __call__(self, path: FieldPath) -> int | None:
         """Return the line of a field, or None if the input has changed since it was read."""
-        offsets, lines = self._layout.item_offsets, self._layout.item_lines
+        offsets = self._layout.item_offsets
+        lines = self._layout.item_lines
         match path:
             case ():
                 return self._start_line
@@ -146,7 +149,8 @@ class LazyJsonLines:
         text = self._text()
         if text is None:
             return []
-        line, position = 1, 0
+        line = 1
+        position = 0
         item_line_numbers = []
         for item_start, _ in self._item_spans:
             line += count_lines(text.buffer, position, item_start)

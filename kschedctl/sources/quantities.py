@@ -38,12 +38,14 @@ class QuantityCheck:
 
     def _all_valid(self, api_struct: Any, scan_plan: _ScanPlan) -> bool:
         """Return whether all quantities are valid. This fast pass does not track field paths."""
-        valid_quantities, last_valid_by_plan = self._valid_quantities, self._last_valid_by_plan
+        valid_quantities = self._valid_quantities
+        last_valid_by_plan = self._last_valid_by_plan
         field_values = scan_plan.values(api_struct)
         if "" in field_values:
             return False
         for i in compress(scan_plan.indices, field_values):
-            field_value, scan_step = field_values[i], scan_plan.steps[i]
+            field_value = field_values[i]
+            scan_step = scan_plan.steps[i]
             nested_plan = scan_step.nested_plan
             members = (
                 field_value.values()
@@ -140,7 +142,8 @@ def _scan_plan(type_: type[Struct]) -> _ScanPlan | None:
 
 def _scan_steps(type_: type[Struct]) -> Iterator[_ScanStep]:
     for field in field_types(type_):
-        struct_type, is_collection = field.struct, field.container is not None
+        struct_type = field.struct
+        is_collection = field.container is not None
         if struct_type is not None and not is_collection and not field.optional:
             for scan_step in _scan_steps(struct_type):
                 attribute = f"{field.name}.{scan_step.attribute}"

@@ -81,7 +81,8 @@ def _reaches_rule(type_: type[Struct] | None, visited_types: set[type[Struct]]) 
 
 
 def _reduce_pod(pod: Pod, keep_annotations: AnnotationFilter) -> Pod:
-    metadata, status = (_reduce_metadata(pod.metadata, keep_annotations), _reduce_pod_status(pod.status, pod.spec))
+    metadata = _reduce_metadata(pod.metadata, keep_annotations)
+    status = _reduce_pod_status(pod.status, pod.spec)
     if status.conditions and any(pod_condition.type == RESIZE_EVALUATED for pod_condition in status.conditions):
         metadata = replace(metadata, generation=pod.metadata.generation)
     return replace(pod, metadata=metadata, spec=_reduce_pod_spec(pod.spec, keep_annotations), status=status)
@@ -218,7 +219,8 @@ def _reduce_timed_condition(condition: TimedCondition) -> TimedCondition:
 def _reduce_node(node: Node) -> Node:
     """Drop the conditions, unless one says that the node is not ready and no taint does."""
     kept = (each for each in node.status.conditions if _is_unready(each) and not node.is_down)
-    conditions, info = tuple(replace(each, last_heartbeat_time=None) for each in kept), node.status.node_info
+    conditions = tuple(replace(each, last_heartbeat_time=None) for each in kept)
+    info = node.status.node_info
     return replace(node, status=replace(node.status, conditions=conditions, node_info=_reduce_node_info(info)))
 
 

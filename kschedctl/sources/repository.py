@@ -133,7 +133,8 @@ def _best_places(documents: Sequence[Document], line_text: str) -> list[Place]:
     """Locate the line in the documents that have it, or else its key, or else their start."""
     places_by_rank: dict[int, list[Place]] = {}
     for document in documents:
-        start, file = document.place().line or 1, document.position.file
+        start = document.place().line or 1
+        file = document.position.file
         lines = _lines(file)[start - 1 :]
         lines = lines[: next((i for i, line in enumerate(lines) if i and line.startswith("---")), len(lines))]
         line = _find_line(lines, line_text)

@@ -131,7 +131,8 @@ def _did_you_mean(field_name: str, known_names: Sequence[str]) -> str:
 
 
 def _describe_integer(schema: Schema) -> str:
-    minimum, maximum = schema.get("minimum", 0), schema.get("maximum")
+    minimum = schema.get("minimum", 0)
+    maximum = schema.get("maximum")
     return f"a whole number, {minimum} or more" if maximum is None else f"a whole number from {minimum} to {maximum}"
 
 

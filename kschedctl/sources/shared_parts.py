@@ -30,7 +30,9 @@ class SharedParts:
 
     def share(self, pod: Pod) -> None:
         """Replace a pod's parts in place with equal ones from an earlier pod."""
-        spec, metadata, status = pod.spec, pod.metadata, pod.status
+        spec = pod.spec
+        metadata = pod.metadata
+        status = pod.status
         self._spec_cache.share(spec)
         self._metadata_cache.share(metadata)
         self._status_cache.share(status)

@@ -61,7 +61,8 @@ def read_snapshot(snapshot_json: memoryview | bytes | msgspec.Raw) -> SnapshotTe
         msgspec.DecodeError, UnicodeDecodeError: It is not valid JSON.
     """
     try:
-        header, snapshot_body = _header_decoder.decode(snapshot_json), _body_decoder.decode(snapshot_json)
+        header = _header_decoder.decode(snapshot_json)
+        snapshot_body = _body_decoder.decode(snapshot_json)
     except msgspec.ValidationError:
         _check_version(_envelope_decoder.decode(snapshot_json).api_version)
         header, snapshot_body = _decode_slowly(snapshot_json)

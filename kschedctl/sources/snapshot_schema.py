@@ -21,7 +21,8 @@ def snapshot_schema() -> dict[str, Any]:
         types, ref_template=_REF, schema_hook=_any_value_schema
     )
     header_properties = components.pop("Header")["properties"]
-    header_properties["apiVersion"], header_properties["kind"] = {"const": API_VERSION}, {"const": KIND}
+    header_properties["apiVersion"] = {"const": API_VERSION}
+    header_properties["kind"] = {"const": KIND}
     item_schemas = [
         {
             "properties": {"apiVersion": {"enum": list(kind.api_versions)}, "kind": {"const": kind.kind}},

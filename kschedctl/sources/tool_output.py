@@ -90,7 +90,8 @@ def chart_error(path: str) -> InputError:
 def _described_object(content: bytes) -> str:
     described_fields = dict(reversed(re.findall(rb"^(\w+):[ \t]+([-.\w]*)", content[: 2**16], re.MULTILINE)))
     kind = "pod" if b"Node" in described_fields else "deployment" if b"StrategyType" in described_fields else "KIND"
-    name, namespace = described_fields.get(b"Name", b"NAME"), described_fields.get(b"Namespace", b"NAMESPACE")
+    name = described_fields.get(b"Name", b"NAME")
+    namespace = described_fields.get(b"Namespace", b"NAMESPACE")
     return f"{kind} {name.decode()} -n {namespace.decode()}"
 
 
@@ -99,7 +100,8 @@ def _blank_lines_for(text: bytes) -> bytes:
 
 
 def _remove_logs(cleaned_output: CleanedOutput, source: Input) -> None:
-    content, scan_offset = cleaned_output.content, 0
+    content = cleaned_output.content
+    scan_offset = 0
     output_chunks = []
     while log_start_match := _LOG_START.search(content, scan_offset):
         cleaned_output.has_logs = True
@@ -117,7 +119,8 @@ def _remove_logs(cleaned_output: CleanedOutput, source: Input) -> None:
 def _remove_release_text(cleaned_output: CleanedOutput, source: Input) -> None:
     """Keep the hooks and manifests of `helm install --dry-run`, which are what `helm template` prints."""
     leading_content, *helm_releases = _RELEASE.split(cleaned_output.content)
-    output_chunks, line = [leading_content], 1 + leading_content.count(b"\n")
+    output_chunks = [leading_content]
+    line = 1 + leading_content.count(b"\n")
     for release in helm_releases:
         manifest_section_match = _RELEASE_SECTION.search(release)
         if manifest_section_match is None:

@@ -119,7 +119,8 @@ def _known_fields_of(type_: _Type) -> dict[str, _Field]:
 def _field_info(field: FieldType) -> _Field:
     if field.container is ContainerKind.MAP or (field.struct and issubclass(field.struct, OpaqueField)):
         return _Field()
-    struct, is_list = field.struct, field.container is ContainerKind.LIST
+    struct = field.struct
+    is_list = field.container is ContainerKind.LIST
     return _Field(struct if struct is not None and issubclass(struct, KubeObject) else None, is_list=is_list)
 
 

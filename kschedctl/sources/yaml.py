@@ -94,12 +94,14 @@ def split_parts(yaml_bytes: Buffer) -> Iterator[tuple[int, int, int]]:
     if _DIRECTIVE.search(yaml_bytes, 0, 4096):  # a directive belongs to the document after the next separator
         yield 0, len(yaml_bytes), 1
         return
-    start_offset, line = 0, 1
+    start_offset = 0
+    line = 1
     for separator_match in _SEPARATOR.finditer(yaml_bytes):
         line_count = count_lines(yaml_bytes, start_offset, separator_match.start())
         if not _BLANK.fullmatch(yaml_bytes, start_offset, separator_match.start()):
             yield start_offset, separator_match.start(), line
-        start_offset, line = separator_match.end(), line + line_count + 1
+        start_offset = separator_match.end()
+        line = line + line_count + 1
     if not _BLANK.fullmatch(yaml_bytes, start_offset):
         yield start_offset, len(yaml_bytes), line
 

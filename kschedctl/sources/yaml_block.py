@@ -77,7 +77,8 @@ class BlockReader:
         Raises:
             UnsupportedYaml: The item is invalid or not in kubectl's style.
         """
-        previous_lines, self._lines = self._lines, []
+        previous_lines = self._lines
+        self._lines = []
         if not (reuse and len(lines) == len(previous_lines) and self._patch_changed_lines(previous_lines, lines)):
             self._parsed_item = self._build(lines)
         self._lines = lines
@@ -85,8 +86,10 @@ class BlockReader:
 
     def _patch_changed_lines(self, previous_lines: list[str], lines: list[str]) -> bool:
         """Update the previous data, or return False if more than the values of single-line scalars differ."""
-        parse_line, mapping_by_line = self._parse_line, self._mapping_by_line
-        last_text, parsed_value = "", None
+        parse_line = self._parse_line
+        mapping_by_line = self._mapping_by_line
+        last_text = ""
+        parsed_value = None
         for i in compress(count(), map(ne, previous_lines, lines)):
             key_prefix, _, value_text = lines[i].partition(": ")
             owning_mapping = mapping_by_line[i]
@@ -94,7 +97,8 @@ class BlockReader:
                 return False
             _, _, key, key_line_value = parse_line(key_prefix + ":")
             if value_text != last_text:  # timestamps repeat within a pod
-                last_text, parsed_value = value_text, _parse_value(value_text)
+                last_text = value_text
+                parsed_value = _parse_value(value_text)
             if key_line_value is not _NESTED or parsed_value is _COMPLEX or parsed_value is _UNSUPPORTED:
                 return False
             owning_mapping[key] = parsed_value
@@ -104,8 +108,10 @@ class BlockReader:
         """Read all lines. This is one loop because a call per line would double the time."""
         mapping_by_line = self._mapping_by_line = []
         container_by_depth: dict[int, Any] = {1: []}  # by depth
-        container, current_depth = container_by_depth[1], 1
-        parent_depth, parent_key = 0, None
+        container = container_by_depth[1]
+        current_depth = 1
+        parent_depth = 0
+        parent_key = None
         remaining_lines = iter(lines)
         for depth, is_simple, key, parsed_value in map(self._parse_line, remaining_lines):
             if depth != current_depth:
@@ -142,7 +148,9 @@ class BlockReader:
                 raise UnsupportedYaml
             mapping_by_line.append(None if current_depth & 1 else container)
             if parsed_value is _NESTED:
-                parent_depth, parent_key, current_depth = current_depth, key, _OPENING
+                parent_depth = current_depth
+                parent_key = key
+                current_depth = _OPENING
             elif parsed_value is _COMPLEX:
                 container[key] = self._read_multiline_scalar(lines, remaining_lines, 1, current_depth)
         if current_depth == _OPENING:
@@ -162,7 +170,8 @@ class BlockReader:
         """Read the scalar that starts `consumed_line_count` lines back, and advance `remaining_lines` past it."""
         position = len(lines) - length_hint(remaining_lines)
         start = position - consumed_line_count
-        end, indent = start + 1, " " * (depth + 1)
+        end = start + 1
+        indent = " " * (depth + 1)
         while end < len(lines) and (lines[end].startswith(indent) or not lines[end]):
             end += 1
         if end < position:
@@ -208,7 +217,8 @@ class _ParsedLines(dict[str, _Line]):
         key_match = _KEY.match(line)
         assert key_match is not None
         indent, list_marker, key = key_match.groups()
-        depth, value_text = len(indent) + bool(list_marker), line[key_match.end() :]
+        depth = len(indent) + bool(list_marker)
+        value_text = line[key_match.end() :]
         if not 0 < depth < _MAX_LINE_DEPTH:
             return _OTHER_LINE
         if key is None:

@@ -142,7 +142,9 @@ class YamlBuilder:
             Refused: the document cannot be read.
             YAMLError: the YAML is invalid.
         """
-        get_event, value_cache, key_cache = (self._get_event, self._scalar_caches.values, self._scalar_caches.keys)
+        get_event = self._get_event
+        value_cache = self._scalar_caches.values
+        key_cache = self._scalar_caches.keys
         container: Any = []
         mapping_key: Any = _ITEM
         anchor: str | None = None  # the innermost container's anchor
@@ -169,7 +171,8 @@ class YamlBuilder:
                     self._check_start(event, mapping_key, len(open_containers))
                     open_containers.append((container, mapping_key, anchor, container_start_count))
                     container, mapping_key = ({}, None) if event_type is MappingStartEvent else ([], _ITEM)
-                    anchor, container_start_count = event.anchor, yaml_node_count
+                    anchor = event.anchor
+                    container_start_count = yaml_node_count
                     continue
                 elif event_type is MappingEndEvent or event_type is SequenceEndEvent:
                     parsed_value = container

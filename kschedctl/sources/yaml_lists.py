@@ -59,7 +59,8 @@ def _read_list_documents(
         release_pages(content, start_offset, end_offset)
         raw_object = envelope.data | {"items": list(_decode_items(content, layout, decode_item))}
         yield YamlDocument(b"", line, line + envelope.line - 1, data=raw_object, layout=layout)
-        start_offset, line = layout.end, layout.item_lines[-1] + tail[0].count(b"\n")
+        start_offset = layout.end
+        line = layout.item_lines[-1] + tail[0].count(b"\n")
 
 
 def _item_offsets(content: Buffer, start_offset: int, end_offset: int) -> list[int]:
@@ -74,7 +75,8 @@ def _item_offsets(content: Buffer, start_offset: int, end_offset: int) -> list[i
 
 def _decode_items(content: Buffer, layout: ListLayout, decode_item: Callable[[Any], Any]) -> Iterator[Any]:
     """Yield each decoded item, and record its lines in `layout`."""
-    reader, decoded_item = BlockReader(), None
+    reader = BlockReader()
+    decoded_item = None
     for index, (start_offset, end_offset) in enumerate(pairwise(layout.item_offsets)):
         lines = _split_lines(content[start_offset:end_offset].decode())
         layout.item_lines.append(layout.item_lines[-1] + len(lines))

@@ -87,7 +87,8 @@ def _spec_problems(plugin: type[AnyPlugin]) -> Iterator[str]:
             continue
         base: type[AnyPlugin] = Plugin
         if is_node_plugin and getattr(plugin, method) is getattr(NodePlugin, method):
-            method, base = _PER_NODE_METHODS.get(point, method), NodePlugin
+            method = _PER_NODE_METHODS.get(point, method)
+            base = NodePlugin
         defined = getattr(plugin, method) is not getattr(base, method, None)
         if point in plugin.spec.points and not defined:
             yield f"the spec lists {point}, but the class has no {method}"
@@ -149,7 +150,8 @@ class _ContractCheck:
         return [(str(code), *verdicts.reasons_of(row)) if code else () for row, code in enumerate(codes)]
 
     def _check_filter(self) -> Iterator[str]:
-        phase, cluster = self._run_pre_filter(), self._cluster
+        phase = self._run_pre_filter()
+        cluster = self._cluster
         if phase.status is not None and phase.status.plugin != self._plugin.name:
             return
         if phase.status is not None:
@@ -167,16 +169,19 @@ class _ContractCheck:
 
     def _check_hypothetical_rows(self, phase: PreFilterPhase, baseline: list[tuple[str, ...]]) -> Iterator[str]:
         """Check hypothetical pod additions and removals on single rows, as preemption makes them."""
-        cluster, all_rows = self._cluster, np.arange(self._cluster.nodes.count)
+        cluster = self._cluster
+        all_rows = np.arange(self._cluster.nodes.count)
         if self._filter_results(self._framework.hypothetical_rows(phase, cluster, all_rows), phase) != baseline:
             yield "filter returns different results for unchanged hypothetical rows"
             return
         for other in self._other_pods():
             for row in range(cluster.nodes.count):
                 if cluster.pods.node[other.id] == row:
-                    sign, action = -1, "removed from"
+                    sign = -1
+                    action = "removed from"
                 elif cluster.pods.node[other.id] < 0:
-                    sign, action = 1, "added to"
+                    sign = 1
+                    action = "added to"
                 else:
                     continue
                 rows = self._framework.hypothetical_rows(phase, cluster, all_rows)
@@ -226,7 +231,8 @@ class _ContractCheck:
     # Score
 
     def _check_score(self) -> Iterator[str]:
-        cluster, all_rows = self._cluster, np.arange(self._cluster.nodes.count)
+        cluster = self._cluster
+        all_rows = np.arange(self._cluster.nodes.count)
         prepared = self._plugin.pre_score(self._pod, cluster, all_rows)
         if prepared.skip or prepared.status is not None:
             return

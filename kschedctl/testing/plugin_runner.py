@@ -45,7 +45,8 @@ def try_plugin(
     """
     session = session_with_plugins([plugin], objects, {plugin.spec.name: args}, version)
     decision = session.scheduler.decide(add_pending_pod(session, candidate), session.cluster)
-    name, names = plugin.spec.name, session.cluster.nodes.names
+    name = plugin.spec.name
+    names = session.cluster.nodes.names
     rejected: dict[str, str] = {}
     for row in range(session.cluster.nodes.count) if decision.filters is not None else ():
         for status in decision.row_failures(row):

@@ -38,7 +38,8 @@ def with_unchanged_resources(base: ManifestSet, release: ManifestSet, live: Sequ
     HelmRelease names its values and its source, counts as changed. One in which only application settings change
     is not counted either: its `live` workloads restart, unless its operator replaces their pods itself.
     """
-    before, after = _skipped_documents(base), _skipped_documents(release)
+    before = _skipped_documents(base)
+    after = _skipped_documents(release)
     changed_keys = {
         key for key in before.keys() | after.keys() if _content(before.get(key)) != _content(after.get(key))
     }
@@ -75,7 +76,9 @@ def _skipped_documents(manifest_set: ManifestSet) -> dict[tuple[str, str, int, s
     for document in manifest_set.raw_input.documents if manifest_set.raw_input else ():
         if not document.object_indexes:
             metadata = mapping_at(document.data, "metadata")
-            kind, namespace, name = document.data["kind"], str(metadata.get("namespace")), str(metadata.get("name"))
+            kind = document.data["kind"]
+            namespace = str(metadata.get("namespace"))
+            name = str(metadata.get("name"))
             counts[kind, namespace, name] += 1
             documents[kind, namespace, counts[kind, namespace, name], name] = document
     return documents
@@ -91,7 +94,8 @@ def _content(document: ManifestDocument | None) -> Mapping[str, Any] | None:
 
 def _references(data: object) -> Iterator[tuple[object, str]]:
     """Yield the kinds and names that a spec may refer to. A name without a kind may be a ConfigMap's or a Secret's."""
-    values, seen_ids = [data], set[int]()
+    values = [data]
+    seen_ids = set[int]()
     while values:
         if isinstance(value := values.pop(), Mapping | list) and id(value) not in seen_ids:  # YAML aliases share parts
             seen_ids.add(id(value))
@@ -102,7 +106,8 @@ def _references(data: object) -> Iterator[tuple[object, str]]:
 
 def unchanged_keys(base: ManifestSet, release: ManifestSet) -> set[WorkloadKey]:
     """Return the objects that are the same in both revisions, as findings name them."""
-    before, after = _by_key(base), _by_key(release)
+    before = _by_key(base)
+    after = _by_key(release)
     changed_keys = {
         user_facing_key(obj) for key, obj in (*before.items(), *after.items()) if before.get(key) != after.get(key)
     }
@@ -137,7 +142,8 @@ def change_alone(release: ManifestSet, unchanged: set[WorkloadKey]) -> ManifestS
     has_pods = [isinstance(obj, (Pod, *WORKLOAD_TYPES)) for obj in release.objects]
     changes_pods = any(map(all, zip(is_changed, has_pods, strict=True)))
     is_kept = [changed or (changes_pods and not pods) for changed, pods in zip(is_changed, has_pods, strict=True)]
-    kept, new_index = [i for i, keep in enumerate(is_kept) if keep], [0, *accumulate(map(int, is_kept))]
+    kept = [i for i, keep in enumerate(is_kept) if keep]
+    new_index = [0, *accumulate(map(int, is_kept))]
     skipped = [obj for obj in release.skipped_objects if not obj.is_unchanged or obj.api_version == "v1"]
     return replace(
         release,

@@ -95,7 +95,8 @@ class Contradictions:
     """
 
     def __init__(self, records: Records, session: Session) -> None:
-        self.records, self._session = records, session
+        self.records = records
+        self._session = session
         self._stall_of = cache(lambda name: scheduler_stall(records, name, session.scheduler_names))
         self._reproduced: dict[Callable[[], bool], bool] = {}
         self._by_scope: dict[Scope, list[Contradiction]] = {}
@@ -202,7 +203,8 @@ class Contradictions:
             yield from (Contradiction(Stage.START, scope, record) for scope in self._start_scopes(pod, record))
 
     def _start_scopes(self, pod: Pod, record: Record) -> list[Scope]:
-        created, node = pod.metadata.creation_timestamp, Scope("Node", "", pod.spec.node_name)
+        created = pod.metadata.creation_timestamp
+        node = Scope("Node", "", pod.spec.node_name)
         scopes = [self.records.store.ownership.top_owner(pod)]
         # Without an Event, a volume is a likelier cause than the node.
         is_on_node = record.reason in _NODE_FAILURES or (record.reason in _SILENT_FAILURES and not any(pvc_names(pod)))
@@ -227,7 +229,8 @@ class Contradictions:
         return self._latest_successes[scope] > seconds
 
     def _successes(self, scope: Scope) -> Iterable[TopLevel]:
-        store, name = self.records.store, scope.name
+        store = self.records.store
+        name = scope.name
         match scope.kind:
             case "Namespace":
                 return store.pods_in(name)
@@ -248,7 +251,8 @@ class Contradictions:
 
     def _scheduling_failure(self, pod: Pod) -> Record | None:
         """Return evidence that the scheduler does not place a pod, although it has had time to."""
-        records, created = self.records, pod.metadata.creation_timestamp
+        records = self.records
+        created = pod.metadata.creation_timestamp
         if pod.status.nominated_node_name or pod.spec.scheduling_gates or not records.is_older(RETRY_GRACE, created):
             return None
         for condition in pod.status.conditions:  # it describes the latest attempt, and outlasts the Events
@@ -269,7 +273,8 @@ class Contradictions:
     def _has_changed_since(self, attempt: Record, pod: Pod) -> bool:
         """Return whether a scheduling attempt predates a node, a node's recovery, or one of the pod's volumes."""
         store = self.records.store
-        nodes, pvcs = store.all(Node), self.records.pvcs_of(pod)
+        nodes = store.all(Node)
+        pvcs = self.records.pvcs_of(pod)
         if (counted := _NODE_COUNT.match(attempt.message)) and int(counted[1]) < len(nodes):
             return True
         volumes = filter(None, (store.find(PersistentVolume, pvc.spec.volume_name) for pvc in pvcs))
@@ -334,7 +339,8 @@ class Contradictions:
 
     @cached_property
     def _launch_failures(self) -> dict[str, Record]:
-        records, records_by_pool = self.records, {}
+        records = self.records
+        records_by_pool = {}
         for record in (*self._unhealthy_conditions(), *self._warnings("NodePool", "NodeClaim")):
             kind, _, name = record.subject
             # Karpenter deletes a NodeClaim that fails to launch. Its name is that of the NodePool with a suffix.

@@ -72,9 +72,12 @@ def with_bundle_marks(
     manifests: Sequence[TopLevel], places: Sequence[Place], skipped: Sequence[SkippedObject]
 ) -> tuple[tuple[TopLevel, ...], tuple[SkippedObject, ...]]:
     """Add the annotations that `Release` reads. Kustomizations are not decoded, so it cannot see them itself."""
-    bundles, objects, skipped_objects = _Bundles(skipped), [], []
+    bundles = _Bundles(skipped)
+    objects = []
+    skipped_objects = []
     for obj, place in zip(manifests, places, strict=True):
-        key, metadata = user_facing_key(obj), obj.metadata
+        key = user_facing_key(obj)
+        metadata = obj.metadata
         marks = bundles.annotations(key.kind, key.name, metadata.labels, place)
         objects.append(replace(obj, metadata=replace(metadata, annotations={**metadata.annotations, **marks})))
     for each in skipped:

@@ -63,7 +63,8 @@ class Course(Struct, frozen=True):
     @classmethod
     def of(cls, result: SimulationResult, *, passes: bool) -> Course:
         """Sum up a result that was simulated with `measures_slack`."""
-        meter, has_races = result.simulator.informer.meter, result.api_state.order.was_read
+        meter = result.simulator.informer.meter
+        has_races = result.api_state.order.was_read
         return cls(
             is_worth_repeating(result, passes=passes), has_races, bool(result.evictions), meter.cycles if meter else 0
         )
@@ -130,7 +131,8 @@ def describe_unscheduled(tracked_pods: Sequence[TrackedPod]) -> str:
 
 def is_worth_repeating(result: SimulationResult, *, passes: bool) -> bool:
     """Return whether a result, simulated with `measures_slack`, could be different in another order."""
-    api_state, meter = result.api_state, result.simulator.informer.meter
+    api_state = result.api_state
+    meter = result.simulator.informer.meter
     new_pods = [tracked_pod for tracked_pod in result.tasks if tracked_pod.placed or not tracked_pod.was_pending]
     if meter is None or not new_pods:
         return False
@@ -147,7 +149,8 @@ def is_worth_repeating(result: SimulationResult, *, passes: bool) -> bool:
 
 def slack_of(simulator: Simulator) -> float:
     """Return the measured slack, or 0 if something other than the scheduler had a say in where pods went."""
-    api_state, informer = simulator.api_state, simulator.informer
+    api_state = simulator.api_state
+    informer = simulator.informer
     if api_state.immediate_volumes.open_classes or api_state.scale_up.nodes or informer.pod_creation.had_contention:
         return 0
     admission = admission_of(simulator.controllers)
@@ -189,7 +192,8 @@ def compare_orders(
     count = options.orders or min(wanted_count, max(_MIN_ORDERS, 1 + affordable_runs))
     orders = [spec.order, *(EventOrder(abs(options.seed) + number) for number in range(1, count))]
     failures = [Attempt(spec.order, first, first_problem)] if first_problem else []
-    has_passed, failed_orders = not failures, [spec.order] * len(failures)
+    has_passed = not failures
+    failed_orders = [spec.order] * len(failures)
 
     def repeat(order: EventOrder) -> tuple[str, int | None]:
         """Return the problem, and how many nodes autoscalers add. A result cannot leave another process."""

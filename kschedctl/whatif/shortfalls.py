@@ -146,7 +146,8 @@ def missing_count(records: Records, controller: Workload) -> int:
         return 0
     if isinstance(controller, Deployment) and (replica_sets := records.store.replica_sets_of(controller)):
         return sum(missing_count(records, replica_set) for replica_set in replica_sets)
-    pods, desired = records.store.pods_of(controller), desired_count(controller)
+    pods = records.store.pods_of(controller)
+    desired = desired_count(controller)
     if isinstance(controller, DaemonSet):
         if not controller.status.observed_generation and not desired:
             desired = len(expand(controller, nodes=records.store.nodes).pods)
@@ -298,7 +299,8 @@ def _controller_shortfalls(
 
 
 def _missing_pods(records: Records, session: Session, controller: Workload, stuck_pods: set[str]) -> Shortfall | None:
-    workload, pods = root_key(records, controller), records.store.pods_of(controller)
+    workload = root_key(records, controller)
+    pods = records.store.pods_of(controller)
     if isinstance(controller, Job) and controller.spec.suspend:
         return _suspended_job(records, controller)
     if isinstance(controller, StatefulSet) and (earlier_pod := _unready_earlier_replica(records, controller, pods)):
@@ -420,7 +422,8 @@ def _with_injector(shortfall: Shortfall, session: Session, controller: Workload)
     """Say who injects a container that a refusal names and the template lacks."""
     from kschedctl.scheduler.cache.mutation.injected_containers import likely_injectors
 
-    template, text = pod_template(controller), shortfall.reason.text
+    template = pod_template(controller)
+    text = shortfall.reason.text
     own_names = {container.name for container in template.spec.all_containers}
     names = (name for match in _NAMED_CONTAINERS.findall(text) for name in "".join(match).split(","))
     if not own_names or (name := next((name for name in names if name not in own_names), None)) is None:
@@ -437,14 +440,16 @@ def _with_settings(shortfall: Shortfall, session: Session, pod: Pod | None, cont
     """Name the fields behind a recorded refusal, and its LimitRange if the simulation gives the same message."""
     if pod is None:
         return shortfall
-    admitted, reason = session.admit_for_evaluation(pod), shortfall.reason
+    admitted = session.admit_for_evaluation(pod)
+    reason = shortfall.reason
     recorded = shortfall.record.message if shortfall.record else ""
     error = admitted.limit_range_error if isinstance(admitted, AdmissionRejection) else None
     if error is None or error.message.rpartition(": ")[2] not in recorded:
         spec = pod.spec if isinstance(admitted, AdmissionRejection) else admitted.spec
         settings = recorded_settings(recorded, pod.namespace, spec, controller)
         return replace(shortfall, reason=replace(reason, settings=settings))
-    limit_range, text = WorkloadKey("LimitRange", pod.namespace, error.limit_range), f"{reason.text}; {error.origin}"
+    limit_range = WorkloadKey("LimitRange", pod.namespace, error.limit_range)
+    text = f"{reason.text}; {error.origin}"
     reason = replace(reason, blocker=limit_range, text=text, settings=error.settings, rule="limit-range-rejected")
     return replace(shortfall, reason=reason)
 

@@ -105,10 +105,17 @@ class SimulationResult:
     """
 
     def __init__(self, simulator: Simulator, spec: SimulationSpec, base_session: Session) -> None:
-        api_state, scheduling_loop = simulator.api_state, simulator.loop
-        self.simulator, self.spec, self._base_session = simulator, spec, base_session
-        self.session, self.api_state, self.effects = simulator.session, api_state, spec.model
-        self.tasks, self.evictions, self.lost_pods = simulator.tasks, api_state.evictions, api_state.lost_pods
+        api_state = simulator.api_state
+        scheduling_loop = simulator.loop
+        self.simulator = simulator
+        self.spec = spec
+        self._base_session = base_session
+        self.session = simulator.session
+        self.api_state = api_state
+        self.effects = spec.model
+        self.tasks = simulator.tasks
+        self.evictions = api_state.evictions
+        self.lost_pods = api_state.lost_pods
         self.passes = scheduling_loop.passes
         self.seconds = scheduling_loop.seconds
         self.event_log = scheduling_loop.events

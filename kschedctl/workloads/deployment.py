@@ -22,7 +22,8 @@ class ReplicaSetSize(Struct, eq=False):
 
     def scale_to(self, replicas: int) -> None:
         """Resize it. Unavailable pods are deleted first."""
-        self.replicas, self.available = replicas, min(self.available, replicas)
+        self.replicas = replicas
+        self.available = min(self.available, replicas)
 
 
 def is_rolling_update(deployment: Deployment) -> bool:
@@ -94,7 +95,8 @@ def _reconcile_new_replica_set(
 def _reconcile_old_replica_sets(
     deployment: Deployment, new_set: ReplicaSetSize, old_sets: Sequence[ReplicaSetSize]
 ) -> bool:
-    replicas, old_count = _replicas(deployment), _total(old_sets)
+    replicas = _replicas(deployment)
+    old_count = _total(old_sets)
     min_available = max(replicas - resolve_fenceposts(deployment, replicas)[1], 0)
     max_scaled_down = old_count + new_set.available - min_available
     if max_scaled_down <= 0:

@@ -92,7 +92,8 @@ def expand_job(job: Job, used_names: Container[str] = frozenset(), max_pods: int
 def concurrent_pods(job: Job) -> int:
     """Return the Job's parallelism, capped by its remaining completions."""
     parallelism = 1 if job.spec.parallelism is None else job.spec.parallelism
-    completions, succeeded_count = job.spec.completions, job.status.succeeded
+    completions = job.spec.completions
+    succeeded_count = job.status.succeeded
     if completions is None:
         if job.spec.parallelism is None:
             return min(1, max(1 - succeeded_count, 0))

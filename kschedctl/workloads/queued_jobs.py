@@ -131,7 +131,8 @@ def with_kueue_fields(workload: W, live_workload: Workload | None) -> W:
     kinds = Job | Deployment | StatefulSet
     if not (isinstance(workload, kinds) and isinstance(live_workload, kinds) and is_queued(live_workload)):
         return workload
-    template, live = workload.spec.template, live_workload.spec.template
+    template = workload.spec.template
+    live = live_workload.spec.template
     metadata = replace(
         template.metadata,
         labels=_kueue_entries(live.metadata.labels) | template.metadata.labels,

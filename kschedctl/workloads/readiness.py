@@ -49,7 +49,8 @@ def revision_of(pod: Pod) -> Revision | None:
 
 def unready_revisions(objects: Iterable[TopLevel], now: float | None) -> frozenset[Revision]:
     """Return the revisions that have a pod which fails to become ready on a working node, and no ready pod."""
-    bound_pods, failed_nodes = [], set()
+    bound_pods = []
+    failed_nodes = set()
     for obj in objects:
         if type(obj) is Pod and obj.spec.node_name:
             bound_pods.append(obj)

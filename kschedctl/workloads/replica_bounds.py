@@ -75,11 +75,13 @@ def bounds_by_target(autoscalers: Iterable[Autoscaler]) -> dict[WorkloadKey, Rep
 
 def _replica_bounds(autoscaler: Autoscaler) -> ReplicaBounds:
     if isinstance(autoscaler, HorizontalPodAutoscaler):
-        owner, min_replicas = autoscaler.metadata.controller, autoscaler.spec.min_replicas
+        owner = autoscaler.metadata.controller
+        min_replicas = autoscaler.spec.min_replicas
         scales_from_zero = min_replicas == 0 or (owner is not None and owner.kind == "ScaledObject")
         maximum = autoscaler.spec.max_replicas
         return ReplicaBounds(autoscaler, min_replicas, maximum, stays_at_zero=True, scales_from_zero=scales_from_zero)
-    spec, annotations = autoscaler.spec, autoscaler.metadata.annotations
+    spec = autoscaler.spec
+    annotations = autoscaler.metadata.annotations
     if (paused_replicas := annotations.get(KEDA_PAUSED_REPLICAS, "")).isdecimal():
         return ReplicaBounds(autoscaler, int(paused_replicas), int(paused_replicas))
     scales_out = not PAUSED_SCALE_OUT.is_on(annotations)

@@ -119,7 +119,8 @@ def with_rollback_template(
         each for each in replica_sets if each.spec.replicas != 0 and is_owned_by_deployment(each, live_deployment)
     ]
     for replica_set in active if len(active) > 1 else ():
-        earlier, live = replica_set.spec.template, live_deployment.spec.template
+        earlier = replica_set.spec.template
+        live = live_deployment.spec.template
         # ReplicaSets have no digest, so one that looks like the live template is no evidence of a rollback.
         if is_same_template(template, earlier) and _comparable_template(earlier) != _comparable_template(live):
             return replace(live_deployment, spec=replace(live_deployment.spec, template=earlier))
@@ -142,11 +143,13 @@ def template_changed(old_template: PodTemplateSpec, new_template: PodTemplateSpe
         new_template
     ):
         return True
-    old_digest, new_digest = _template_digest(old_template), _template_digest(new_template)
+    old_digest = _template_digest(old_template)
+    new_digest = _template_digest(new_template)
     if old_digest and new_digest and UNKNOWN_DIGEST not in (old_digest, new_digest):
         return old_digest != new_digest
     # A snapshot drops most annotations, so only those on both sides can be compared.
-    old_annotations, new_annotations = old_template.metadata.annotations, new_template.metadata.annotations
+    old_annotations = old_template.metadata.annotations
+    new_annotations = new_template.metadata.annotations
     return any(new_annotations.get(key, value) != value for key, value in old_annotations.items()) or None
 
 

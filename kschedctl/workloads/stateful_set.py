@@ -47,7 +47,8 @@ def expand_missing_replicas(
     Raises:
         UsageError: Too many pods would be generated.
     """
-    ordinals, present_ordinals = desired_ordinals(stateful_set), {*existing_ordinals}
+    ordinals = desired_ordinals(stateful_set)
+    present_ordinals = {*existing_ordinals}
     missing_count = ordinals.stop - ordinals.start - sum(i in ordinals for i in present_ordinals)
     generated_count, omitted_count = split_pod_count(missing_count, max_pods, stateful_set)
     missing_ordinals = (i for i in ordinals if i not in present_ordinals)

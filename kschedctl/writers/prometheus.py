@@ -68,7 +68,8 @@ def report_gauges(report: Check) -> list[Gauge]:
         if not risk.expected
     )
     workloads = {(risk.workload, risk.event, risk.effect, _state(risk)) for risk in report.risks}
-    counts, pools = Counter(each[1:] for each in workloads), report.pools[:MAX_POOL_SERIES]
+    counts = Counter(each[1:] for each in workloads)
+    pools = report.pools[:MAX_POOL_SERIES]
     verdicts = {(name,): float(report.verdict == name) for name in ("yes", "no", "unknown")}
     caveats = Counter((each.code,) for each in report.cluster.caveats if each.blocks or each.is_open)
     return [

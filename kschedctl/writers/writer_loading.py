@@ -80,7 +80,8 @@ def writer_loaders(
 
 
 def _document_writer(documents_path: str, function_path: str) -> Writer[Any]:
-    documents, render_chunks = _import_function(documents_path), _import_function(function_path)
+    documents = _import_function(documents_path)
+    render_chunks = _import_function(function_path)
 
     def write(reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()) -> Iterator[str]:
         return cast("Iterator[str]", render_chunks(_all_documents(documents, reports, look, above), look))
@@ -89,7 +90,8 @@ def _document_writer(documents_path: str, function_path: str) -> Writer[Any]:
 
 
 def _html_writer(documents_path: str, function_path: str) -> Writer[Any]:
-    documents, render_chunks = _import_function(documents_path), _import_function(function_path)
+    documents = _import_function(documents_path)
+    render_chunks = _import_function(function_path)
 
     def write(reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()) -> Iterator[str]:
         from kschedctl.reports.report_list import ReportList

@@ -62,7 +62,8 @@ def candidates(file: Path) -> Iterator[tuple[str, dict[str, Any], Any]]:
     with gzip.open(file, "rt") as lines:
         for line in lines:
             case = json.loads(line)
-            scenario, expected = case["scenario"], case["expected"]
+            scenario = case["scenario"]
+            expected = case["expected"]
             # A timeline has no results; an error means that kube-scheduler could not use the scenario.
             if not expected.get("results") or expected.get("error"):
                 continue

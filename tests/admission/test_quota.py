@@ -78,7 +78,8 @@ def test_cpu_or_memory_quota_requires_containers_to_set_that_field(hard, lacking
 def test_shortage_is_reported_only_if_requests_exceed_the_quota():
     quota = _quota({"requests.cpu": "4", "pods": "9"}, {"requests.cpu": "2"})
     pods = [_admitted(pod(name, cpu="1500m")) for name in ("a", "b")]
-    unseen, used = usage_outside_input(quota, pods[:1]), total_usage(quota, pods)
+    unseen = usage_outside_input(quota, pods[:1])
+    used = total_usage(quota, pods)
     total = {name: unseen[name] + used[name] for name in used}
     result = first_exceeded_entry(quota, total, total_usage(quota, pods[:1]))
     assert (result.name, result.formatted_amounts) == ("requests.cpu", ("4000m", "3500m", "1500m"))

@@ -160,7 +160,8 @@ def test_preemption_works_in_namespace_with_resource_quota(asked, effects):
     ],
 )
 def test_limit_range_violation_is_reported(run, asked, tmp_path, verb, limits, why):
-    release, cluster = [_web(2, "i:1")], [node("n1"), _limit_range(**limits)]
+    release = [_web(2, "i:1")]
+    cluster = [node("n1"), _limit_range(**limits)]
     code, output = asked("simulate", release, cluster)
     if verb == "gate":
         code, output = _gated(run, tmp_path)

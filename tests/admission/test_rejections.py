@@ -256,7 +256,8 @@ def test_job_fails_caveat_counts_all_evicted_pods_against_backoff_limit(ask, exp
 @pytest.mark.parametrize("limit", [0, 1])
 def test_preemption_that_fails_a_job_is_a_caveat(ask, command, node, limit):
     spec = m.pod_spec(2000)
-    job, web = r.job(spec, backoffLimit=limit), m.workload("ReplicaSet", "web", spec)
+    job = r.job(spec, backoffLimit=limit)
+    web = m.workload("ReplicaSet", "web", spec)
     pods = [running(job, "batch-a", spec, node), running(web, "web-a", spec | {"priority": 1})]
     urgent = m.pod("urgent", m.pod_spec(4000, priority=2))
     _, report = ask(command, c=[*NODES, job, web, *pods], m=urgent)
@@ -265,10 +266,8 @@ def test_preemption_that_fails_a_job_is_a_caveat(ask, command, node, limit):
 
 @pytest.mark.parametrize("command", ["drain a1", "simulate --remove-node a1", "gate g.json", "simulate -f m.json"])
 def test_rejected_replacement_or_pvc_suggests_updating_the_template(ask, command):
-    owner, limits = (
-        m.workload("ReplicaSet", "web", HIGH),
-        r.limit_range("PersistentVolumeClaim", max={"storage": "1"}),
-    )
+    owner = m.workload("ReplicaSet", "web", HIGH)
+    limits = r.limit_range("PersistentVolumeClaim", max={"storage": "1"})
     cluster = [*NODES, owner, running(owner, "web-a", HIGH), SYSTEM_CLASS, limits, m.storage_class()]
     database = m.stateful_set("db", 1, r.SPEC, zonal=True)
     assert ask(f"{command} -c c.json", c=cluster, g=scenario({"drainable": "a1"}), m=database)[0] == 1

@@ -40,7 +40,8 @@ def test_nodes_with_a_shared_fault_are_no_node_type(nodes, copied):
 
 @both_commands
 def test_shared_fault_is_quoted_and_no_node_is_added(command):
-    cluster, pod = [not_ready("n1"), not_ready("n2")], m.pod("web", m.pod_spec(100))
+    cluster = [not_ready("n1"), not_ready("n2")]
+    pod = m.pod("web", m.pod_spec(100))
     assert NO_NETWORK in result(command, cluster, pod)["cause"]["text"]
     assert "new-node" not in run(command, cluster, pod, flags=("-o", "json")).stdout
 
@@ -114,7 +115,8 @@ def test_step_for_a_zone_that_stays_down_follows_the_new_node():
 
 def openshift(annotations):
     """A cluster whose default node selector leaves out one node."""
-    worker, namespace = m.node("worker"), m.manifest("v1", "Namespace", m.NAMESPACE)
+    worker = m.node("worker")
+    namespace = m.manifest("v1", "Namespace", m.NAMESPACE)
     worker["metadata"]["labels"]["role"] = "app"
     namespace["metadata"]["annotations"] = annotations
     scheduler = m.manifest("config.openshift.io/v1", "Scheduler", "cluster", spec={"defaultNodeSelector": "role=app"})

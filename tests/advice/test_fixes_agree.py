@@ -89,7 +89,8 @@ KINDS = {
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("cpu", "fits"), [(200, True), (900_000, False)])
 def test_object_that_is_deleted_and_applied_is_created_again(command, kind, cpu, fits):
-    cluster, release = [KINDS[kind](s.SPEC), s.pod("other")], [KINDS[kind](m.pod_spec(cpu))]
+    cluster = [KINDS[kind](s.SPEC), s.pod("other")]
+    release = [KINDS[kind](m.pod_spec(cpu))]
     result = run_with_fix(f"{command} --delete shop/{kind}/app {STRICT} -o json", cluster, release)
     assert result.passed == fits
     assert command == "gate" or result.report["placed"] == fits

@@ -123,7 +123,8 @@ def _shape(rng: random.Random, app: str) -> Data:
 
 def _single_changes(prover: FixVerifier):
     """Yield every single change with its minimum cost."""
-    cluster, document = prover.session.cluster, to_document(prover.pod)
+    cluster = prover.session.cluster
+    document = to_document(prover.pod)
     for row, item in enumerate(cluster.nodes.objects):
         target = Reference("Node", "", item.name)
         if item.spec.unschedulable:
@@ -182,7 +183,8 @@ def _conditions(required: Data | list[Data]) -> int:
 
 def _label_changes(prover: FixVerifier):
     """Yield node label and node affinity changes."""
-    cluster, spec = prover.session.cluster, to_document(prover.pod)["spec"]
+    cluster = prover.session.cluster
+    spec = to_document(prover.pod)["spec"]
     wanted = {(_RACK, "x"), (_RACK, "y"), *spec.get("nodeSelector", {}).items()}
     required = spec.get("affinity", {}).get("nodeAffinity", {}).get(_REQUIRED, {"nodeSelectorTerms": []})
     expressions = [e for term in required["nodeSelectorTerms"] for e in term["matchExpressions"]]
@@ -220,7 +222,8 @@ def _request_changes(prover: FixVerifier):
 
 def _prove(prover: FixVerifier, changes: Steps, **options):
     """Verify changes. A lowered request counts only on a node of which it takes at most 90%."""
-    proof, cuts = prover.verify(changes, **options), tuple(c for c in changes if c.kind == "request")
+    proof = prover.verify(changes, **options)
+    cuts = tuple(c for c in changes if c.kind == "request")
     if proof is None or not cuts:
         return proof
     document = apply_patch(to_document(prover.pod), [op for patch in pod_patches(cuts) for op in patch])
@@ -331,7 +334,7 @@ def test_lowered_request_is_the_largest_that_fits(part, monkeypatch):
 
 def _one_more(change: ChangeStep) -> Steps:
     """Raise a request by one rounding step."""
-    ((patch,),) = (change.edits,)
+    (patch,) = change.edits
     (operation,) = patch.operations
     name = change.dedup_key
     units = to_resource_units(name, parse_quantity(operation["value"])) + (1 if name == "cpu" else 2**20)

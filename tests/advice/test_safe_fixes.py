@@ -403,7 +403,8 @@ def test_next_step_advice_is_shown_if_no_safe_fix_exists(shown, command, cluster
 
 
 def test_node_that_is_out_of_service_is_restored_or_replaced(shown, remedies):
-    cluster, new = [node("a", taints=["karpenter.sh/disrupted:NoSchedule"])], m.pod("p", m.pod_spec(100))
+    cluster = [node("a", taints=["karpenter.sh/disrupted:NoSchedule"])]
+    new = m.pod("p", m.pod_spec(100))
     output = shown("explain", cluster, new)
     assert "verified by" not in output
     assert "back in service" in output.partition("Next step:")[2]

@@ -65,7 +65,8 @@ def test_defaults_end_only_the_refusal_that_they_cover(resource, code):
 @pytest.mark.parametrize("strategy", [{"type": "Recreate"}, {"rollingUpdate": {"maxUnavailable": 1}}])
 @pytest.mark.parametrize(("cpu", "fits"), [(3000, True), (5000, False)])
 def test_new_strategy_keeps_the_pending_pod_of_a_stuck_rollout(strategy, cpu, fits):
-    old_spec, new_spec = m.pod_spec(2000), m.pod_spec(cpu)
+    old_spec = m.pod_spec(2000)
+    new_spec = m.pod_spec(cpu)
     web, replica_set = s.deployment("web")
     objects = [web | {"spec": m.deployment("web", 1, new_spec)["spec"]}]
     for name, spec in (("old", old_spec), ("new", new_spec)):

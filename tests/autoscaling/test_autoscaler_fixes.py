@@ -215,7 +215,8 @@ def test_preference_is_named_if_it_alone_makes_karpenter_ignore_a_pod(ask, is_pr
 def test_fix_lets_a_stalled_rollout_continue(ask, cpu, code, old_pods):
     deployment, new = s.deployment("web", 3, m.pod_spec(1500))
     _, old = s.deployment("web", 3, m.pod_spec(1000))
-    old["metadata"]["name"], new["spec"]["replicas"] = "web-old", 1
+    old["metadata"]["name"] = "web-old"
+    new["spec"]["replicas"] = 1
     stalled = s.pod("web-new", new, on="")
     stalled["status"]["conditions"] = [s.condition("PodScheduled", "False", "Unschedulable")]
     nodes = [s.node(f"a{index}") for index in range(4)]

@@ -19,7 +19,8 @@ from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.well_known import ARCH, OS, REGION, ZONE
 from tests.support.karpenter import ec2
 
-EBS_ZONE, ZONE_ID = "topology.ebs.csi.aws.com/zone", "topology.k8s.aws/zone-id"
+EBS_ZONE = "topology.ebs.csi.aws.com/zone"
+ZONE_ID = "topology.k8s.aws/zone-id"
 STATUS = {
     "capacity": {"cpu": "2", "memory": "7865464Ki", "hugepages-2Mi": "1Gi", "pods": "29"},
     "allocatable": {"cpu": "1930m", "memory": "6126712Ki", "hugepages-2Mi": "1Gi", "pods": "29"},

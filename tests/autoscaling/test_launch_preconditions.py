@@ -16,7 +16,8 @@ from tests.support.whatif import workload
 SIMULATE = "simulate -c c.json -f r.json --autoscale"
 WITH_TYPES = f"{SIMULATE} --instance-types t.json"
 UPGRADE = "drain * --replace -c c.json"
-EBS, GPU = "ebs.csi.aws.com", "nvidia.com/gpu"
+EBS = "ebs.csi.aws.com"
+GPU = "nvidia.com/gpu"
 NOT_READY = {"status": {"conditions": [{"type": "Ready", "status": "False"}]}}
 KARPENTER = "public.ecr.aws/karpenter/controller:1.15.0"
 STOPPED = workload("Deployment", "karpenter", 0, pod={"containers": [container(image=KARPENTER)]})
@@ -113,7 +114,8 @@ def test_autoscaler_cannot_add_a_node_when_its_only_pod_is_evicted(ask, image, o
 def test_single_pod_gets_no_node_from_a_pending_autoscaler(ask, verb, is_pending):
     scaler = running("a", "scaler", template={"containers": [container(cpu="0", image=KARPENTER)]})
     if is_pending:
-        scaler[-1]["spec"]["nodeName"], scaler[-1]["status"] = "", {"phase": "Pending"}
+        scaler[-1]["spec"]["nodeName"] = ""
+        scaler[-1]["status"] = {"phase": "Pending"}
     code, report = ask(f"{verb} -c c.json -f r.json --autoscale", c=[*cluster(pool()), *scaler], r=[web()])
     assert (code, bool(report["cluster"]["scaleUp"]["newNodes"])) == (is_pending, not is_pending)
 

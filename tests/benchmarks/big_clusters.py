@@ -56,7 +56,8 @@ class BigCluster:
             yield app.replica_set()
         for app in apps[: self.budgets]:
             yield app.budget(with_status=self.with_status)
-        room, counts = list(free), [0] * self.nodes
+        room = list(free)
+        counts = [0] * self.nodes
         for app in apps:
             met: set[int] = set()
             for replica in range(app.replicas):
@@ -72,7 +73,8 @@ class BigCluster:
     def _replicas(self, chance: random.Random) -> list[int]:
         """Return replica counts: one pod per app, with the remainder following a Pareto distribution."""
         weights = [chance.paretovariate(1.2) for _ in range(self.apps)]
-        total, left = sum(weights), self.pods - self.apps
+        total = sum(weights)
+        left = self.pods - self.apps
         replicas = [1 + int(left * weight / total) for weight in weights]
         replicas[0] += self.pods - sum(replicas)
         return replicas
@@ -107,7 +109,9 @@ class _App:
     """A Deployment and its related objects. Only apps with at most `apart` replicas use pod anti-affinity."""
 
     def __init__(self, index: int, replicas: int, apart: int, chance: random.Random) -> None:
-        self.name, self.namespace, self.replicas = f"app-{index}", f"team-{index % 40}", replicas
+        self.name = f"app-{index}"
+        self.namespace = f"team-{index % 40}"
+        self.replicas = replicas
         self.cpu = chance.choice(_CPUS)
         self.priority = chance.choice(_PRIORITIES)
         shape = chance.choices(("plain", "spread", "spread-soft", "anti", "preferred"), (60, 15, 10, 8, 7))[0]

@@ -19,13 +19,15 @@ _START_UPS: Final = 10
 
 def start_up(repeat: int) -> Iterator[Figure]:
     """Measure startup time, and its CPU time relative to importing only the libraries."""
-    cluster, pod = QUICKSTART / "cluster.yaml", QUICKSTART / "pod.yaml"
+    cluster = QUICKSTART / "cluster.yaml"
+    pod = QUICKSTART / "pod.yaml"
     commands = {
         "start --help": (("--help",), "typer"),
         "start explain": (("explain", str(pod), "-c", str(cluster)), "numpy, typer, rich, msgspec, yaml"),
     }
     for name, (arguments, libraries) in commands.items():
-        runs, bare = [], []
+        runs = []
+        bare = []
         for _ in range(max(repeat, _START_UPS)):  # alternate, so that both run under the same load
             runs.append(kschedctl(*arguments))
             bare.append(run("-c", f"import {libraries}"))

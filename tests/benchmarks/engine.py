@@ -128,7 +128,8 @@ def drains(nodes: int, per_node: int, count: int) -> Measured:
     before = _fingerprint(loaded)
     probe = enter(loaded, clusters.pod("probe", "app-0", namespace="ns-0"))
     expected = loaded.scheduler.decide(probe, loaded.cluster).selected_node
-    times, moved = [], 0
+    times = []
+    moved = 0
     for i in range(count):
         start = perf_counter()
         moved += _drain(loaded, i % nodes)
@@ -141,7 +142,8 @@ def drains(nodes: int, per_node: int, count: int) -> Measured:
 def _drain(loaded: Session, row: int) -> int:
     """Drain one node, roll back, and return how many pods were rescheduled."""
     cluster = loaded.cluster
-    mark, start = cluster.mark(), cluster.next_start
+    mark = cluster.mark()
+    start = cluster.next_start
     gone = cluster.nodes.names[row]
     records = [cluster.pods.records[pod] for pod in cluster.usage.pods[row]]
     for record in records:

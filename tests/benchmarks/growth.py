@@ -37,8 +37,10 @@ _QUESTIONS: Final = ("explain", "preempt", "drain")
 
 def exponent(points: Sequence[tuple[float, float]]) -> float:
     """Return the slope of a log-log fit through two or more points."""
-    xs, ys = [math.log(x) for x, _ in points], [math.log(y) for _, y in points]
-    across, up = sum(xs) / len(xs), sum(ys) / len(ys)
+    xs = [math.log(x) for x, _ in points]
+    ys = [math.log(y) for _, y in points]
+    across = sum(xs) / len(xs)
+    up = sum(ys) / len(ys)
     run = sum((x - across) ** 2 for x in xs)
     return sum((x - across) * (y - up) for x, y in zip(xs, ys, strict=True)) / run
 
@@ -78,7 +80,8 @@ def table(figures: Sequence[Figure]) -> str:
     rows = []
     for (name, unit), line in lines.items():
         question, _, what = name.partition(", ")
-        first, last = line[0], line[-1]
+        first = line[0]
+        last = line[-1]
         slope = exponent([(figure.nodes, figure.value) for figure in line])
         sizes = [f"{figure.nodes:,}: {number(figure.value)}" for figure in (first, last)]
         rows.append([question, what, unit, *sizes, f"{slope:.2f}"])

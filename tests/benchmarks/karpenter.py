@@ -86,7 +86,8 @@ def _pod_spec(millicores: int, mib: int) -> Data:
 
 def measure(path: Path, real: Path | None, repeat: int) -> None:
     """Print the medians of whole processes, alternating between the two programs."""
-    ours, theirs = [], []
+    ours = []
+    theirs = []
     for _ in range(repeat):
         ours.append(kschedctl("conformance", "--emit", str(path)))
         if real:

@@ -16,24 +16,24 @@ from tests.support import manifests as m
 
 def scenario() -> dict[str, Any]:
     """Generate 200 ClusterQueues in 20 cohorts, with two flavors each, and 5,000 Jobs."""
-    random, policy = Random(1), {"withinClusterQueue": "LowerPriority"}
+    random = Random(1)
+    policy = {"withinClusterQueue": "LowerPriority"}
     objects = [m.manifest("v1", "Namespace", m.NAMESPACE), q.flavor("spot"), q.flavor("standard"), q.priority_class()]
     for number in range(200):
         quotas = {"spot": random.choice((16, 32)), "standard": random.choice((16, 32))}
         objects.append(q.cluster_queue(f"q{number}", quotas, cohortName=f"c{number // 10}", preemption=policy))
         objects.append(q.local_queue(f"q{number}", f"q{number}"))
     for number in range(5000):
-        size, priority = (
-            (random.choice((1, 2, 4, 8)), random.choice((500, 2000, 4000))),
-            random.choice((None, "urgent")),
-        )
+        size = (random.choice((1, 2, 4, 8)), random.choice((500, 2000, 4000)))
+        priority = random.choice((None, "urgent"))
         objects.append(q.job(f"j{number}", *size, f"q{random.randrange(200)}", priority))
     return {"name": "large", "objects": objects}
 
 
 def measure(path: Path, real: Path | None, repeat: int) -> None:
     """Print the medians of whole processes, alternating between the two programs."""
-    ours, theirs = [], []
+    ours = []
+    theirs = []
     for _ in range(repeat):
         ours.append(kschedctl("conformance", "--emit", str(path)))
         if real:

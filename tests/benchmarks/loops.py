@@ -82,7 +82,9 @@ def measured(work: Work, folder: Path, upstream: str | None, repeat: int) -> Fig
     cluster, pods = (
         _list(folder / f"{name}.json", items) for name, items in (("cluster", work.nodes), ("pods", work.pods))
     )
-    loops, processes, theirs = [], [], []
+    loops = []
+    processes = []
+    theirs = []
     for _ in range(repeat):
         loops.append(engine("schedule", cluster, pods)["seconds"])
         processes.append(kschedctl("simulate", "-c", cluster, "-f", pods, "-q").processor)

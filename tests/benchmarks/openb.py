@@ -80,7 +80,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def trace(folder: Path, count: int | None = None) -> tuple[list[Row], list[Row]]:
     """Return the trace's nodes, and its pods in arrival order. `count` limits the number of pods."""
-    nodes, pods = _rows(folder / "nodes.csv.gz"), _rows(folder / "pods.csv.gz")
+    nodes = _rows(folder / "nodes.csv.gz")
+    pods = _rows(folder / "pods.csv.gz")
     return nodes, sorted(pods, key=lambda pod: int(pod["creation_time"]))[:count]
 
 

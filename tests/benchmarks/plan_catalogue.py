@@ -60,10 +60,12 @@ def _shapes() -> Iterator[dict[str, Any]]:
     """Yield four types at list price, then others that are no cheaper for their size."""
     rng = random.Random(0)
     for index in count():
-        cores, memory = rng.choice((2, 4, 8, 16, 32, 48, 64, 96)), rng.choice((2, 4, 8, 16))
+        cores = rng.choice((2, 4, 8, 16, 32, 48, 64, 96))
+        memory = rng.choice((2, 4, 8, 16))
         markup = rng.uniform(1, 1.6)
         if index < len(_FIRST_SIZES):
-            (cores, memory), markup = _FIRST_SIZES[index], 1
+            cores, memory = _FIRST_SIZES[index]
+            markup = 1
         price = round(cores * (0.033 + 0.0038 * memory) * markup, 4)
         yield {
             "name": f"type-{index}",

@@ -9,8 +9,12 @@ from html import escape
 from tests.benchmarks.results import Figure
 from tests.benchmarks.table import number
 
-_WIDTH, _HEIGHT = 860, 480
-_LEFT, _TOP, _RIGHT, _BOTTOM = 70, 40, 320, 50
+_WIDTH = 860
+_HEIGHT = 480
+_LEFT = 70
+_TOP = 40
+_RIGHT = 320
+_BOTTOM = 50
 _MOST_TICKS = 6
 _COLOURS = (
     "#1f77b4",
@@ -54,8 +58,10 @@ class _Scale:
     """Maps values to pixels on a logarithmic scale."""
 
     def __init__(self, values: Sequence[float], start: float, end: float) -> None:
-        self._low, self._high = math.log10(min(values)), math.log10(max(values))
-        self._start, self._end = start, end
+        self._low = math.log10(min(values))
+        self._high = math.log10(max(values))
+        self._start = start
+        self._end = end
 
     def place(self, value: float) -> float:
         """Return the pixel position of a value."""
@@ -79,7 +85,8 @@ class _Scale:
 def _line(name: str, points: Sequence[tuple[float, float]], place: int, last: float) -> list[str]:
     colour = _COLOURS[place % len(_COLOURS)]
     path = " ".join(f"{x:.1f},{y:.1f}" for x, y in points)
-    x, y = _WIDTH - _RIGHT + 20, _TOP + 18 * place
+    x = _WIDTH - _RIGHT + 20
+    y = _TOP + 18 * place
     return [
         f'<polyline points="{path}" fill="none" stroke="{colour}" stroke-width="2"/>',
         *(f'<circle cx="{cx:.1f}" cy="{cy:.1f}" r="3" fill="{colour}"/>' for cx, cy in points),

@@ -143,7 +143,9 @@ def measured(
 ) -> Iterator[tuple[Case, Run, Run | None]]:
     """Yield each case with the median of its runs, and of the baseline's. The two take turns."""
     for case in cases:
-        arguments, own, other = [*case.arguments(inputs), "-q"], [], []
+        arguments = [*case.arguments(inputs), "-q"]
+        own = []
+        other = []
         for _ in range(repeat):
             own.append(kschedctl(*arguments))
             other += [execute(str(baseline.absolute()), *arguments)] if baseline else []

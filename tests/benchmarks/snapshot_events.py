@@ -34,7 +34,8 @@ def populate(plane, pod_count):
         for rule in role["rules"] if user == "without" else ():
             rule["resources"] = [resource for resource in rule["resources"] if resource != "events"]
         plane.request("POST", f"{RBAC}/clusterroles", role)
-        subjects, reference = [{"kind": "User", "name": user}], {"kind": "ClusterRole", "name": user}
+        subjects = [{"kind": "User", "name": user}]
+        reference = {"kind": "ClusterRole", "name": user}
         binding = {"metadata": {"name": user}, "subjects": subjects, "roleRef": reference}
         plane.request("POST", f"{RBAC}/clusterrolebindings", binding)
 

@@ -17,7 +17,8 @@ def replica(index, node=None, app="db", **labels):
     pod = owned(
         f"{app}-{index}", m.pod_spec(100, **({"nodeName": node} if node else {})), "StatefulSet", app, **labels
     )
-    ready, rejected = {"type": "Ready", "status": "True"}, {"type": "PodScheduled", "status": "False"}
+    ready = {"type": "Ready", "status": "True"}
+    rejected = {"type": "PodScheduled", "status": "False"}
     pod["status"]["conditions"] = [ready if node else rejected]
     return pod
 

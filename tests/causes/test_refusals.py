@@ -93,7 +93,8 @@ def test_deleted_priority_class_gets_the_value_of_the_running_pods(report_for):
 
 @pytest.mark.parametrize(("is_reserved", "kind"), [(False, "Node"), (True, "Deployment")])
 def test_new_taint_is_tolerated_only_if_it_reserves_the_node(report_for, is_reserved, kind):
-    node, spec = m.node("d1", tainted=True), m.pod_spec(100, nodeSelector={m.HOSTNAME: "d1"})
+    node = m.node("d1", tainted=True)
+    spec = m.pod_spec(100, nodeSelector={m.HOSTNAME: "d1"})
     other = s.deployment("other", 1, m.pod_spec(100, tolerations=[m.POOL_TAINT] * is_reserved))
     cluster = [node, *running(spec, "d1"), *other, s.pod("other-abc-1", other[1], on="d1")]
     report = report_for("gate -f r.json", cluster, [m.deployment("web", 2, spec)])

@@ -51,7 +51,8 @@ def inputs(tier):
 def test_cause_and_verified_fix_are_in_every_report(command):
     report = run(command, *inputs("tin"), flags=("-o", "json")).report
 
-    (blocked,), fix = report["blocked"], report["fixes"][0]
+    (blocked,) = report["blocked"]
+    fix = report["fixes"][0]
     assert (blocked["cause"]["code"], blocked["cause"]["settings"][0]["path"]) == ("RetiredTier", PATH)
     assert (fix["proof"], [operation["path"] for operation in fix["changes"][0]["patch"]]) == ("passes", [PATH])
 

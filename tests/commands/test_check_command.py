@@ -35,7 +35,9 @@ def samples(text):
 
 
 def test_saved_fix_and_baseline_make_the_check_pass(run, tmp_path):
-    cluster, fix, baseline = write(tmp_path / "c.json", *BROKEN), str(tmp_path / "fix.yaml"), tmp_path / "old.json"
+    cluster = write(tmp_path / "c.json", *BROKEN)
+    fix = str(tmp_path / "fix.yaml")
+    baseline = tmp_path / "old.json"
     first = run("check", "-c", cluster, "-o", "json", "--save-fix", fix)
     baseline.write_text(first.out)
     assert (first.code, json.loads(first.out)["blocked"][0]["workload"]["name"]) == (1, "web")
@@ -92,7 +94,8 @@ def test_failed_run_marks_the_last_results_as_stale(tmp_path, capsys):
         outcomes.append(report)
         return report
 
-    exporter, states = Exporter(run_check), []
+    exporter = Exporter(run_check)
+    states = []
     for _ in range(4):
         values = samples(prometheus.client().generate_latest(exporter.collector).decode())
         states.append((values["kschedctl_check_stale",], values.get(("kschedctl_check_verdict", "no"))))
@@ -104,7 +107,8 @@ def test_failed_run_marks_the_last_results_as_stale(tmp_path, capsys):
 @pytest.mark.slow
 def test_memory_stays_flat_over_100_runs(tmp_path):
     """Every run meets other names, as in a cluster whose pods come and go."""
-    runs, blocks = iter(range(100)), []
+    runs = iter(range(100))
+    blocks = []
 
     def run_check():
         name = f"web-{next(runs)}"
@@ -142,7 +146,8 @@ def test_prometheus_scrapes_the_exporter_and_raises_an_alert(tmp_path):
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
         address = f"127.0.0.1:{free.getsockname()[1]}"
-    exporter, server = subprocess.Popen(command, stderr=subprocess.PIPE, text=True), None
+    exporter = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
+    server = None
     try:
         target = exporter.stderr.readline().partition("http://")[2].partition("/")[0]
         assert target.startswith("127.0.0.1:")

@@ -32,11 +32,14 @@ ROUTES = {
 
 class Handler(BaseHTTPRequestHandler):
     def answer(self):
-        api, url = self.server, urlsplit(self.path)
+        api = self.server
+        url = urlsplit(self.path)
         comments_path, edit_method, edit_path, author_key = ROUTES[api.system]
         body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "{}")
         api.seen.append(self.command)
-        status, reply, headers = 404, {}, {}
+        status = 404
+        reply = {}
+        headers = {}
         if api.limits:
             status, headers, reply = api.limits.pop()
         elif self.headers["Authorization"] != f"Bearer {TOKEN}":
@@ -47,7 +50,8 @@ class Handler(BaseHTTPRequestHandler):
             status, reply = (403, {}) if api.system == "github" else (200, {"id": 1})
         elif (self.command, url.path) == ("GET", comments_path):
             page, size = (int(parse_qs(url.query)[name][0]) for name in ("page", "per_page"))
-            status, reply = 200, api.comments[(page - 1) * size : page * size]
+            status = 200
+            reply = api.comments[(page - 1) * size : page * size]
         elif (self.command, url.path) == ("POST", comments_path):
             status = 201
             api.comments.append({"id": len(api.comments), author_key: {"id": 1, "type": "Bot"}} | body)
@@ -72,7 +76,10 @@ def api(request, in_tmp_path, monkeypatch):
     """The mock, with the whole environment of a job. Nothing is inherited that could name a real server."""
     monkeypatch.setenv("no_proxy", "*")
     server = HTTPServer(("127.0.0.1", 0), Handler)
-    server.system, server.comments, server.seen, server.write_status = request.param, [], [], 0
+    server.system = request.param
+    server.comments = []
+    server.seen = []
+    server.write_status = 0
     server.limits = []
     url = f"http://127.0.0.1:{server.server_port}"
     Path("event.json").write_text('{"pull_request": {"number": 7}}')
@@ -113,7 +120,8 @@ def test_each_named_gate_keeps_one_comment(api, publish):
 
 def test_comment_is_found_on_a_later_page_behind_copies_by_others(api, publish):
     publish("old")
-    own, author_key = api.comments.pop(), ROUTES[api.system][3]
+    own = api.comments.pop()
+    author_key = ROUTES[api.system][3]
     api.comments += [own | {"id": index, author_key: {"id": 2, "type": "User"}} for index in range(200)]
     api.comments.append(own | {"id": 200})
     publish("new")
@@ -141,7 +149,8 @@ def test_summary_and_verdict_do_not_depend_on_the_comment(api, publish, capsys, 
     ],
 )
 def test_rate_limit_is_waited_for(api, publish, monkeypatch, capsys, limits, waits, is_written):
-    api.limits, seconds = list(limits), []
+    api.limits = list(limits)
+    seconds = []
     monkeypatch.setattr(ci, "time", SimpleNamespace(time=lambda: 1000, sleep=seconds.append))
 
     assert (publish("report", 1), seconds, texts(api)) == (1, waits, ["report"] * is_written)
@@ -170,7 +179,8 @@ def test_comment_repeats_only_the_gates_own_errors(monkeypatch):
 
 
 def test_lock_file_pins_what_pyproject_requires():
-    text, project = (ROOT / "requirements.lock").read_text(), tomllib.loads((ROOT / "pyproject.toml").read_text())
+    text = (ROOT / "requirements.lock").read_text()
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     entries = re.findall(r"(?m)^(\w.*?)(?: \\)?\n((?: .*\n)*)", text)
     pins = [Requirement(line) for line, _ in entries]
     required = list(map(Requirement, project["project"]["dependencies"]))

@@ -72,7 +72,8 @@ def command_section(name, command, shared):
 
 def reference():
     commands = dict(commands_of(root_command()))
-    users, headings = defaultdict(list), {}
+    users = defaultdict(list)
+    headings = {}
     for name, command in commands.items():
         for heading, row in entries_of(command):
             if heading != "Arguments":

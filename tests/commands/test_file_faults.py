@@ -53,7 +53,9 @@ def inputs(in_tmp_path):
 def test_failure_at_the_second_file_keeps_the_first(monkeypatch, command, call, has_files):
     if has_files:
         cli.run(*command.format("old.json").split())
-    before, real_call, calls = contents(), getattr(os, call), []
+    before = contents()
+    real_call = getattr(os, call)
+    calls = []
 
     def fail_second(*arguments):
         calls.append(arguments)

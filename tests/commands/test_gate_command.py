@@ -17,7 +17,8 @@ from kschedctl.writers.sarif import RULES
 
 ROOT = Path(__file__).parents[2]
 STORED = Path(__file__).parent / "golden"
-PASSING, FAILING = "fixtures/gate-release/room.yaml", "fixtures/gate-release/tight.yaml"
+PASSING = "fixtures/gate-release/room.yaml"
+FAILING = "fixtures/gate-release/tight.yaml"
 CLUSTER = ("-c", "fixtures/release-shop/cluster.yaml")
 
 pytestmark = pytest.mark.usefixtures("in_the_root")

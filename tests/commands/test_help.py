@@ -36,7 +36,8 @@ def entries(text):
     result = {}
     current = None
     for line in text.splitlines():
-        head, body = line[:2], line[2:]
+        head = line[:2]
+        body = line[2:]
         if head == "  " and body[:1] not in ("", " ") and current != "usage":
             name, _, description = body.partition("  ")
             current = name

@@ -154,7 +154,8 @@ SCENARIO = {
 @pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("output", ["table", "markdown", "json", "yaml", "junit", "sarif", "github", "html"])
 def test_non_utf8_scenario_and_manifest_file_names_are_accepted(run, output):
-    name, manifest = os.fsdecode(b"s-\xff.json"), os.fsdecode(b"m-\xff.json")
+    name = os.fsdecode(b"s-\xff.json")
+    manifest = os.fsdecode(b"m-\xff.json")
     Path(manifest).write_text(json.dumps(pod("big", cpu="99")))
     Path(name).write_text(json.dumps(SCENARIO))
     result = run("gate", name, "-o", output)

@@ -59,7 +59,8 @@ def test_planned_nodes_suffice_and_one_fewer_does_not(run, tmp_path):
         added = []
         for zone, count in counts.items():
             path = tmp_path / f"{zone}.json"
-            name, labels = f"standard-{zone}", {"topology.kubernetes.io/zone": zone}
+            name = f"standard-{zone}"
+            labels = {"topology.kubernetes.io/zone": zone}
             allocatable = {"cpu": "4", "memory": "16Gi", "pods": "110"}
             node = {"metadata": {"name": name, "labels": labels}, "status": {"allocatable": allocatable}}
             path.write_text(json.dumps({"apiVersion": "v1", "kind": "Node"} | node))

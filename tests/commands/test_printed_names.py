@@ -8,7 +8,8 @@ import pytest
 from tests.support.builders import node, pod
 
 SUFFIX = ".eu-west-1.compute.internal"
-POOL, ZONE = "eks.amazonaws.com/nodegroup", "topology.kubernetes.io/zone"
+POOL = "eks.amazonaws.com/nodegroup"
+ZONE = "topology.kubernetes.io/zone"
 
 
 def replica_set(name, owner_kind, owner_name, replicas=1):

@@ -24,7 +24,8 @@ with module.status_line():
 
 def terminal_output(term):
     reader, writer = pty.openpty()
-    environment, output = os.environ | {"TERM": term}, b""
+    environment = os.environ | {"TERM": term}
+    output = b""
     with subprocess.Popen([sys.executable, "-c", PROGRAM], stdout=writer, stderr=writer, env=environment) as run:
         os.close(writer)
         with suppress(OSError):  # Linux reports the end of a terminal's output as an error

@@ -18,7 +18,8 @@ SAMPLE = re.compile(r'[a-z_]+\{[a-z_]+="[^"]*"(?:,[a-z_]+="[^"]*")*\} [0-9.e+-]+
 @pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("verb", VERBS)
 def test_timings_go_to_stderr_and_leave_report_unchanged(run, verb):
-    plain, measured = run(*VERBS[verb]), run(*VERBS[verb], "--timings")
+    plain = run(*VERBS[verb])
+    measured = run(*VERBS[verb], "--timings")
     assert (plain.code, plain.out) == (measured.code, measured.out)
     assert re.search(r"^attempts took ", measured.err, re.MULTILINE)
     assert re.search(r"^Filter +\d+ ", measured.err, re.MULTILINE)

@@ -37,8 +37,10 @@ def session_of(*objects):
 
 
 def test_legacy_expand_lists_manifest_files_in_directory(tmp_path):
-    expand, expanded = old("sources.content:expand"), old("sources.content:Expanded")
-    top, nested = tmp_path / "a.yaml", tmp_path / "sub/b.json"
+    expand = old("sources.content:expand")
+    expanded = old("sources.content:Expanded")
+    top = tmp_path / "a.yaml"
+    nested = tmp_path / "sub/b.json"
     nested.parent.mkdir()
     top.touch()
     nested.touch()
@@ -52,7 +54,8 @@ def test_legacy_expand_lists_manifest_files_in_directory(tmp_path):
 
 
 def test_legacy_helpers_detect_single_namespace_input():
-    pods, caveats = [pod(meta={"resourceVersion": "1"})], old("reports.caveats.cluster:narrow_caveats")
+    pods = [pod(meta={"resourceVersion": "1"})]
+    caveats = old("reports.caveats.cluster:narrow_caveats")
     assert old("sources.narrow:narrow_note")(pods).code == caveats(pods, [])[0].code == "namespace-only"
     assert caveats([pod()], []) == []
 
@@ -88,7 +91,8 @@ def test_legacy_wants_daemon_checks_daemonset_node_selector():
 
 
 def test_legacy_stays_checks_no_execute_tolerations():
-    stays, taint = old("whatif.world.removal:stays"), Taint(key="k", effect="NoExecute")
+    stays = old("whatif.world.removal:stays")
+    taint = Taint(key="k", effect="NoExecute")
     assert stays(pod(), Taint(key="k", effect="NoSchedule"))
     assert stays(pod(tolerations=[{"key": "k"}]), taint)
     assert not stays(pod(tolerations=[{"key": "k", "tolerationSeconds": 5}]), taint)
@@ -96,7 +100,8 @@ def test_legacy_stays_checks_no_execute_tolerations():
 
 
 def test_legacy_helper_returns_index_of_newly_created_pod():
-    place, world = old("whatif.world.targets:place_of_coming_pod"), ApiState([pod("existing")])
+    place = old("whatif.world.targets:place_of_coming_pod")
+    world = ApiState([pod("existing")])
     world.create_pod(pod("a"))
     world.create_pod(pod("b"))
     assert (place(world, "pod/a"), place(world, "default/po/b")) == (0, 1)

@@ -30,7 +30,8 @@ def cluster_of(*data):
 
 def test_scheduler_config_loads_without_registry_argument():
     version = old("framework.versions:Version").V1_34
-    gates, defaults = old("framework.versions:feature_gates")(version), old("framework.default_plugins")
+    gates = old("framework.versions:feature_gates")(version)
+    defaults = old("framework.default_plugins")
     (profile,) = old("framework.configuration:load_configuration")(CONFIGURATION, version, gates, origin="f").profiles
     _, ((args,),) = old("framework.configuration.decode:decode_configuration")(CONFIGURATION, version)
     assert profile.args(type(args).plugin).ignored_resources == args.ignored_resources == ("a.io/b",)
@@ -42,7 +43,8 @@ def test_scheduler_config_loads_without_registry_argument():
 
 
 def test_plugin_without_a_spec_replaces_an_in_tree_plugin():
-    api, seen = old("framework.plugin"), []
+    api = old("framework.plugin")
+    seen = []
 
     class AvoidFirst(api.Plugin):
         name = "NodeName"
@@ -56,7 +58,8 @@ def test_plugin_without_a_spec_replaces_an_in_tree_plugin():
             return api.Verdicts.reject(rows.index == 0, old("framework.status:Code").UNRESOLVABLE, "avoided")
 
     cluster = cluster_of(pod("p"))
-    plugins, configuration = {**old("plugins.registry:PLUGINS"), "NodeName": AvoidFirst}, cluster.scheduler
+    plugins = {**old("plugins.registry:PLUGINS"), "NodeName": AvoidFirst}
+    configuration = cluster.scheduler
     scheduler = old("scheduling.cycle:Scheduler")(configuration, None, plugins)
     assert scheduler.decide(cluster.session.pending()[0], cluster.session.cluster).feasible.tolist() == [1]
     assert set(seen) == {("1.36", True)}
@@ -67,11 +70,13 @@ def test_plugin_without_a_spec_replaces_an_in_tree_plugin():
 
 
 def test_legacy_sampling_and_node_choice_methods_still_work():
-    cluster, options = cluster_of(pod("p")), old("scheduling.options")
+    cluster = cluster_of(pod("p"))
+    options = old("scheduling.options")
     scheduler = old("scheduling.cycle:Scheduler")(
         cluster.scheduler, options.SchedulingOptions(sampling=options.Sampling.UPSTREAM)
     )
-    framework, record = scheduler.framework("default-scheduler"), cluster.session.pending()[0]
+    framework = scheduler.framework("default-scheduler")
+    record = cluster.session.pending()[0]
     assert scheduler.sampling_target(framework, 1000) == 420
     assert scheduler.candidate_limits(framework, record).percentage == 10
     assert scheduler.choose(record, np.array([1, 5]), np.array([0, 2]), list("abc")) == 2
@@ -158,7 +163,8 @@ def test_legacy_field_errors_use_api_server_wording(name, arguments, expected):
 def test_legacy_pod_requests_honor_in_place_resize(in_place, millicores):
     data = pod("p", "a") | {"status": {"resources": {"requests": {"cpu": "2"}}}}
     data["spec"]["resources"] = {"requests": {"cpu": "1"}}
-    requests, parts = old("objects.pod_requests"), (made(data).spec, made(data).status)
+    requests = old("objects.pod_requests")
+    parts = (made(data).spec, made(data).status)
     assert requests.pod_requests_with_status(*parts, in_place_pod_level=in_place)["cpu"].milli_value() == millicores
     assert requests.pod_non_zero_requests(*parts, in_place_pod_level=in_place)[0] == millicores
 
@@ -180,11 +186,9 @@ def test_legacy_check_all_evaluates_scenario_expectations(tmp_path, replicas, pa
     data |= {"changes": [{"cordon": "a"}], "expectations": {"schedulable": ["deployment/web"]}}
     (file := tmp_path / "s.json").write_text(json.dumps(data))
     (scenario,) = old("whatif.scenario:load_scenarios")([str(file)])
-    cluster, web, simulate = (
-        cluster_of(),
-        made(workload("Deployment", "web", replicas)),
-        old("whatif.simulate"),
-    )
+    cluster = cluster_of()
+    web = made(workload("Deployment", "web", replicas))
+    simulate = old("whatif.simulate")
     result = simulate.simulate(cluster.session, cluster.options, simulate.Plan([web]))
     checks = old("whatif.expectations:check_all")(scenario.expectations, result, [old("workloads:key_of")(web)])
     assert ([check.passed for check in checks], scenario.told()) == ([passed], ["cordon a"])
@@ -194,7 +198,8 @@ def test_legacy_check_all_evaluates_scenario_expectations(tmp_path, replicas, pa
 def test_legacy_statefulset_rollout_and_resize_still_work(path):
     owner = workload("StatefulSet", "db", 2, cpu="4")
     replicas = [pod(f"db-{i}", on, owner=controlled("StatefulSet", "db"), cpu="1") for i, on in enumerate("ab")]
-    session, module = cluster_of(owner, replicas).session, old("whatif.world")
+    session = cluster_of(owner, replicas).session
+    module = old("whatif.world")
     world = module.World(session.objects)
     simulator = old("whatif.simulator:Simulator")(session, world.workload_of)
     pods = old("workloads.stateful_set:expand_stateful_set")(made(owner)).pods

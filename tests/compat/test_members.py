@@ -44,7 +44,8 @@ def test_legacy_rollout_classes_run_step_by_step(runner_path, path, kind, cpu, e
     reference = controlled("ReplicaSet" if sets else kind, "web")
     session, world = start(owner, sets, [pod(f"web-{i}", on, owner=reference, cpu="1") for i, on in enumerate("ab")])
     runner = old(runner_path)(session, world.workload_of)
-    created, origin = old("whatif.world.world:Created"), old("whatif.world.world:PodOrigin").NEW
+    created = old("whatif.world.world:Created")
+    origin = old("whatif.world.world:PodOrigin").NEW
     pods = old("workloads:expand")(made(owner), nodes=world.nodes).pods
     new = [old("whatif.simulate:enter")(session, world, created(p, origin)) for p in pods]
     before = old("whatif.updates.rolling_update:old_pods")(runner, world.pods)
@@ -61,7 +62,8 @@ def test_legacy_rollout_classes_run_step_by_step(runner_path, path, kind, cpu, e
 @pytest.mark.parametrize(("minimum", "expected"), [(1, [1, 1, 2]), (2, [1, 2, 3]), (3, [0, 0, 0])])
 def test_legacy_drain_evicts_in_batches_limited_by_pdb(runner_path, minimum, expected):
     session, world = start(WEB, pdb(minimum))
-    plan, runner = old("whatif.disruption.drain_plan"), old(runner_path)(session, world.workload_of)
+    plan = old("whatif.disruption.drain_plan")
+    runner = old(runner_path)(session, world.workload_of)
     waves = old("whatif.disruption.waves:Waves")(runner, old("whatif.disruption.budgets:Budgets")(world))
     pods = [plan.Drained(p, world.workload_of(p), plan.Treatment.EVICT) for p in world.pods]
     assert (waves.run(pods), [p.wave for p in pods]) == (max(expected), expected)
@@ -70,7 +72,8 @@ def test_legacy_drain_evicts_in_batches_limited_by_pdb(runner_path, minimum, exp
 
 def test_legacy_pdb_accounting_tracks_healthy_pods():
     _, world = start(WEB, pdb(2))
-    budgets, web = old("whatif.disruption.budgets:Budgets")(world), world.pods[0]
+    budgets = old("whatif.disruption.budgets:Budgets")(world)
+    web = world.pods[0]
     (budget,) = budgets.of(web)
     budgets.lose(web)
     budget.charge()
@@ -89,14 +92,16 @@ def test_custom_change_can_displace_recreate_and_create_pods():
             world.recreate(second)
             world.create([made(pod("extra", cpu="9"))])
 
-    session, simulate = start(WEB)[0], old("whatif.simulate")
+    session = start(WEB)[0]
+    simulate = old("whatif.simulate")
     result = simulate.simulate(session, session.scheduler.options, simulate.Plan(changes=[Shuffle()]))
     tasks = {task.pod.name: (task.placed, task.running_on or "") for task in result.tasks}
     assert tasks == {"web-0": (True, "a"), "web-1": (True, "a"), "extra": (False, "")}
 
 
 def test_legacy_apply_manifests_adds_nodes():
-    world, mode = start()[1], old("whatif.world.change_forms:RolloutMode").ROLLING
+    world = start()[1]
+    mode = old("whatif.world.change_forms:RolloutMode").ROLLING
     old("whatif.world.release:apply_manifests")(world, objects(node("c")), mode)
     assert [added.name for added in world.nodes] == ["a", "b", "c"]
 
@@ -133,7 +138,9 @@ def test_legacy_methods_list_pods_by_ordinal_and_start_a_pod():
 
 
 def test_legacy_victim_report_works_without_profiles_argument():
-    session, cascade, victims = start(WEB)[0], old("whatif.judgement.cascade"), old("reports.preempt.victims")
+    session = start(WEB)[0]
+    cascade = old("whatif.judgement.cascade")
+    victims = old("reports.preempt.victims")
     evicted = cascade.Evicted(session.find("default", "web-0"), "a", False, cascade.Fate.MOVES, "b")
     assert victims.displaced(evicted, victims.PodFacts(session.cluster, None)).node == "b"
 

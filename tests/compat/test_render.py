@@ -74,7 +74,9 @@ def test_legacy_renderers_match_current_writers(saved, loaders, functions):
 
 def test_legacy_helpers_render_simulate_report_sections():
     report = kschedctl.simulate(cluster_of(URGENT, pod("huge", cpu="9")), kschedctl.SimulationQuestion())
-    tables, markdown, (group,) = old("simulation_table"), old("cluster_markdown"), report.pending
+    tables = old("simulation_table")
+    markdown = old("cluster_markdown")
+    (group,) = report.pending
     section = old("why_table:Section")(lambda width: "mine", group.reasons, "")
     assert "pending" in tables.verdict_line(report).plain
     assert "urgent" in printed(tables.workload_table(report.workloads, LOOK, wide=False))
@@ -111,7 +113,8 @@ def test_legacy_helpers_render_explain_report_sections():
 
 
 def test_legacy_text_and_markdown_helpers_still_work():
-    text, markdown = old("text"), old("markdown")
+    text = old("text")
+    markdown = old("markdown")
     parts = [text.pairs([("a", "b")]), text.blank(), *text.left_out(2, "node"), *text.left_out(0, "node")]
     assert printed(parts) == "  A:  b\n\n2 more nodes, see -o wide"
     assert "short" in printed(text.table_or_lines(["a", "b"], [["x" * 50] * 2], lambda row: "short", LOOK))
@@ -121,7 +124,8 @@ def test_legacy_text_and_markdown_helpers_still_work():
 
 
 def test_legacy_planning_and_node_loss_functions_still_work():
-    cluster, planning = cluster_of(pod("huge", cpu="9")), resolve_name("kschedctl.planning")
+    cluster = cluster_of(pod("huge", cpu="9"))
+    planning = resolve_name("kschedctl.planning")
     result = simulate(cluster.session, OPTIONS, SimulationSpec(changes=[kschedctl.Delete("pod/huge")]))
     assert planning.head_after(cluster, planning.head_of(cluster), result).cluster.already_pending == []
     survival = resolve_name("kschedctl.whatif.survival")

@@ -18,10 +18,8 @@ def required_keys():
 
 
 def test_new_report_keys_have_defaults_so_old_reports_load():
-    released, current = (
-        json.loads(Path(__file__).with_name("required_keys.json").read_text()),
-        required_keys(),
-    )
+    released = json.loads(Path(__file__).with_name("required_keys.json").read_text())
+    current = required_keys()
     assert not set(released) - set(current), "rename these classes in required_keys.json"
     lacking = [f"{name}.{key}" for name, keys in released.items() for key in current[name] if key not in keys]
     assert not lacking, "give these keys a default"

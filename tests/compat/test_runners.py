@@ -51,7 +51,8 @@ def test_legacy_runners_accept_their_old_options():
     runner.settle()
     assert [task.node for task in runner.tasks] == ["a"]
 
-    (session, world), rests = start(URGENT), []
+    session, world = start(URGENT)
+    rests = []
     runner = old(RUNNERS[1])(session, world.workload_of, until=5, tells=True, rested=lambda: rests.append(1))
     old("simulate:run")(world, runner)
     assert ([task.pod.name for task in runner.unplaced], bool(rests), bool(runner.story)) == (
@@ -81,7 +82,8 @@ def test_legacy_run_schedules_drained_and_new_pods(name):
 @pytest.mark.parametrize("name", RUNNERS)
 def test_legacy_old_pod_tracking_follows_replacement_after_eviction(name):
     session, world = start()
-    runner, rolling = old(name)(session, world.workload_of), old("updates.rolling_update")
+    runner = old(name)(session, world.workload_of)
+    rolling = old("updates.rolling_update")
     (web,) = rolling.old_pods(runner, world.pods)
     runner.evict(web.id)
     runner.settle()
@@ -95,7 +97,8 @@ def test_legacy_old_pod_tracking_follows_replacement_after_eviction(name):
 def test_legacy_rollout_helpers_distinguish_statefulset_from_deployment():
     database, deployment = objects(workload("StatefulSet", "db", 2), workload("Deployment", "db", 2))
     pods = [old("updates.rolling_update:OldPod")(i, f"db-{i}", "a") for i in range(3)]
-    task, rolling = new_task(*start(), pod("db-1")), old("updates.rolling")
+    task = new_task(*start(), pod("db-1"))
+    rolling = old("updates.rolling")
     assert old("updates.rolling_members:in_turn")(database, [task], pods) == [
         (pods[2], None),
         (pods[1], task),
@@ -106,7 +109,8 @@ def test_legacy_rollout_helpers_distinguish_statefulset_from_deployment():
 
 def test_legacy_losses_reschedules_pods_of_removed_nodes():
     session, world = start()
-    losses, mark = old("disruption.losses:Losses")(session, world.workload_of), session.cluster.mark()
+    losses = old("disruption.losses:Losses")(session, world.workload_of)
+    mark = session.cluster.mark()
     losses.cordon(["a"])
     assert [task.node for task in losses.empty("a")] == ["b"]
     losses.delete(["a"])
@@ -134,14 +138,16 @@ def test_legacy_quota_ledger_admits_pod_after_another_is_deleted():
         "spec": {"hard": {"pods": "1"}},
     }
     session, world = start(quota)
-    ledger, task = old("queue.quotas:QuotaLedger")(session, session), new_task(session, world, pod("new"))
+    ledger = old("queue.quotas:QuotaLedger")(session, session)
+    task = new_task(session, world, pod("new"))
     assert (ledger.admits(task), ledger.notes) == (False, [])
     assert (ledger.gone(session.find("default", "web").pod), len(ledger.notes)) == ([task], 1)
 
 
 def test_legacy_replacing_creates_one_replacement_pod():
     session = cluster_of().session
-    replacing, web = old("queue.replacing:Replacing")(session), session.find("default", "web").pod
+    replacing = old("queue.replacing:Replacing")(session)
+    web = session.find("default", "web").pod
     assert [[new.name for new in replacing.replacements(web, gone=g)] for g in (False, True)] == [
         ["web-1"],
         [],
@@ -150,7 +156,8 @@ def test_legacy_replacing_creates_one_replacement_pod():
 
 def test_legacy_placing_preempts_only_when_requested():
     session = cluster_of(URGENT).session
-    names, mark = old("transaction.names:PodNames")(session), session.cluster.mark()
+    names = old("transaction.names:PodNames")(session)
+    mark = session.cluster.mark()
     kubelet = old("queue.kubelet:Kubelet")(session.scheduler.configuration)
     placing = old("transaction.placing:Placing")(session, names, kubelet, diagnose=True)
     assert placing.place(names.find("urgent"), None).node is None

@@ -14,7 +14,8 @@ from kschedctl.simulation.session import Session
 
 def compare(case, shortcuts):
     """Check the pods of a case that are decided in its initial state. Return how many took the shortcut."""
-    scenario, count = case.scenario, 0
+    scenario = case.scenario
+    count = 0
     gates = feature_gates(scenario.version, scenario.gates)
     configuration = load_configuration(scenario.config, scenario.version, gates, IN_TREE)
     options = replace(GOLDEN_OPTIONS, score_single=False)
@@ -27,14 +28,16 @@ def compare(case, shortcuts):
         shortcuts.clear()
         decision = session.scheduler.decide(record, session.cluster)
         if shortcuts:
-            names, count = decision.node_names, count + 1
+            names = decision.node_names
+            count = count + 1
             assert sorted(names[row] for row in decision.feasible) == expected.get("feasible", []), scenario.name
             assert [names[row] for row in decision.ties] == expected.get("ties", []), scenario.name
     return count
 
 
 def test_goldens_hold_through_the_shortcut(sample, monkeypatch):
-    select, shortcuts = OrdinaryPods.select, []
+    select = OrdinaryPods.select
+    shortcuts = []
     monkeypatch.setattr(OrdinaryPods, "select", lambda *arguments: shortcuts.append(None) or select(*arguments))
     cases = (case for file in golden_files([]) for case in file.cases() if case.expected)
     plain = [

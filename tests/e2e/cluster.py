@@ -37,7 +37,8 @@ class Cluster:
     """A context manager. The stand-in kubelet runs whenever a method waits."""
 
     def __init__(self, plane: ControlPlane, directory: Path) -> None:
-        self.plane, self.directory = plane, directory
+        self.plane = plane
+        self.directory = directory
         self.namespace = f"shop-{uuid.uuid4().hex[:6]}"
         self._file_numbers = itertools.count(1)
 

@@ -40,7 +40,8 @@ def test_predicts_rejection_for_missing_namespace(cluster):
 @pytest.mark.parametrize("level", ["baseline", "restricted"])
 def test_predicts_pod_security_admission_rejections(cluster, level):
     cluster.kubectl("label", "namespace", cluster.namespace, f"pod-security.kubernetes.io/enforce={level}")
-    snapshot, path = cluster.snapshot(), f"{POD_PATH.format(cluster.namespace)}?dryRun=All"
+    snapshot = cluster.snapshot()
+    path = f"{POD_PATH.format(cluster.namespace)}?dryRun=All"
     for strictest, specs in r.SECURITY_LEVELS.items():
         for spec in specs:
             response = cluster.plane.request("POST", path, m.pod("web", spec, None), allow=(403,))

@@ -15,7 +15,8 @@ def test_pvc_binds_to_an_available_volume_although_its_class_has_a_provisioner(c
     del volume["spec"]["claimRef"]
     cluster.apply(m.storage_class() | {"volumeBindingMode": "Immediate"}, volume)
     cluster.kubectl("wait", "pv", "--all", "--for=jsonpath={.status.phase}=Available")
-    path, snapshot = cluster.write(m.stateful_set("db", 1, m.pod_spec(100), zonal=True)), cluster.snapshot()
+    path = cluster.write(m.stateful_set("db", 1, m.pod_spec(100), zonal=True))
+    snapshot = cluster.snapshot()
     cluster.kubectl("apply", "-f", path)
     cluster.kubectl("wait", "pv", "--all", "--for=jsonpath={.status.phase}=Bound")
     cluster.expect(db=Pods(running=1) if zone == "a" else Pods(pending=1))
@@ -29,7 +30,8 @@ def test_deployment_restores_its_replica_set(cluster, verb):
     cluster.apply(m.deployment("web", 1, m.pod_spec(3000)))
     cluster.expect(web=Pods(running=1))
     target = f"rs/{cluster.pods('web')[0]['metadata']['ownerReferences'][0]['name']}"
-    path, count = cluster.write(m.pod("other", m.pod_spec(3000))), "=0" if verb == "scale" else ""
+    path = cluster.write(m.pod("other", m.pod_spec(3000)))
+    count = "=0" if verb == "scale" else ""
     prediction = cluster.snapshot().predict("explain", path, f"--{verb}", f"{cluster.namespace}/{target}{count}")
     cluster.kubectl(verb, target, f"--replicas{count}" if count else "--cascade=foreground")
     cluster.expect(web=Pods(running=1))

@@ -37,7 +37,8 @@ class Deny(BaseHTTPRequestHandler):
 
 @contextlib.contextmanager
 def denying_server():
-    authority, context = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority = trustme.CA()
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("127.0.0.1").configure_cert(context)
     with ThreadingHTTPServer(("127.0.0.1", 0), Deny) as server:
         server.socket = context.wrap_socket(server.socket, server_side=True)
@@ -68,7 +69,8 @@ def deny(cluster):
         ]
         kind = "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration"
         cluster.plane.request("POST", WEBHOOKS, m.manifest(*kind, cluster.namespace, webhooks=webhooks))
-        path, secret = f"/api/v1/namespaces/{cluster.namespace}/secrets?dryRun=All", m.manifest("v1", "Secret", "s")
+        path = f"/api/v1/namespaces/{cluster.namespace}/secrets?dryRun=All"
+        secret = m.manifest("v1", "Secret", "s")
         cluster.wait(
             "the webhook", lambda: cluster.plane.request("POST", path, secret, allow=(403,)).status_code == 403
         )
@@ -147,7 +149,8 @@ def test_webhook_has_denied_pods_of_the_workload(cluster, deny):
     deny("pods")
     cluster.kubectl("scale", "deployment/web", "--replicas=2")
     cluster.wait("the condition", lambda: DENIAL in cluster.kubectl("get", "deployment/web", "-o", "json"))
-    snapshot, release = cluster.snapshot(), cluster.write(m.deployment("web", 3, SPEC))
+    snapshot = cluster.snapshot()
+    release = cluster.write(m.deployment("web", 3, SPEC))
     check([snapshot.predict("explain", "-n", cluster.namespace, "deploy/web")], ["no"], DENIAL)
     gate = snapshot.gate({"schedulable": "all"}, manifests=[release])
     check([snapshot.predict("simulate", "-f", release), gate, *drains(snapshot)], ["no", "unknown"], DENIAL)
@@ -156,7 +159,8 @@ def test_webhook_has_denied_pods_of_the_workload(cluster, deny):
 def test_webhook_without_a_service_rejects_new_pods(cluster, deny):
     start(cluster, WEB)
     deny("pods", clientConfig={"service": {"namespace": cluster.namespace, "name": "uninstalled"}})
-    snapshot, release = cluster.snapshot(), cluster.write(m.pod("probe", SPEC))
+    snapshot = cluster.snapshot()
+    release = cluster.write(m.pod("probe", SPEC))
     with pytest.raises(RuntimeError, match="failed calling webhook"):
         cluster.kubectl("apply", "-f", release)
     gate = snapshot.gate({"schedulable": "all"}, manifests=[release])
@@ -183,7 +187,8 @@ def test_controller_owns_the_blocking_pdb(cluster, ledger):
 def test_controller_holds_pods_at_a_scheduling_gate(cluster):
     gated = m.deployment("web", 1, SPEC | {"schedulingGates": [{"name": "example.com/approval"}]})
     cluster.add_nodes("a1")
-    snapshot, release = cluster.snapshot(), cluster.write(gated)
+    snapshot = cluster.snapshot()
+    release = cluster.write(gated)
     gate = snapshot.gate({"schedulable": "all"}, manifests=[release])
     check([snapshot.predict("simulate", "-f", release), gate], ["unknown"], "example.com/approval")
 

@@ -48,7 +48,8 @@ def webhook_url(control_plane):
 
 @pytest.fixture
 def injector(cluster, webhook_url):
-    plane, name = cluster.plane, cluster.namespace
+    plane = cluster.plane
+    name = cluster.namespace
     authority = base64.b64encode((plane.directory / "ca.crt").read_bytes()).decode()
     webhook = {
         "name": "sidecar.example.org",

@@ -35,7 +35,8 @@ def test_capacity_is_limited_by_quota_or_nodes(cluster, cpu, pods):
 @pytest.mark.parametrize("limit", [2, 1], ids=["full", "exceeded"])
 def test_drain_passes_with_full_quota_and_fails_with_exceeded_quota(cluster, limit):
     snapshot = start(cluster, {"pods": str(limit)})
-    drain, drainable = snapshot.predict("drain", "a1"), snapshot.gate({"drainable": "a1"})
+    drain = snapshot.predict("drain", "a1")
+    drainable = snapshot.gate({"drainable": "a1"})
     assert cluster.drain("a1") == "drained"
     cluster.expect(web=Pods(running=limit))
     drain.check(passed=limit == 2, pending=0)

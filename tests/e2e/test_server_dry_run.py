@@ -188,7 +188,8 @@ def test_unknown_field_in_a_kind_that_is_not_read(cluster):
 
 
 def test_healthy_updates_are_accepted(cluster):
-    agent, budget = m.workload("DaemonSet", "agent", r.SPEC), m.pdb("web", minAvailable=1)
+    agent = m.workload("DaemonSet", "agent", r.SPEC)
+    budget = m.pdb("web", minAvailable=1)
     hook = r.job() | {"metadata": {"name": "hook", "namespace": m.NAMESPACE}}
     cluster.apply(m.storage_class(), m.deployment("web", 1, r.SPEC), m.stateful_set("db", 1, r.SPEC, zonal=True))
     cluster.apply(agent, budget, r.job(), r.claim(), r.SERVICE, hook)

@@ -306,10 +306,8 @@ def test_cordon_fix_steers_pod_to_requested_node(cluster):
 @pytest.mark.parametrize("kind", ["Pod", "Job", "StatefulSet"])
 def test_local_manifest_patch_schedules_the_pod(cluster, kind):
     cluster.add_nodes("a1")
-    manifest, path = (
-        web(kind, m.pod_spec(500, nodeSelector={"pool": "genral"})),
-        cluster.directory / "my web.json",
-    )
+    manifest = web(kind, m.pod_spec(500, nodeSelector={"pool": "genral"}))
+    path = cluster.directory / "my web.json"
     manifest["metadata"]["namespace"] = cluster.namespace
     path.write_text(json.dumps(manifest))
     (fix,) = cluster.snapshot().predict("explain", str(path)).report["suggestions"]
@@ -323,7 +321,8 @@ def test_local_manifest_patch_schedules_the_pod(cluster, kind):
 )
 def test_fewer_devices_fix_schedules_dra_pod(cluster, kind, source):
     cluster.add_nodes("a1")
-    api, pool = "resource.k8s.io/v1", {"name": "a1", "generation": 1, "resourceSliceCount": 1}
+    api = "resource.k8s.io/v1"
+    pool = {"name": "a1", "generation": 1, "resourceSliceCount": 1}
     devices = {"driver": "gpu.example.com", "nodeName": "a1", "pool": pool, "devices": [{"name": "gpu-0"}]}
     claim = {"devices": {"requests": [{"name": "gpu", "exactly": {"deviceClassName": "gpu", "count": 2}}]}}
     cluster.apply(
@@ -375,7 +374,8 @@ def test_fix_for_lost_pvc_backs_it_up_and_schedules_the_pod(cluster):
 def test_min_count_and_topology_fixes_schedule_pod_group(cluster, fix, scheduled):
     """This control plane predates PodGroups, so kubectl patches the manifest and kschedctl schedules it."""
     cluster.add_nodes("a1", "a2")
-    snapshot, path = cluster.snapshot(), cluster.directory / "group.yaml"
+    snapshot = cluster.snapshot()
+    path = cluster.directory / "group.yaml"
     spec = {
         "schedulingPolicy": {"gang": {"minCount": 4}},
         "schedulingConstraints": {"topology": [{"key": m.HOSTNAME}]},
@@ -397,7 +397,8 @@ def test_min_count_and_topology_fixes_schedule_pod_group(cluster, fix, scheduled
 def test_raising_karpenter_node_pool_limit_schedules_the_pods(cluster):
     """No Karpenter runs here, so a minimal CRD stores the NodePool and kschedctl scales the patched one."""
     cluster.add_nodes("a1")
-    name, path = "nodepools.karpenter.sh", cluster.directory / "eks.json"
+    name = "nodepools.karpenter.sh"
+    path = cluster.directory / "eks.json"
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     spec = {
         "group": "karpenter.sh",

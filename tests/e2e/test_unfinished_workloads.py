@@ -27,9 +27,11 @@ def test_reapplying_stuck_rollout_is_still_predicted_to_fail(cluster, change, pe
 def test_new_node_resumes_a_rollout(cluster, kind, cpu):
     cluster.add_nodes("a1", cpu=2000)
     cluster.apply(kind("web", 2, m.pod_spec(500)))
-    updated, stuck = kind("web", 2, m.pod_spec(3000)), cpu == 4000
+    updated = kind("web", 2, m.pod_spec(3000))
+    stuck = cpu == 4000
     cluster.apply(updated)
-    snapshot, node = cluster.snapshot(), m.node("b1", "b", cpu)
+    snapshot = cluster.snapshot()
+    node = m.node("b1", "b", cpu)
     alone = snapshot.predict("simulate", "-f", cluster.write(node))
     applied = snapshot.predict("simulate", "-f", cluster.write(node, updated))
     cluster.add_nodes("b1", cpu=cpu)

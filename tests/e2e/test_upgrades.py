@@ -10,8 +10,10 @@ def test_upgrade_with_zonal_volumes_needs_a_surge(cluster):
     cluster.apply(m.storage_class(), database, m.pdb("db", maxUnavailable=1))
     cluster.expect(db=Pods(running=2))
     cluster.add_nodes("a1")
-    snapshot, upgrade = cluster.snapshot(), ("drain", "-l", "pool=general", "--replace")
-    without_surge, with_surge = snapshot.predict(*upgrade, "--max-surge=0"), snapshot.predict(*upgrade)
+    snapshot = cluster.snapshot()
+    upgrade = ("drain", "-l", "pool=general", "--replace")
+    without_surge = snapshot.predict(*upgrade, "--max-surge=0")
+    with_surge = snapshot.predict(*upgrade)
 
     # Without a surge node, the first replica cannot leave zone b, and the PDB then protects the second.
     outcomes = [cluster.drain("a1")]

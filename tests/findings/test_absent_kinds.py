@@ -14,7 +14,8 @@ from kschedctl.sources.snapshot_writer import save_snapshot
 from kschedctl.whatif.changes.changes import AddNode, DrainNodes
 from tests.support.builders import made, node, pod
 
-SMALL, BIG = {"cpu": "1"}, {"cpu": "4"}
+SMALL = {"cpu": "1"}
+BIG = {"cpu": "4"}
 NODES = [node("a"), node("b")]
 HOSTS = "kubernetes.io/hostname"
 

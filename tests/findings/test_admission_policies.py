@@ -15,7 +15,9 @@ from tests.support.cli import exit_code
 from tests.support.findings import BASE, SPEC, YES, live_deployment, outcome, report_of, service
 from tests.support.reference_cluster import policy, webhook
 
-DENIED, UNKNOWN, MUTATED = (1, {"admission-policy"}), (2, {"admission-policy"}), (2, {"mutation-unknown"})
+DENIED = (1, {"admission-policy"})
+UNKNOWN = (2, {"admission-policy"})
+MUTATED = (2, {"mutation-unknown"})
 WEB = m.deployment("web", 2, SPEC)
 IS_ADMIN = "request.userInfo.username == 'admin'"
 PARAMETERS = {"paramKind": {"apiVersion": "v1", "kind": "ConfigMap"}}

@@ -51,7 +51,8 @@ def test_every_blocker_and_unknown_has_a_clause_for_the_headline():
 
 
 def test_manual_lists_every_check(request):
-    page, weights = ROOT / "docs/reference/caveats.md", list(Weight)
+    page = ROOT / "docs/reference/caveats.md"
+    weights = list(Weight)
     checks = sorted(all_checks().values(), key=lambda check: (weights.index(check.weight), check.id))
     rows = "".join(f"| `{c.id}` | {c.weight} | {c.stage} | {c.description} |\n" for c in checks)
     expected = page.read_text("utf-8").partition(TABLE)[0] + TABLE + rows

@@ -13,7 +13,8 @@ from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 
-SCHEDULER, MANAGER = "kube-scheduler", "kube-controller-manager"
+SCHEDULER = "kube-scheduler"
+MANAGER = "kube-controller-manager"
 OLD = s.deployment("old")
 BASE = [s.node("a1"), s.node("a2"), *OLD, s.pod("old-1", OLD[1], age=50)]
 WEB = m.deployment("web", 2, s.SPEC)

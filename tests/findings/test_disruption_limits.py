@@ -92,7 +92,8 @@ def test_nodes_without_a_pool_are_no_evidence(run_on):
 )
 def test_failure_stops_all_replicas(run_on, survives, workload, is_lost):
     cluster = [m.node("a1", "a"), m.node("a2", "a"), m.node("b1", "b"), *REST, *workload]
-    manifests, flags = [PROBE | {"spec": m.pod_spec(10)}], ("--strict-caveats", "--fail-mode", "gone")
+    manifests = [PROBE | {"spec": m.pod_spec(10)}]
+    flags = ("--strict-caveats", "--fail-mode", "gone")
     code, out = run_on("gate", cluster, manifests, *flags, "-o", "json", expectations={"survives": survives})
     notes = [finding for finding in json.loads(out)["findings"] if finding["code"] == "all-replicas-lost"]
     assert (code, [[each["name"] for each in note["objects"]] for note in notes]) == (0, [["web"]] * is_lost)
@@ -117,7 +118,8 @@ def test_advised_constraint_counts_only_the_pods_of_one_revision(run_on, label):
     owner, *pods = replicas(["a1", "a1"])
     for pod in pods:
         pod["metadata"]["labels"] = pod["metadata"]["labels"] | {label: "1"}
-    cluster, manifests = [m.node("a1"), m.node("a2"), *REST, owner, *pods], [PROBE | {"spec": m.pod_spec(10)}]
+    cluster = [m.node("a1"), m.node("a2"), *REST, owner, *pods]
+    manifests = [PROBE | {"spec": m.pod_spec(10)}]
     out = run_on("gate", cluster, manifests, "-o", "json", expectations={"survives": {"nodes": 1}})[1]
     (note,) = (finding for finding in json.loads(out)["findings"] if finding["code"] == "all-replicas-lost")
     assert (f"matchLabelKeys: [{label}]" in note["nextStep"]) == (label != "other")

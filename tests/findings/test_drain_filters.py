@@ -10,7 +10,8 @@ from tests.support.running_workloads import running
 
 CODE = "drain-needs-flag"
 REFUSED = 1, {CODE}
-KEEP_DATA, KEEP_DAEMON_SETS = "--delete-emptydir-data=false", "--ignore-daemonsets=false"
+KEEP_DATA = "--delete-emptydir-data=false"
+KEEP_DAEMON_SETS = "--ignore-daemonsets=false"
 AGENT = m.workload("DaemonSet", "agent", m.pod_spec(10, nodeSelector={m.HOSTNAME: "a1"}))
 
 

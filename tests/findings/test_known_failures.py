@@ -187,7 +187,8 @@ def test_ci_formats_fail_at_the_manifest_of_a_blocker(ask):
 
 def test_python_api_accepts_a_blocker_per_cluster(ask):
     ask("simulate", BLOCKERS["pod-security"][0])
-    cluster, request = kschedctl.Cluster.load("c.json"), kschedctl.SimulationQuestion(manifests=["m.json"])
+    cluster = kschedctl.Cluster.load("c.json")
+    request = kschedctl.SimulationQuestion(manifests=["m.json"])
     accepting = cluster.with_allowed_caveats("pod-security")
     assert [kschedctl.simulate(given, request).verdict for given in (accepting, cluster)] == ["yes", "no"]
 

@@ -44,7 +44,8 @@ def is_doubted(cluster, fix, command="simulate"):
     ],
 )
 def test_refusal_ends_only_with_what_it_names(command, message, fix, other_change):
-    cluster, web = [*s.deployment("web", 2, failure=message), webhook(), namespace({})], m.deployment("web", 2, s.SPEC)
+    cluster = [*s.deployment("web", 2, failure=message), webhook(), namespace({})]
+    web = m.deployment("web", 2, s.SPEC)
     assert not is_doubted(cluster, [fix, web], command)
     assert is_doubted(cluster, [other_change, web], command)
 
@@ -60,7 +61,8 @@ def test_mount_failure_ends_with_the_missing_object(kind, expected):
 @pytest.mark.parametrize(("counted", "ready_for", "expected"), [(1, 60, False), (2, 1, False), (2, 60, True)])
 def test_scheduling_attempt_that_predates_a_node(counted, ready_for, expected):
     web, replica_set = s.deployment("web")
-    pod, node = s.pod("web-1", replica_set, on=""), s.node("a2")
+    pod = s.pod("web-1", replica_set, on="")
+    node = s.node("a2")
     node["status"]["conditions"][0]["lastTransitionTime"] = s.ago(ready_for)
     event = s.event(pod, "FailedScheduling", f"0/{counted} nodes are available", 2, "default-scheduler")
     assert is_doubted([web, replica_set, pod, node, event], []) == expected

@@ -221,7 +221,8 @@ def test_node_that_is_not_ready_counts_without_its_taint(in_tmp_path, text, stat
 def test_replicas_prove_their_service_account(in_tmp_path, replicas):
     spec = m.pod_spec(100, serviceAccountName="web")
     deployment, replica_set = s.deployment("web", 1, spec)
-    deployment["status"], replica_set["status"] = {"replicas": replicas}, {"replicas": replicas}
+    deployment["status"] = {"replicas": replicas}
+    replica_set["status"] = {"replicas": replicas}
     Path("new.json").write_text(json.dumps(m.deployment("new", 1, spec)))
     for live in ([deployment], [deployment, replica_set]):
         findings = cli.run("gate", "-f", "new.json", *export([*NODES, *live])).report["findings"]

@@ -38,7 +38,8 @@ def gate(run_on):
 @pytest.mark.parametrize("kind", CASES)
 def test_pruned_object_blocks_only_while_a_workload_needs_it(gate, kind, is_in_release):
     code, needed, spec = CASES[kind]
-    cluster, manifest = [*web(spec), *([needed] if needed is not CLAIM else [])], m.deployment("web", 1, spec)
+    cluster = [*web(spec), *([needed] if needed is not CLAIM else [])]
+    manifest = m.deployment("web", 1, spec)
     kept = [manifest] if is_in_release else []
 
     assert gate(cluster, [*kept, needed], kept) == (1, {code})

@@ -169,7 +169,8 @@ def launching(reason):
 )
 def test_any_warning_about_new_nodes_counts(run_on, autoscaler, records, is_unknown):
     objects = [obj for obj in yaml.safe_load_all((FIXTURES / f"{autoscaler}.yaml").read_text()) if obj]
-    clock, large = s.node("clock", tainted=True), m.deployment("large", 9, LARGE)
+    clock = s.node("clock", tainted=True)
+    large = m.deployment("large", 9, LARGE)
     _, out = run_on("simulate", [*objects, clock, *records], [large], "--autoscale", "-o", "json", "--orders", "1")
     assert {finding["code"] for finding in recorded(out)} == ({"recorded-scale-up-failure"} if is_unknown else set())
 

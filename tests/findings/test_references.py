@@ -23,11 +23,15 @@ from tests.support.references import (
 )
 
 CODES = ("service-account-missing", "config-missing")
-HOOK, WAVE = "helm.sh/hook", "argocd.argoproj.io/sync-wave"
+HOOK = "helm.sh/hook"
+WAVE = "argocd.argoproj.io/sync-wave"
 
 
 LISTS = [named("ServiceAccount", "default"), named("ConfigMap", "kube-root-ca.crt")]
-PASSES, BLOCKED, UNKNOWN, NOTED = (0, set()), (1, {"blocker"}), (2, {"unknown"}), (0, {"note"})
+PASSES = (0, set())
+BLOCKED = (1, {"blocker"})
+UNKNOWN = (2, {"unknown"})
+NOTED = (0, {"note"})
 
 
 def api(kind):
@@ -233,7 +237,8 @@ def test_old_snapshot_raises_no_doubt_and_starts_no_rollout(ask, cli, kind):
 def test_misspelled_name_is_a_no_with_a_verified_fix(run_on, command, field, known):
     release = [m.deployment("web", 1, SPEC | {field: "ordrs"})]
     code, out = run_on(command, [*BASE, *LISTS, *web(), known], release, "--strict-caveats", "-o", "json")
-    report, path = json.loads(out), f"/spec/template/spec/{field}"
+    report = json.loads(out)
+    path = f"/spec/template/spec/{field}"
     assert (code, report["blocked"][0]["cause"]["settings"][0]["path"]) == (1, path)
     assert [(each["path"], each["value"]) for each in report["fixes"][0]["changes"][0]["patch"]] == [(path, "orders")]
     assert "ordrs to orders" in run_on(command, [*BASE, *LISTS, *web(), known], release)[1]

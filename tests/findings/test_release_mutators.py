@@ -9,7 +9,8 @@ from tests.support import manifests as m
 from tests.support.cli import exit_code
 from tests.support.findings import BASE, SPEC, YES, outcome
 
-MUTATED, WEB = (2, {"mutation-unknown"}), m.deployment("web", 2, SPEC)
+MUTATED = (2, {"mutation-unknown"})
+WEB = m.deployment("web", 2, SPEC)
 
 
 @pytest.mark.parametrize(

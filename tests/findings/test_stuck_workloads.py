@@ -245,7 +245,8 @@ def test_namespace_limits_the_list(cli):
 
 @pytest.mark.parametrize(("taint", "codes"), [("unreachable", ["old-pod-terminating"]), ("not-ready", [])])
 def test_pod_cannot_end_on_an_unreachable_node(tmp_path, taint, codes):
-    node, db = s.node("a1"), s.observed(m.stateful_set("db", 1, s.SPEC), replicas=1)
+    node = s.node("a1")
+    db = s.observed(m.stateful_set("db", 1, s.SPEC), replicas=1)
     node["spec"] = {"taints": [{"key": f"node.kubernetes.io/{taint}", "effect": "NoExecute"}]}
     pod = s.pod("db-0", db, deletionTimestamp=s.ago(1))
     (path := tmp_path / "c.json").write_text(json.dumps(m.as_list([node, db, pod])))

@@ -31,7 +31,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
     inputs: Counter[str] = Counter()
     codes: Counter[int] = Counter()
     kinds: Counter[str] = Counter()
-    slowest, number, start = 0.0, asked.first, time.monotonic()
+    slowest = 0.0
+    number = asked.first
+    start = time.monotonic()
     with tempfile.TemporaryDirectory(prefix="kschedctl-fuzz-") as folder:
         os.chdir(folder)
         while time.monotonic() < until:

@@ -65,7 +65,8 @@ def campaign(names: Sequence[str], numbers: Sequence[int] | range, folder: Path,
         folder: Directory for input files. It must be the working directory.
         until: Deadline, as a `time.monotonic()` value.
     """
-    tally, known = Tally(), generators()
+    tally = Tally()
+    known = generators()
     for number in numbers:
         for name in names:
             tally.inputs[name] += 1
@@ -81,7 +82,8 @@ def _typed(number: int, folder: Path, tally: Tally) -> Iterator[tuple[str, Seque
     rng = Random(f"typed {number}")
     maker = Maker(rng, rng.choice((0.0, 0.0, 0.0, 0.01, 0.05)))
     seed = rng.choice(seeds())
-    cluster, candidates = list(seed.cluster), list(seed.candidates)
+    cluster = list(seed.cluster)
+    candidates = list(seed.candidates)
     if rng.random() < 0.4:
         cluster = rng.sample(cluster, min(3, len(cluster)))
         cluster += [maker.top_level(any_kind(rng)) for _ in range(rng.choice((1, 2, 4)))]
@@ -100,7 +102,9 @@ def _damaged(number: int, folder: Path, tally: Tally) -> Iterator[tuple[str, Seq
     rng = Random(f"damaged {number}")
     seed = rng.choice(seeds())
     where = rng.random()
-    cluster, candidates, config = list(seed.cluster), list(seed.candidates), seed.config
+    cluster = list(seed.cluster)
+    candidates = list(seed.candidates)
+    config = seed.config
     count = rng.choice((1, 1, 2, 4))
     if where < 0.6:
         cluster = damaged_tree(rng, cluster, count)

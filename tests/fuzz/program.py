@@ -63,7 +63,9 @@ def limited(seconds: float) -> Iterator[None]:
 
 
 def run(arguments: Sequence[str], stdin: bytes = b"") -> Done:
-    out, err, own = _text(), _text(), sys.stdin
+    out = _text()
+    err = _text()
+    own = sys.stdin
     sys.stdin = io.TextIOWrapper(io.BytesIO(stdin))
     code: object = None
     start = time.process_time()

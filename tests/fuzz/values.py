@@ -209,7 +209,8 @@ class Maker:
     def top_level(self, kind: Kind) -> dict[str, Any]:
         """Generate an object of a kind. Any field may be missing."""
         made = self._struct(_info(kind.type), 0)
-        made["apiVersion"], made["kind"] = self.rng.choice(kind.api_versions), kind.kind
+        made["apiVersion"] = self.rng.choice(kind.api_versions)
+        made["kind"] = kind.kind
         metadata = made.get("metadata")
         if isinstance(metadata, dict) and self.rng.random() < 0.9:
             metadata["name"] = self.rng.choice(("a", "b", "n1", "n2", "p1", "web-0"))

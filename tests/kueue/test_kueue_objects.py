@@ -26,7 +26,8 @@ def test_a_different_admission_disagrees_unless_kueue_varies(tmp_path):
     with gzip.open(BUNDLED_KUEUE_CASES) as lines:
         case = next(case for case in map(json.loads, lines) if "varies" not in case)
     key, workload = next(item for item in case["expected"]["workloads"].items() if item[1]["state"] == "admitted")
-    workload["state"], path = "pending", tmp_path / "case.jsonl"
+    workload["state"] = "pending"
+    path = tmp_path / "case.jsonl"
     for varies, passes in (({}, False), ({key: {"state": ["admitted", "pending"]}}, True)):
         path.write_text(json.dumps(case | {"varies": varies}))
         assert cli.run("conformance", str(path)).passed == passes

@@ -33,7 +33,8 @@ class Pool:
 
     def __init__(self, on_create=lambda obj: (201, obj), objects=()):
         self.objects = {obj["metadata"]["name"]: obj for obj in objects}
-        self.on_create, self.requests = on_create, []
+        self.on_create = on_create
+        self.requests = []
 
     def request(self, method, url, body=None, **_):
         self.requests.append((method, url, body))

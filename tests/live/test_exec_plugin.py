@@ -124,7 +124,8 @@ class TestFailingPlugin:
     def test_hanging_plugin_is_killed_with_its_children(self, with_plugin, tmp_path, monkeypatch):
         os.mkfifo(tmp_path / "pipe")
         path = with_plugin("sleep 3600 > pipe & wait")
-        communicate, pipes = subprocess.Popen.communicate, []
+        communicate = subprocess.Popen.communicate
+        pipes = []
 
         def communicate_after_child_starts(process, **options):
             pipes.append((tmp_path / "pipe").open())  # blocks until the child opens the other end

@@ -35,7 +35,8 @@ def merged(*paths):
 
 
 def test_first_file_wins_when_merging_kubeconfigs(kubeconfig, tmp_path, headers):
-    other, empty = tmp_path / "other", tmp_path / "empty"
+    other = tmp_path / "other"
+    empty = tmp_path / "empty"
     other.write_text("current-context: viewer\nclusters: null\nusers: [{name: viewer, user: {as: jane}}]")
     empty.touch()
     assert merged(empty, "", tmp_path / "absent", kubeconfig, other).context == "admin"

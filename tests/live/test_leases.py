@@ -13,7 +13,8 @@ from kschedctl.sources.snapshot_writer import save_snapshot
 from tests.support.live.server import Reply, take
 
 PATH = "/apis/coordination.k8s.io/v1/namespaces/{}/leases/{}"
-OLD, NEW = "2026-03-01T08:00:00.000000Z", "2026-03-01T09:00:00.123456Z"
+OLD = "2026-03-01T08:00:00.000000Z"
+NEW = "2026-03-01T09:00:00.123456Z"
 
 
 def lease(namespace, name, time=NEW):

@@ -49,7 +49,8 @@ def response(status, **headers):
 
 
 def reader_of(*replies, seconds=60.0, request_seconds=30.0):
-    clock, connection = Clock(), Replies(*replies)
+    clock = Clock()
+    connection = Replies(*replies)
     reader = RetryingReader(connection, seconds, request_seconds, clock)
     reader._stop_event.wait = clock.wait
     return reader, clock, connection
@@ -174,10 +175,8 @@ def test_each_distinct_failure_is_warned_about_once():
     class Told:
         warning = staticmethod(reported.append)
 
-    clock, connection = (
-        Clock(),
-        Replies(response(429), response(429), IncompleteResponse("cut"), response(200)),
-    )
+    clock = Clock()
+    connection = Replies(response(429), response(429), IncompleteResponse("cut"), response(200))
     reader = RetryingReader(connection, 60.0, 30.0, clock, Told())
     reader._stop_event.wait = clock.wait
     reader.get("/x")

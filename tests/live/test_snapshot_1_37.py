@@ -14,7 +14,8 @@ from kschedctl.sources.reduction import reduce_object
 from tests.support.live.server import DATA
 
 NOW = datetime(2026, 11, 28, 16, 0, tzinfo=UTC)
-DEFAULT, GROUPS = "responses-1.37", "responses-1.37-workload"
+DEFAULT = "responses-1.37"
+GROUPS = "responses-1.37-workload"
 NOT_RECORDED = {"resourcequotas", "horizontalpodautoscalers.autoscaling"}
 SERVED_WITH_GROUPS = {"podgroups.scheduling.k8s.io", "workloads.scheduling.k8s.io"}
 

@@ -6,7 +6,9 @@ from hypothesis import strategies as st
 
 from kschedctl.objects.units import amount_phrase, format_distinct_amounts, format_resource_amount
 
-KI, MI, GI = 2**10, 2**20, 2**30
+KI = 2**10
+MI = 2**20
+GI = 2**30
 
 
 @pytest.mark.parametrize(

@@ -143,7 +143,8 @@ def test_unknown_pod_or_manifest_without_pods_raises():
 def test_explain_leaves_no_pod_in_cluster_state():
     cluster = Cluster.load(TIE)
     state = cluster.session.cluster
-    rows, revision = len(state.pods), state.journal.revision
+    rows = len(state.pods)
+    revision = state.journal.revision
 
     answers = [
         explain_pod(

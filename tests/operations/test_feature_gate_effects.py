@@ -17,7 +17,8 @@ def told(run, tmp_path):
     """Return a function that explains a pod and returns the report's `surprises`."""
 
     def explained(objects, candidate, *options):
-        cluster, manifest = tmp_path / "cluster.json", tmp_path / "pod.json"
+        cluster = tmp_path / "cluster.json"
+        manifest = tmp_path / "pod.json"
         cluster.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
         manifest.write_text(json.dumps(candidate))
         result = run("explain", str(manifest), "-c", str(cluster), "-o", "json", *options)

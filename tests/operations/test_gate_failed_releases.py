@@ -87,7 +87,8 @@ def test_cluster_scoped_hook_belongs_to_the_release(verdict, policy, codes):
     [("shop", BUMPED, {"helm-wait-times-out"}), ("blog", BUMPED, set()), ("shop", app("web"), set())],
 )
 def test_helm_waits_for_the_unchanged_workloads_of_a_changed_release(verdict, release, web, codes):
-    stuck, running = chart(STUCK, release=release), installed(app("web")) + installed(STUCK, release=release)
+    stuck = chart(STUCK, release=release)
+    running = installed(app("web")) + installed(STUCK, release=release)
 
     assert verdict(chart(app("web")) + stuck, chart(web) + stuck, running) == (2 * bool(codes), codes)
 
@@ -96,7 +97,8 @@ def test_helm_waits_for_the_unchanged_workloads_of_a_changed_release(verdict, re
     ("hook_cpu", "new_cpu", "codes"), [(9000, 3000, {"helm-history-unknown"}), (10, 3000, set()), (9000, 100, set())]
 )
 def test_objects_of_a_failed_revision_may_stay(verdict, hook_cpu, new_cpu, codes):
-    old, hook = app("old", 2, 3000), job("check", m.pod_spec(hook_cpu), **POST_HOOK)
+    old = app("old", 2, 3000)
+    hook = job("check", m.pod_spec(hook_cpu), **POST_HOOK)
 
     assert verdict(chart(old, hook), chart(app("new", 2, new_cpu)), installed(old)) == (2 * bool(codes), codes)
 
@@ -160,7 +162,8 @@ def test_delete_policy_shows_whether_a_hook_secret_exists(verdict, policy, weigh
     ],
 )
 def test_reference_that_a_failed_revision_dropped_may_go(verdict, kind, hook_cpu, is_from_helm, is_restored, codes):
-    web, needed = m.deployment("web", 1, NEEDS[kind]), [named(kind)]
+    web = m.deployment("web", 1, NEEDS[kind])
+    needed = [named(kind)]
     base, head = (chart(web, job("migrate", m.pod_spec(cpu), **PRE_HOOK)) for cpu in (hook_cpu, 20))
     existing = installed(*needed) if is_from_helm else needed
 

@@ -71,7 +71,9 @@ def test_renamed_workload_takes_the_place_of_the_old_one_unless_that_is_kept(gat
 
 
 NO_SURGE = {"strategy": {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}}
-HEADROOM, SURVIVES, DRAINABLE = {"headroom": {"cpu": "50%"}}, {"survives": {"nodes": 1}}, {"drainable": "*"}
+HEADROOM = {"headroom": {"cpu": "50%"}}
+SURVIVES = {"survives": {"nodes": 1}}
+DRAINABLE = {"drainable": "*"}
 BLOCKED = [app("web"), m.pdb("web", maxUnavailable=0)]
 
 
@@ -273,7 +275,8 @@ def test_comment_and_screen_stay_within_their_limits(gate, run):
         "markdown=comment.md",
         expect={**HEADROOM, "schedulable": "all", "noUnread": True, "maxPending": 0},
     )
-    lines, comment = done.out.splitlines(), Path("comment.md").read_text()
+    lines = done.out.splitlines()
+    comment = Path("comment.md").read_text()
 
     assert len(lines) <= 40, done.out
     assert any("Next step:" in line for line in lines[:24])

@@ -103,7 +103,8 @@ def deploy_troubles(named_troubles):
 @pytest.mark.slow("gateway", "helm-release", "wrong-type")
 @pytest.mark.parametrize("name", TROUBLES)
 def test_trouble_stops_only_the_change_that_adds_it(check, name):
-    old, new = TROUBLES[name]("old"), TROUBLES[name]("new")
+    old = TROUBLES[name]("old")
+    new = TROUBLES[name]("new")
     base = [app("web"), *old]
     deploy_troubles([(name, old)])
 

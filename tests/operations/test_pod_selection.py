@@ -206,7 +206,8 @@ BOTH_GATES = "(--feature-gates GenericWorkload=true,GangScheduling=true)"
     ],
 )
 def test_caveat_says_pod_group_is_ignored_without_feature_gate(asked, verb, version, membership, code, told):
-    candidates, options = [pod("w-0", **membership)], ("--kubernetes-version", version)
+    candidates = [pod("w-0", **membership)]
+    options = ("--kubernetes-version", version)
     assert told in text_of(asked(verb, candidates, (), *options))
     strict = asked(verb, candidates, (), "--strict-caveats", *options).code
     assert strict == (2 if code == "pod-groups-dropped" else 0)

@@ -43,7 +43,8 @@ _CLUSTER = [
 @pytest.fixture
 def asked(run, tmp_path):
     def ask(verb, *arguments, manifests=()):
-        cluster, release = tmp_path / "cluster.json", tmp_path / "release.json"
+        cluster = tmp_path / "cluster.json"
+        release = tmp_path / "release.json"
         cluster.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": _CLUSTER}))
         release.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": list(manifests)}))
         files = ["-f", str(release)] if manifests else []

@@ -34,7 +34,8 @@ _CLUSTER = [
     ],
 )
 def test_node_taints_policy_is_reported_only_if_pod_needs_it_to_fit(run, tmp_path, policies, pods, told):
-    cluster, manifest = tmp_path / "cluster.json", tmp_path / "pod.json"
+    cluster = tmp_path / "cluster.json"
+    manifest = tmp_path / "pod.json"
     objects = _CLUSTER[: 3 + pods]
     cluster.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
     constraint = {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule"}

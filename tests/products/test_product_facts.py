@@ -154,7 +154,8 @@ def test_longhorn_lifts_its_pdb_and_its_pod_needs_no_other_node(run_on, question
 
 
 PROXY = {"requests": {"cpu": "100m", "memory": "128Mi"}, "limits": {"cpu": "2", "memory": "1Gi"}}
-ISTIO, LINKERD = "sidecar.istio.io/proxy", "config.linkerd.io/proxy-"
+ISTIO = "sidecar.istio.io/proxy"
+LINKERD = "config.linkerd.io/proxy-"
 
 
 def meshed(name, resources, **namespace):

@@ -25,7 +25,8 @@ from kschedctl.scheduler.plugins.registry import IN_TREE
 from tests.support.builders import node, pod
 
 OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet"}
-QUICK, SHOP = "fixtures/quickstart", "fixtures/release-shop/cluster.yaml"
+QUICK = "fixtures/quickstart"
+SHOP = "fixtures/release-shop/cluster.yaml"
 
 
 @pytest.fixture

@@ -37,7 +37,8 @@ def test_headline_agrees_with_exit_code(run, in_tmp_path, command):
         Path(f"{name}.json").write_text(json.dumps(data))
     arguments = [*command.split(), "-c", "nodes.json", "--strict-caveats"]
 
-    strict, allowed = run(*arguments), run(*arguments, "--allow-caveat", "no-pods")
+    strict = run(*arguments)
+    allowed = run(*arguments, "--allow-caveat", "no-pods")
 
     assert (strict.code, strict.out.partition(":")[0]) == (2, "! No verdict")
     assert (allowed.code, allowed.out[0]) == (0, "✓")

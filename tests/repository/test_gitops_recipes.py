@@ -204,7 +204,8 @@ def follow(in_tmp_path):
 
 @pytest.mark.parametrize("name", REPOSITORIES)
 def test_recipe_sees_the_value_that_wins(follow, charts, name):
-    section, files = name.partition(":")[0], REPOSITORIES[name]
+    section = name.partition(":")[0]
+    files = REPOSITORIES[name]
 
     assert follow(section, files(200, charts), files(300, charts)) == 0
     assert follow(section, files(200, charts), files(9000, charts)) == 1
@@ -212,7 +213,8 @@ def test_recipe_sees_the_value_that_wins(follow, charts, name):
 
 @pytest.mark.parametrize("name", ["Argo CD: values", "Flux: valuesFrom", "Helm", "Kustomize", "Plain manifests"])
 def test_application_may_be_added_or_deleted_but_not_mistyped(follow, name):
-    section, files = name.partition(":")[0], REPOSITORIES[name]
+    section = name.partition(":")[0]
+    files = REPOSITORIES[name]
 
     assert [follow(section, {}, files(cpu, "")) for cpu in (200, 9000)] == [0, 1]
     assert [follow(section, files(200, ""), {}), follow(section, {}, {})] == [0, 2]
@@ -317,10 +319,8 @@ def test_sync_settings_of_an_application_that_cannot_be_rendered_may_change(foll
         return {"argocd/shop.yaml": [resource, root], "other/README.md": [text], "docs/a.yaml": [text]}
 
     harmless = files("2", syncPolicy={"retry": {"limit": 3}, "syncOptions": ["ServerSideApply=true"]})
-    moved, replaced = (
-        files("1", destination={"namespace": "b"}),
-        files("1", syncPolicy={"syncOptions": ["Force=true"]}),
-    )
+    moved = files("1", destination={"namespace": "b"})
+    replaced = files("1", syncPolicy={"syncOptions": ["Force=true"]})
     assert [follow("Argo CD", files("1"), head) for head in (harmless, moved, replaced)] == [0, 2, 2]
 
 
@@ -368,7 +368,8 @@ def test_directory_of_an_application_must_stay(follow, section):
 @pytest.mark.parametrize("option", ["ServerSideApply=true", "Replace=true"])
 def test_client_side_apply_limits_the_size_of_an_object(follow, option):
     def files(size, *options, own="", cpu=1):
-        resource, large = application({"path": "apps"}), CONFIG_MAP | {"data": {"a": "a" * size}}
+        resource = application({"path": "apps"})
+        large = CONFIG_MAP | {"data": {"a": "a" * size}}
         resource["spec"]["syncPolicy"] = {"syncOptions": list(options)}
         large["metadata"] = large["metadata"] | {"annotations": {"argocd.argoproj.io/sync-options": own}}
         return {"argocd/shop.yaml": [resource], "apps/all.yaml": [app("web", cpu=cpu), large]}

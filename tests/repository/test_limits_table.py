@@ -25,7 +25,8 @@ ROWS = [
     for line in (DOCS / page).read_text(encoding="utf-8").partition("## Size limits")[2].splitlines()
     if line.startswith("|")
 ]
-MIB, GIB = 2**20, 2**30
+MIB = 2**20
+GIB = 2**30
 
 
 @pytest.mark.parametrize(

@@ -40,7 +40,8 @@ def installed(tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
         patch.setitem(sys.modules, "setuptools", tools)
         runpy.run_path(str(ROOT / "setup.py"))
-    places, packages = given["package_dir"], given["packages"]
+    places = given["package_dir"]
+    packages = given["packages"]
     for package in packages:
         source = ROOT / places.get(package, package.replace(".", "/"))
         target = folder / package.replace(".", "/")

@@ -143,7 +143,8 @@ def test_scale_up_reports_an_ordinal_that_is_still_terminating(ask):
     ],
 )
 def test_applied_pvc_binds_to_a_matching_static_volume(ask, of_volume, of_claim, code, reverse):
-    shared, size = {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}, {"storage": "1Gi"}
+    shared = {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
+    size = {"storage": "1Gi"}
     user = pod("p")
     user["spec"]["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": "c"}}]
     late = {"provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer"}

@@ -9,7 +9,8 @@ from kschedctl.scheduler.cycle.schedule_one import Scheduler
 from kschedctl.scheduler.queue.queueing_hints import PluginQueueingHints
 from tests.support.builders import node, pod
 
-ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
+ZONE = "topology.kubernetes.io/zone"
+HOST = "kubernetes.io/hostname"
 GATE = {
     "apiVersion": "kschedctl.dev/v1alpha1",
     "kind": "Scenario",
@@ -74,7 +75,8 @@ def test_drain_and_gate_results_are_the_same_without_caching(ask, monkeypatch, s
 
 
 def test_evictions_from_cordoned_nodes_cause_fewer_retries(ask, monkeypatch):
-    calls, decide = [], Scheduler.decide
+    calls = []
+    decide = Scheduler.decide
     monkeypatch.setattr(Scheduler, "decide", lambda *args, **kwargs: calls.append(1) or decide(*args, **kwargs))
     ask(f"drain {ZONE}=a -c cluster.json", cluster=tight_cluster(0))
     with_shortcuts = len(calls)

@@ -21,7 +21,8 @@ def web(replicas, cpu=1000, tag=1, **fields):
 
 def revision(deployment, tag, nodes, *, ready=True):
     """Return a ReplicaSet with the Deployment's template, and its pods. A higher tag is newer."""
-    spec, labels = deployment["spec"]["template"]["spec"], {"pod-template-hash": f"h{tag}"}
+    spec = deployment["spec"]["template"]["spec"]
+    labels = {"pod-template-hash": f"h{tag}"}
     replica_set = owned(m.workload("ReplicaSet", "web", spec, replicas=len(nodes)), deployment, day=tag)
     replica_set["metadata"]["name"] = f"web-h{tag}"
     replica_set["spec"]["template"]["metadata"]["labels"] |= labels
@@ -52,7 +53,8 @@ def test_pods_of_similar_age_are_ranked_by_seed_and_then_by_uid():
         data = m.pod(name, m.pod_spec(1)) | {"status": {"startTime": f"1971-01-{day:02}T00:00:00Z"}}
         return made(data | {"metadata": data["metadata"] | {"uid": uid}})
 
-    pods, now = [pod("old", "1", 1), pod("twin", "2", 2), pod("young", "3", 28)], (365 + 28) * 86400
+    pods = [pod("old", "1", 1), pod("twin", "2", 2), pod("young", "3", 28)]
+    now = (365 + 28) * 86400
 
     def order(**options):
         return [pod.name for pod in replica_deletion_order(pods, **options)]
@@ -167,7 +169,8 @@ def db(replicas, cpu=1000, tag=1, **fields):
 
 
 def replicas_of(stateful_set, unready=()):
-    spec, ordinals = stateful_set["spec"]["template"]["spec"], range(stateful_set["spec"]["replicas"])
+    spec = stateful_set["spec"]["template"]["spec"]
+    ordinals = range(stateful_set["spec"]["replicas"])
     return [running(stateful_set, f"db-{i}", spec) | ({"status": NOT_READY} if i in unready else {}) for i in ordinals]
 
 

@@ -84,10 +84,8 @@ def test_pending_pod_of_an_unchanged_workload_blocks_no_wave(ask):
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "big-1"}
     pending = pod("big-1-a", cpu="9", owner=owner, labels={"app": "big", "pod-template-hash": "1"})
     big = deployment("big", 1, "9")
-    gate, files = (
-        "gate -f chart.json -c cluster.json",
-        {"cluster": [*CLUSTER, big, pending], "chart": [big, wave(web(), 1)]},
-    )
+    gate = "gate -f chart.json -c cluster.json"
+    files = {"cluster": [*CLUSTER, big, pending], "chart": [big, wave(web(), 1)]}
     assert ask(f"{gate} --ignore-pending", **files)[0] == 0
     code, report = ask(gate, **files)
     findings = [finding for rule in report["scenarios"][0]["expectations"] for finding in rule["findings"]]

@@ -92,7 +92,8 @@ def test_transaction_finishes_the_drain_after_a_nested_fork(ask):
 def random_budgeted_cluster(rng):
     yield from (node(name, cpu=rng.choice(("2", "8"))) for name in ("old-1", "old-2", "a", "b"))
     for index in range(16):
-        app, on = rng.choice("xyz"), rng.choice(("old-1", "old-2", "a"))
+        app = rng.choice("xyz")
+        on = rng.choice(("old-1", "old-2", "a"))
         data = replica(f"{app}-{index}", on, app, cpu="500m", labels={"app": app, "tier": rng.choice("12345")})
         yield data | {"status": {"conditions": [{"type": "Ready", "status": str(rng.random() < 0.85)}]}}
     for key, value in (("app", "x"), ("app", "y"), ("app", "z"), ("tier", "1")):

@@ -65,7 +65,8 @@ class Releases(Controller):
 
     def on_idle(self, api_state):
         held = {task.key for task in api_state.tracked_pods if task.blocked and task.blocked.code == HELD.code}
-        new, self.released = held - self.released, held | self.released
+        new = held - self.released
+        self.released = held | self.released
         return bool(new)
 
 
@@ -221,7 +222,8 @@ def test_capacity_with_a_hook_respects_quota(answer, register):
 @pytest.mark.parametrize(("controller", "in_bulk"), [(Allows, False), (HoldsOthers, True)])
 def test_shortcuts_fall_back_only_if_a_hook_applies(answer, register, monkeypatch, controller, in_bulk):
     monkeypatch.setattr("kschedctl.workloads.limits.MIN_GENERATED_PODS", 0)
-    calls, lockstep = [], fill_cluster._fill_all_nodes_at_once
+    calls = []
+    lockstep = fill_cluster._fill_all_nodes_at_once
     monkeypatch.setattr(fill_cluster, "_fill_all_nodes_at_once", lambda *args: calls.append(lockstep(*args)))
     register(controller)
     assert (answer("capacity pod.json")[1]["sets"], bool(calls)) == (7, in_bulk)

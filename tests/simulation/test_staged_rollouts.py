@@ -22,7 +22,8 @@ def revision(version, **labels):
 def cluster(*cpus):
     """Four stable pods of one cpu on the first node."""
     stable = revision("1", **{"rollouts-pod-template-hash": "a"})
-    metadata, labels = {"name": "web-a", "ownerReferences": [OWNER]}, stable["metadata"]["labels"]
+    metadata = {"name": "web-a", "ownerReferences": [OWNER]}
+    labels = stable["metadata"]["labels"]
     spec = {"replicas": 4, "selector": {"matchLabels": labels}, "template": stable}
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-a"}
     return [

@@ -8,7 +8,8 @@ from tests.support.own_formats import caveats
 from tests.support.running_workloads import owned, running
 from tests.support.server_cases import WITH_UNREACHABLE_NODE
 
-OLD, NEW = m.pod_spec(500), m.pod_spec(3000)
+OLD = m.pod_spec(500)
+NEW = m.pod_spec(3000)
 REVISION = "controller-revision-hash"
 SIMULATE = "simulate -f m.json -c c.json"
 
@@ -19,7 +20,8 @@ def deployment(node, old_spec=OLD):
         owned(m.workload("ReplicaSet", "web", spec, replicas=replicas), web, day)
         for spec, replicas, day in ((old_spec, 2, 1), (NEW, 1, 2))
     )
-    old["metadata"]["name"], new["metadata"]["name"] = "web-v1", "web-v2"
+    old["metadata"]["name"] = "web-v1"
+    new["metadata"]["name"] = "web-v2"
     pods = [running(old, "web-v1-a", old_spec), running(old, "web-v1-b", old_spec)]
     return web, [web, old, new, *pods, running(new, "web-v2-a", NEW, node)]
 
@@ -82,7 +84,8 @@ def test_raised_quota_is_a_caveat_if_the_unblocked_pods_do_not_fit(ask, limit, s
 @pytest.mark.parametrize("change", ["", "--fail-domain topology.kubernetes.io/zone=b --fail-mode unreachable"])
 def test_unreachable_node_stalls_a_rollout_depending_on_the_workload(ask, case, change):
     kind, fields, stuck = WITH_UNREACHABLE_NODE[case]
-    web, node = m.workload(kind, "web", OLD, **fields), m.node("b1", "b")
+    web = m.workload(kind, "web", OLD, **fields)
+    node = m.node("b1", "b")
     lost = running(web, "web-1", OLD | {"tolerations": [{"operator": "Exists"}] * (kind == "DaemonSet")}, "b1")
     if not change:
         node["spec"]["taints"] = [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]

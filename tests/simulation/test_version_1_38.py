@@ -59,7 +59,8 @@ def test_snapshot_keeps_whether_a_deferred_resize_was_evaluated(ask, resizing, f
 def test_stateful_set_recreate_strategy_deletes_all_replicas_first(ask, strategy, code):
     apart = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"old": "yes"}}}
     affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}}
-    labels, owner = {"app": "db", "old": "yes"}, controlled("StatefulSet", "db")
+    labels = {"app": "db", "old": "yes"}
+    owner = controlled("StatefulSet", "db")
     pods = [pod(f"db-{i}", "a", cpu="1", labels=labels, owner=owner) for i in range(2)]
     new = workload("StatefulSet", "db", 2, updateStrategy={"type": strategy}, pod={"affinity": affinity})
     cluster = [node("a"), workload("StatefulSet", "db", 2), *pods]

@@ -142,7 +142,8 @@ def test_redaction_removes_the_text_but_keeps_the_link_to_the_object():
     save_snapshot(snapshot, "redacted.json")
     assert not [word for word in ("private", "shop") if word in Path("redacted.json").read_text()]
     objects = load(["redacted.json"]).objects
-    (pod,), (kept,) = of_type(Pod, objects), of_type(CoreEvent, objects)
+    (pod,) = of_type(Pod, objects)
+    (kept,) = of_type(CoreEvent, objects)
     assert (kept.involved_object.namespace, kept.involved_object.name) == (pod.namespace, pod.name)
     assert of_type(ValidatingWebhookConfiguration, objects)[0].webhooks[0].rules[0].resources == ("pods/eviction",)
 

@@ -149,7 +149,8 @@ def without_varying_keys(fields):
 @pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", POD_SPECS)
 def test_ignored_fields_change_no_report(run, name):
-    rng, minimal = random.Random(name), inputs(POD_SPECS[name])
+    rng = random.Random(name)
+    minimal = inputs(POD_SPECS[name])
     realistic = {file: [with_ignored_fields(obj, rng) for obj in objects] for file, objects in minimal.items()}
     for expected, actual in zip(list(results(run, minimal)), results(run, realistic), strict=True):
         assert json.dumps(actual, indent=1).splitlines() == json.dumps(expected, indent=1).splitlines()

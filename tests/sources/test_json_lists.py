@@ -63,7 +63,8 @@ def test_kubectl_and_jq_output_is_read_item_by_item(indent, newline):
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(3))
 def test_streaming_and_general_readers_agree_on_corrupt_lists(seed, tmp_path, monkeypatch):
-    rng, path = random.Random(seed), tmp_path / "cluster.json"
+    rng = random.Random(seed)
+    path = tmp_path / "cluster.json"
     for _ in range(100):
         lines = text_of(rng.sample(ITEMS, rng.randint(1, 4))).splitlines(keepends=True)
         at = rng.randrange(len(lines))

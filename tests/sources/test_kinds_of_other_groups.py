@@ -19,7 +19,8 @@ class Notes(list):
     ("api_version", "lists_versions"), [("queues.example.com/v1beta1", False), ("scheduling.k8s.io/v9", True)]
 )
 def test_skipped_object_lists_the_supported_versions_of_its_own_kind(tmp_path, api_version, lists_versions):
-    path, notes = tmp_path / "workload.json", Notes()
+    path = tmp_path / "workload.json"
+    notes = Notes()
     path.write_text(json.dumps({"apiVersion": api_version, "kind": "Workload", "metadata": {"name": "w"}}))
     load([str(path)], observer=notes)
     assert ["is read" in note for note in notes] == [lists_versions]

@@ -108,7 +108,8 @@ def test_indented_json_has_a_line_for_every_field(data):
 @given(DATA)
 def test_json_and_yaml_parsers_give_same_line_numbers(data):
     text = json.dumps(data, indent=1).encode()
-    json_found, yaml_found = json_line_map(text), yaml_line_map(text)
+    json_found = json_line_map(text)
+    yaml_found = yaml_line_map(text)
     assert [json_found.line_of(p) for p in paths_of(data)] == [yaml_found.line_of(p) for p in paths_of(data)]
 
 

@@ -127,7 +127,8 @@ def test_node_name_is_redacted_consistently_across_objects():
 
 
 def test_redacted_zone_keeps_its_region_prefix():
-    zone, region = "topology.kubernetes.io/zone", "topology.kubernetes.io/region"
+    zone = "topology.kubernetes.io/zone"
+    region = "topology.kubernetes.io/region"
     first, second = redacted(
         node("a", **{zone: "eu-west1-b", region: "eu-west1"}), node("b", **{zone: "eu-west1-c"})
     ).objects

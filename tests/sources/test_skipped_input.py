@@ -20,7 +20,8 @@ LEASE = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"
 
 class Messages(SilentObserver):
     def __init__(self, path, **options):
-        self.notes, self.warnings = [], []
+        self.notes = []
+        self.warnings = []
         load([path], observer=self, **options)
 
     def note(self, text):

@@ -16,7 +16,8 @@ from kschedctl.sources.yaml import read_yaml
 from kschedctl.sources.yaml_block import BlockReader
 from kschedctl.sources.yaml_lists import read_lists
 
-HEAD, TAIL = "apiVersion: v1\nitems:\n", 'kind: List\nmetadata:\n  resourceVersion: ""\n'
+HEAD = "apiVersion: v1\nitems:\n"
+TAIL = 'kind: List\nmetadata:\n  resourceVersion: ""\n'
 POD = r"""- apiVersion: v1
   kind: Pod
   metadata:
@@ -107,7 +108,8 @@ def damaged(text, rng):
     lines = text.split("\n")
     for _ in range(rng.randrange(3)):
         i = rng.randrange(len(lines))
-        line, at = lines[i], rng.randint(0, len(lines[i]))
+        line = lines[i]
+        at = rng.randint(0, len(lines[i]))
         key, _, value = line.partition(":")
         indent = " " * (len(line) - len(line.lstrip()))
         lines[i : i + 1] = rng.choice(
@@ -149,7 +151,8 @@ def assert_same_documents(text):
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(3))
 def test_streaming_and_general_readers_agree_on_corrupt_lists(seed):
-    rng, itemwise = random.Random(seed), 0
+    rng = random.Random(seed)
+    itemwise = 0
     for _ in range(600):
         item = yaml.dump([random_data(rng, 4)], Dumper=yaml.CSafeDumper, allow_unicode=rng.random() < 0.5)
         text = pods(1, 2) if rng.random() < 0.2 else HEAD + item * 3 + TAIL
@@ -207,7 +210,9 @@ def outcome(path):
 @pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_streaming_reader_gives_same_objects_errors_and_lines(layout, tmp_path, monkeypatch):
-    rng, path, text = random.Random(layout), tmp_path / "cluster.yaml", LAYOUTS[layout]
+    rng = random.Random(layout)
+    path = tmp_path / "cluster.yaml"
+    text = LAYOUTS[layout]
     mistakes = [
         ("102m", "lots"),
         ("priority: 2", "priority: high"),

@@ -42,7 +42,8 @@ Data = dict[str, Any]
 
 def apply_suggestion(objects: Sequence[Data], pod: Data, suggestion: Fix) -> tuple[list[Data], Data]:
     """Return the manifests and the pod with a suggestion applied."""
-    result, candidate = deepcopy(list(objects)), deepcopy(pod)
+    result = deepcopy(list(objects))
+    candidate = deepcopy(pod)
     for change in suggestion.steps:
         for edit in change.edits:
             match edit.edit if isinstance(edit, ControllerEffect) else edit:
@@ -125,7 +126,8 @@ def _is(obj: Data, target: Reference) -> bool:
 
 def _release(objects: list[Data], pod: Data) -> None:
     """Release a deleted pod's ResourceClaims, as the ResourceClaim controller does."""
-    space, name = pod["metadata"].get("namespace") or "default", pod["metadata"]["name"]
+    space = pod["metadata"].get("namespace") or "default"
+    name = pod["metadata"]["name"]
     uid = pod["metadata"].get("uid") or f"{space}/{name}"
     for claim in objects:
         status = claim.get("status") or {}

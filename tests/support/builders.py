@@ -31,7 +31,8 @@ Data = dict[str, Any]
 
 ZONE = "topology.kubernetes.io/zone"
 HOST = "kubernetes.io/hostname"
-U, UU = "Unschedulable", "UnschedulableAndUnresolvable"
+U = "Unschedulable"
+UU = "UnschedulableAndUnresolvable"
 
 
 def node(
@@ -213,7 +214,8 @@ def column(decision: Decision, plugin: str, kind: str = "normalized") -> dict[st
 def victims(decision: Decision) -> dict[str, list[str]]:
     """Map each preemption candidate node to the names of its victims."""
     assert decision.preemption is not None
-    names, records = decision.cluster.nodes.names, decision.cluster.pods.records
+    names = decision.cluster.nodes.names
+    records = decision.cluster.pods.records
     return {names[row]: [records[v].name for v in c.victims] for row, c in decision.preemption.candidates.items()}
 
 

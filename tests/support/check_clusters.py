@@ -24,12 +24,11 @@ def annotated(obj, **metadata):
 
 def running(workload, *node_names, zones=NODES):
     """Return a workload with a ready pod on each of the nodes, and a pending one for an empty name."""
-    name, namespace, template = (
-        workload["metadata"]["name"],
-        workload["metadata"]["namespace"],
-        workload["spec"]["template"],
-    )
-    objects, labels = [workload], template["metadata"]["labels"]
+    name = workload["metadata"]["name"]
+    namespace = workload["metadata"]["namespace"]
+    template = workload["spec"]["template"]
+    objects = [workload]
+    labels = template["metadata"]["labels"]
     if workload["kind"] == "Deployment":
         labels = labels | {"pod-template-hash": "5d4f"}
         spec = {"replicas": len(node_names), "selector": {"matchLabels": labels}}

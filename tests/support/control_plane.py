@@ -48,7 +48,9 @@ class ControlPlane:
     environment = (("GOGC", "400"),)
 
     def __init__(self, binaries: Path, directory: Path, flags: dict[str, tuple[str, ...]] | None = None) -> None:
-        self.binaries, self.directory, self._flags = binaries, directory, flags or {}
+        self.binaries = binaries
+        self.directory = directory
+        self._flags = flags or {}
         self.kubeconfig = directory / "kubeconfig"
         self.scheduler_config = directory / "scheduler.json"
         self._processes: dict[str, subprocess.Popen] = {}
@@ -116,7 +118,8 @@ class ControlPlane:
         return value
 
     def _write_credentials(self):
-        authority, token = trustme.CA(), secrets.token_hex(16)
+        authority = trustme.CA()
+        token = secrets.token_hex(16)
         certificate = authority.issue_cert(HOST)
         self._http.verify = str(self.directory / "ca.crt")
         self._http.headers["Authorization"] = f"Bearer {token}"

@@ -41,7 +41,8 @@ def features_of(version: Version = V1_36_3, **gates: bool) -> Features:
     return features_from_gates(feature_gates(version, gates).enabled, version.facts.devices)
 
 
-IN_1_36, IN_1_34 = features_of(), features_of(V1_34)
+IN_1_36 = features_of()
+IN_1_34 = features_of(V1_34)
 IN_1_36_2 = features_of(V1_36.at_patch(2))
 """Features before the allocator began releasing the counters of devices that it ultimately rejects."""
 

@@ -28,7 +28,9 @@ def untyped(obj):
     return {key: value for key, value in obj.items() if key not in ("apiVersion", "kind")}
 
 
-NODE, DB, DNS = node("n1"), served("db", "shop"), served("dns", "kube-system")
+NODE = node("n1")
+DB = served("db", "shop")
+DNS = served("dns", "kube-system")
 PODS = {"default": [], "kube-public": [], "kube-system": [DNS], "shop": [DB]}
 CLUSTER_INFO = {
     "nodes.json": list_of(untyped(NODE), kind="NodeList"),

@@ -21,7 +21,9 @@ class Server:
     """
 
     def __init__(self, tls=None):
-        self.answers, self.requests, self.connections = {}, [], 0
+        self.answers = {}
+        self.requests = []
+        self.connections = 0
         outer = self
 
         class Handler(BaseHTTPRequestHandler):

@@ -25,12 +25,15 @@ def report_of(run_on, question, cluster, manifests=(PROBE,), *flags):
     if question == "drain":
         flags = ("a1", *flags)
     elif question == "simulate --drain":
-        question, options = "simulate", {"drain": "a1"}
+        question = "simulate"
+        options = {"drain": "a1"}
     elif question in DRAINS:
-        question, options = "gate", {"expectations": {question: "a1"}}
+        options = {"expectations": {question: "a1"}}
+        question = "gate"
         flags = (*flags, "--allow-caveat", "upgrade-assumed")
     elif question == "survives":
-        question, options = "gate", {"expectations": {question: {"nodes": 1}}}
+        options = {"expectations": {question: {"nodes": 1}}}
+        question = "gate"
     code, out = run_on(question, cluster, list(manifests), *flags, "--strict-caveats", "-o", "json", **options)
     return code, json.loads(out)
 

@@ -92,7 +92,8 @@ def play(
 def _line(decision: Decision | GroupDecision) -> str:
     if isinstance(decision, Decision):
         return f"{decision.pod.name}: {decision.selected_node or decision.event}"
-    names, records = decision.cluster.nodes.names, decision.cluster.pods.records
+    names = decision.cluster.nodes.names
+    records = decision.cluster.pods.records
     said = [_member(member, names) for member in decision.members()]
     victims = sorted(records[pod].name for pod in decision.victims)
     evicts = f" evicts {' '.join(victims)}" if victims else ""

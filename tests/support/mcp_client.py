@@ -10,7 +10,8 @@ from anyio.from_thread import start_blocking_portal
 
 class Assistant:
     def __init__(self, portal, client):
-        self.portal, self.client = portal, client
+        self.portal = portal
+        self.client = client
 
     def start(self, tool, **arguments):
         return self.portal.start_task_soon(self.client.call_tool, tool, arguments)

@@ -11,7 +11,8 @@ AKS = {"kubernetes.azure.com/agentpool": "pool"}
 OPENSHIFT = {"node.openshift.io/os_id": "rhcos"}
 WEB = {"kind": "Deployment", "name": "web"}
 
-BIN_PACKING, FARGATE = "gke.io/optimize-utilization-scheduler", "fargate-scheduler"
+BIN_PACKING = "gke.io/optimize-utilization-scheduler"
+FARGATE = "fargate-scheduler"
 POOL = "eks.amazonaws.com/nodegroup"
 
 
@@ -73,7 +74,8 @@ def deployment(replicas=None, name="web", annotations=None, **fields):
 def running(on="ab", name="web", annotations=None, template=None, **mutated):
     """A Deployment, its ReplicaSet and one pod for each node name, whose spec has the `mutated` fields."""
     owner = deployment(len(on), name, annotations, pod=template or {})
-    spec, labels = owner["spec"]["template"]["spec"] | mutated, {"app": name, "pod-template-hash": "abc"}
+    spec = owner["spec"]["template"]["spec"] | mutated
+    labels = {"app": name, "pod-template-hash": "abc"}
     pods = [
         replica(f"{name}-abc-{i}", host, f"{name}-abc", labels=labels, **deepcopy(spec)) for i, host in enumerate(on)
     ]

@@ -43,8 +43,10 @@ def random_packing(seed, most):
         most: Exclusive upper bound on the number of nodes of each type.
     """
     rng = random.Random(seed)
-    rooms, prices = [rng.randint(3, 6), rng.randint(7, 12)], [rng.randint(2, 4), rng.randint(4, 8)]
-    requests, counts = [rng.randint(1, 3), rng.randint(2, 3)], [rng.randint(1, 3), rng.randint(1, 3)]
+    rooms = [rng.randint(3, 6), rng.randint(7, 12)]
+    prices = [rng.randint(2, 4), rng.randint(4, 8)]
+    requests = [rng.randint(1, 3), rng.randint(2, 3)]
+    counts = [rng.randint(1, 3), rng.randint(1, 3)]
     cheapest = min(
         a * prices[0] + b * prices[1]
         for a, b in product(range(most), repeat=2)

@@ -42,7 +42,8 @@ def expected(decision: Decision) -> Expected:
     assert decision.framework is not None
     cluster = decision.cluster
     oracle = _Oracle(decision.framework, decision.pod, cluster)
-    candidates, failed = {}, {}
+    candidates = {}
+    failed = {}
     for row in range(cluster.nodes.count):
         status = decision.row_status(row)
         assert status is not None

@@ -41,7 +41,8 @@ def random_objects(rng: random.Random, nodes: int) -> Iterator[Data]:
 
 def random_pod(rng: random.Random, name: str, *, terminating: bool = False) -> Data:
     """Build a pod with one of three apps and one of the shapes below."""
-    app, other = rng.choice(APPS), rng.choice(APPS)
+    app = rng.choice(APPS)
+    other = rng.choice(APPS)
     return pod(
         name,
         labels={"app": app},
@@ -87,7 +88,8 @@ def _hard_spread(app: str, other: str) -> Data:
 
 
 def _both_spreads(app: str, other: str) -> Data:
-    hard, soft = _spread(app, HOST, "DoNotSchedule", 2), _spread(other, ZONE, "ScheduleAnyway", 1)
+    hard = _spread(app, HOST, "DoNotSchedule", 2)
+    soft = _spread(other, ZONE, "ScheduleAnyway", 1)
     return {"topologySpreadConstraints": [hard, soft]}
 
 

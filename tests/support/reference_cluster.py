@@ -9,7 +9,8 @@ from itertools import cycle
 from tests.support import manifests as m
 
 NODES = [f"{zone}{index}" for index in (1, 2) for zone in "abc"]
-CREATED, EARLIER = "2026-03-02T08:00:00Z", "2026-03-02T07:20:00Z"
+CREATED = "2026-03-02T08:00:00Z"
+EARLIER = "2026-03-02T07:20:00Z"
 MESH = {"istio-injection": "enabled"}
 NAMESPACES = {
     **{name: {} for name in ("default", "kube-system", "cert-manager", "istio-system", "kyverno", "argocd")},
@@ -55,7 +56,8 @@ def live(obj, owner=None, **labels):
 
 
 def pod_of(owner, name, node, phase="Running"):
-    namespace, template = owner["metadata"]["namespace"], owner["spec"]["template"]
+    namespace = owner["metadata"]["namespace"]
+    template = owner["spec"]["template"]
     spec = template["spec"] | {"nodeName": node}
     if MESH.items() <= NAMESPACES[namespace].items():
         spec["initContainers"] = SIDECARS
@@ -274,10 +276,8 @@ def reference_cluster():
         objects += daemon_set(name)
     objects += stateful_set("argocd", "argocd-application-controller", 1, nodes)
     for kind in ("Prometheus", "Alertmanager"):
-        resource, name = (
-            live(m.manifest("monitoring.coreos.com/v1", kind, "main", "monitoring")),
-            f"{kind.lower()}-main",
-        )
+        resource = live(m.manifest("monitoring.coreos.com/v1", kind, "main", "monitoring"))
+        name = f"{kind.lower()}-main"
         objects += [*stateful_set("monitoring", name, 2, nodes, resource), pdb("monitoring", name, 2, resource)]
     job = live(
         m.workload("Job", "migrate", m.pod_spec(100, restartPolicy="Never"), "argocd") | {"apiVersion": "batch/v1"}

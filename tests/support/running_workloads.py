@@ -25,7 +25,8 @@ def running(owner, name, spec, node="a1", labels=None):
 
 
 def on_nodes(deployment, *nodes):
-    name, spec = deployment["metadata"]["name"], deployment["spec"]["template"]["spec"]
+    name = deployment["metadata"]["name"]
+    spec = deployment["spec"]["template"]["spec"]
     replica_set = owned(m.workload("ReplicaSet", f"{name}-1", spec, replicas=len(nodes)), deployment)
     replica_set["spec"] |= {key: deployment["spec"][key] for key in ("selector", "template")}
     return [deployment, replica_set, *(running(replica_set, f"{name}-1-{n}", spec, n) for n in nodes)]
@@ -44,11 +45,13 @@ def random_question(seed):
     free = {f"n{i}": rng.choice([4000, 8000]) for i in range(rng.randint(4, 14))}
     cluster = [m.node(name, "abc"[i % 3], cpu) for i, (name, cpu) in enumerate(free.items())]
     zone_of = {name: "abc"[i % 3] for i, name in enumerate(free)}
-    spare, deployments = sum(free.values()) * rng.uniform(0.2, 0.8), []
+    spare = sum(free.values()) * rng.uniform(0.2, 0.8)
+    deployments = []
     for index in range(60):
         name = f"app{index}"
         spec = random_spec(rng, name, "example.com/app:1")
-        zone, cpu = spec.get("nodeSelector", {}).get(m.ZONE), m.cpu_request(spec)
+        zone = spec.get("nodeSelector", {}).get(m.ZONE)
+        cpu = m.cpu_request(spec)
         nodes = [node for node in free if free[node] >= cpu and zone in (None, zone_of[node])]
         nodes = rng.sample(nodes, min(len(nodes), rng.randint(1, 3)))
         if sum(free.values()) <= spare or not nodes:

@@ -52,7 +52,8 @@ def runtime(handler):
 
 
 NFS = {"server": "nfs.example.com", "path": "/a"}
-WEB, API = m.deployment("web", 0, SPEC), m.deployment("api", 0, SPEC)
+WEB = m.deployment("web", 0, SPEC)
+API = m.deployment("api", 0, SPEC)
 SERVICE = m.manifest("v1", "Service", "web", m.NAMESPACE, spec={"ports": [{"port": 80}]})
 _SURGE = {"rollingUpdate": {"maxSurge": 1}}
 

@@ -77,7 +77,8 @@ class Twins:
 
 def from_scratch(cluster: ClusterState) -> ClusterState:
     """Rebuild the cluster without caches. The order of each node's pods may differ."""
-    records, names = cluster.pods.records, cluster.nodes.names
+    records = cluster.pods.records
+    names = cluster.nodes.names
     rows = cluster.pods.node.tolist()
     placed = [replace(r.pod, node_name=names[row]) for r, row in zip(records, rows, strict=True) if row >= 0]
     rebuilt = ClusterState(cluster.nodes_by_addition(), placed, cluster.objects)

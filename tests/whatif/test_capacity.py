@@ -30,7 +30,8 @@ from tests.support.builders import profile
 from tests.support.call_limit import max_calls
 from tests.support.whatif import CONFIGURATION, Data, controlled, node, objects, pod, replica, workload
 
-ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
+ZONE = "topology.kubernetes.io/zone"
+HOST = "kubernetes.io/hostname"
 OPTIONS = SchedulingOptions()
 
 
@@ -133,7 +134,8 @@ def brute_force(cluster: Sequence[Data], asked: Data) -> Counter[str]:
 @pytest.mark.parametrize("seed", range(100))
 def test_capacity_matches_scheduling_pods_one_by_one(seed):
     choose = random.Random(seed)
-    cluster, asked = random_cluster(choose), random_pod(choose)
+    cluster = random_cluster(choose)
+    asked = random_pod(choose)
 
     result = capacity(cluster, ask(asked))
     expected = brute_force(cluster, asked)
@@ -166,7 +168,8 @@ def test_bulk_filling_matches_filling_one_set_at_a_time(seed, monkeypatch):
         one_by_one = capacity(cluster, *kinds, options=options, max_sets=limit)
 
     assert at_once.fill_result == one_by_one.fill_result
-    result, expected = at_once.session.cluster, one_by_one.session.cluster
+    result = at_once.session.cluster
+    expected = one_by_one.session.cluster
     assert result.usage.requested.tolist() == expected.usage.requested.tolist()
     assert result.usage.non_zero.tolist() == expected.usage.non_zero.tolist()
     assert [len(pods) for pods in result.usage.pods] == result.usage.pod_count.tolist()
@@ -225,7 +228,8 @@ REPELLING = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution
     ],
 )  # fmt: skip
 def test_huge_nodes_are_filled_without_a_decision_per_pod(kinds, cluster, most, monkeypatch):
-    decisions, decide = Counter[str](), Scheduler.decide
+    decisions = Counter[str]()
+    decide = Scheduler.decide
 
     def counted(scheduler: Scheduler, pod: PodRecord, state: ClusterState, **options) -> Decision:
         decisions[pod.name] += 1

@@ -213,7 +213,8 @@ def test_mutating_webhook_makes_pod_security_uncertain(tmp_path):
 
 @pytest.mark.parametrize("seed", range(12))
 def test_proofs_agree_with_simulations(tmp_path, monkeypatch, seed):
-    rng, names = random.Random(seed), [f"n{index}" for index in range(24)]
+    rng = random.Random(seed)
+    names = [f"n{index}" for index in range(24)]
     objects = [m.node(name, "abc"[index % 3], rng.choice([2000, 4000])) for index, name in enumerate(names)]
     for index in range(8):
         rule = rng.choice(

@@ -27,7 +27,8 @@ def two(**fields):
     return [pod("a", **fields), pod("b", **fields)]
 
 
-TOGETHER, APART = [["a", "b"]], [["a"], ["b"]]
+TOGETHER = [["a", "b"]]
+APART = [["a"], ["b"]]
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,8 @@ def answers(objects, asked, *, gates=None):
     """Return the outcome, node and group of each pod in `asked`."""
     where = session(*objects, version=V1_37, gates=GATES["1.37"] if gates is None else gates)
     pods = [made(data) for data in asked]
-    before, result = where.cluster.pods.node.tolist(), []
+    before = where.cluster.pods.node.tolist()
+    result = []
     for item in pods:
         with evaluate_pod(where, item, pods) as decision:
             assert isinstance(decision, Decision)

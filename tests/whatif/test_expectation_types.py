@@ -50,7 +50,9 @@ def test_scenario_schema_matches_the_records(golden):
         "additionalProperties": False,
         "properties": {record.key: record.schema for record in expectation_types().values() if record.key},
     }
-    path, start, end = FOLDER / "scenario.schema.json", '\n    "expectations": ', '\n  },\n  "$defs"'
+    path = FOLDER / "scenario.schema.json"
+    start = '\n    "expectations": '
+    end = '\n  },\n  "$defs"'
     text = path.read_text("utf-8")
     generated = textwrap.indent(json.dumps(schema, indent=2), "    ").lstrip()
     golden(path, text[: text.index(start)] + start + generated + text[text.index(end) :])

@@ -7,7 +7,8 @@ from tests.support.findings import unknown_codes
 from tests.support.own_formats import catalogue, scenario
 from tests.support.running_workloads import on_nodes
 
-SMALL, LARGE = m.deployment("small", 1, m.pod_spec(1000)), m.deployment("large", 1, m.pod_spec(3500))
+SMALL = m.deployment("small", 1, m.pod_spec(1000))
+LARGE = m.deployment("large", 1, m.pod_spec(3500))
 UNEVEN = [m.node("big", cpu=4000), m.node("little", cpu=1500)]
 """The small pod prefers the big node, and then leaves too little for the large pod."""
 ROOMY = [m.node("big", cpu=8000), m.node("little", cpu=1500)]

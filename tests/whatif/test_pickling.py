@@ -94,7 +94,8 @@ def test_unpickled_copy_has_its_own_empty_undo_journal():
     rng = random.Random(1)
     configuration = load_configuration(None, DEFAULT, feature_gates(DEFAULT, {}), IN_TREE)
     here = Session([made(data) for data in random_objects(rng, 3)], configuration)
-    mark, row = here.cluster.mark(), here.cluster.pods.node[0]
+    mark = here.cluster.mark()
+    row = here.cluster.pods.node[0]
     here.cluster.remove(0)
     there = copied(here)
     here.cluster.undo_to(mark)

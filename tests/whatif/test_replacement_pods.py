@@ -64,7 +64,8 @@ def test_replacement_name_suffix_increments():
 @pytest.mark.parametrize("name", ["preempt_pair", "preempt_scale"])
 def test_preemption_results_match_recordings_from_a_real_cluster(name, tmp_path):
     """Each node loses one victim, not the first node both, because deletions outlasted the next cycles."""
-    folder, slow = REAL / name, tmp_path / "cluster.json"
+    folder = REAL / name
+    slow = tmp_path / "cluster.json"
     text = (folder / "cluster.json").read_text()
     slow.write_text(re.sub('"terminationGracePeriodSeconds": *0', '"terminationGracePeriodSeconds": 1', text))
     loaded = session(

@@ -57,7 +57,8 @@ def test_pod_with_node_name_frees_capacity_after_its_duration():
 
 
 def test_existing_pending_pods_arrive_at_their_creation_time():
-    old, young = pod("old", cpu="1"), pod("young", cpu="1")
+    old = pod("old", cpu="1")
+    young = pod("young", cpu="1")
     old["metadata"]["creationTimestamp"] = "2026-03-01T00:00:00Z"
     young["metadata"]["creationTimestamp"] = "2026-03-01T00:00:40Z"
     _, queue = replayed([node("n"), young, old])

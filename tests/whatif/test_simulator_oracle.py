@@ -47,9 +47,11 @@ class Plain:
     cleared: int = 0
 
     def settle(self) -> None:
-        waiting, moved = list(self.queue), True
+        waiting = list(self.queue)
+        moved = True
         while moved and waiting:
-            moved, again = False, []
+            moved = False
+            again = []
             for record in sorted(waiting, key=lambda r: -r.priority):  # stable: ties keep arrival order
                 before = len(self.evicted) + self.cleared
                 if not self._try(record):
@@ -60,7 +62,8 @@ class Plain:
             waiting = again
 
     def _try(self, record: PodRecord) -> bool:
-        cluster, scheduler = self.session.cluster, self.session.scheduler
+        cluster = self.session.cluster
+        scheduler = self.session.scheduler
         decision = scheduler.decide(record, cluster)
         preemption = decision.preemption
         if preemption is not None and preemption.nominated is not None:

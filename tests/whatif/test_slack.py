@@ -17,7 +17,9 @@ from tests.support.whatif import CONFIGURATION, objects, placements
 
 def compare_with_always_repeating(seeds, count=10):
     """Return the seeds of the successes that the rule skips, of those it repeats, and of those that can fail."""
-    skipped, repeated, can_fail = set(), set(), set()
+    skipped = set()
+    repeated = set()
+    can_fail = set()
     for seed in seeds:
         question, session, spec = random_question(seed)
         first = question.run(session, SchedulingOptions(), replace(spec, measures_slack=True))
@@ -49,14 +51,16 @@ def test_slack_is_sampled_in_every_zone(node_count):
 
 
 def test_simulation_that_never_reads_its_order_is_the_same_in_every_order(sample_size):
-    options, unread_count = SchedulingOptions(tie_break=TieBreak.FIRST), 0
+    options = SchedulingOptions(tie_break=TieBreak.FIRST)
+    unread_count = 0
     for seed in range(sample_size(40)):
         rng = random.Random(seed)
         question, session, spec = random_question(seed)
         pending = [m.pod(f"p{i}", random_spec(rng, f"p{i}", "example.com/app:1")) for i in range(6)]
         session = Session([*session.objects, *objects(pending)], CONFIGURATION)
         if seed % 2:
-            question, spec = Question(), SimulationSpec()
+            question = Question()
+            spec = SimulationSpec()
         first = question.run(session, options, spec)
         if not spec.order.was_read:
             unread_count += 1
@@ -73,7 +77,8 @@ def test_tight_result_is_repeated_only_if_something_raced(kind, tie_break, is_re
     pending = [m.pod(name, m.pod_spec(1000)) for name in "ab" if kind == "Pod"]
     release = [m.deployment(name, 1, m.pod_spec(1000)) for name in "ab" if kind == "Deployment"]
     session = Session(objects([m.node("n1", cpu=1000), m.node("n2", cpu=1000), *pending]), CONFIGURATION)
-    options, spec = SchedulingOptions(tie_break=tie_break), SimulationSpec(objects(release), measures_slack=True)
+    options = SchedulingOptions(tie_break=tie_break)
+    spec = SimulationSpec(objects(release), measures_slack=True)
     runs = []
     question = Question(lambda *arguments: runs.append(arguments) or simulate(*arguments))
     assert compare_orders(question, session, options, spec, simulate(session, options, spec)) is None

@@ -16,7 +16,8 @@ from tests.support.builders import node, pod, profile, session
 from tests.support.call_limit import max_calls
 from tests.support.whatif import controlled, replica, workload
 
-ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
+ZONE = "topology.kubernetes.io/zone"
+HOST = "kubernetes.io/hostname"
 WEB = {"app": "web"}
 
 
@@ -93,7 +94,8 @@ def random_cluster(rng):
             {"priority": rng.choice([-1, 5])},
         ]
         fields = rng.choice(traits) | rng.choice([{}, {}, *traits]) | {"cpu": rng.choice(["500m", "1", "2"])}
-        has_port, replicas = rng.random() < 0.2, rng.randint(1, 5)
+        has_port = rng.random() < 0.2
+        replicas = rng.randint(1, 5)
         for i in range(replicas):
             on = "" if rng.random() < 0.05 else rng.choice(names[:3] if rng.random() < 0.3 else names)
             cluster.append(replica(f"{app}-{i}", on, app, labels={"app": app}, **fields))

@@ -90,7 +90,8 @@ def test_placement_can_be_restricted_to_given_nodes() -> None:
 
 
 def test_place_all_schedules_pods_in_the_given_order() -> None:
-    one, two = pod("one", cpu="400m"), pod("two", cpu="300m")
+    one = pod("one", cpu="400m")
+    two = pod("two", cpu="300m")
     with Transaction(shop()) as trial:
         assert [p.node for p in trial.place_all([one, two])] == ["n1", None]
     with Transaction(shop()) as trial:
@@ -401,8 +402,10 @@ def play(loaded: Session, steps: list[tuple[str, int]], look: Callable[[Transact
     with Transaction(loaded, diagnose=False) as outermost:
         open_ones = [outermost]
         for step, (what, number) in enumerate(steps):
-            trial, rng = open_ones[-1], random.Random(number)
-            nodes, name = trial.nodes, f"p{step}"
+            trial = open_ones[-1]
+            rng = random.Random(number)
+            nodes = trial.nodes
+            name = f"p{step}"
             on_nodes = [item for where in nodes for item in trial.pods_on(where)]
             match what:
                 case "place":

@@ -49,7 +49,8 @@ def _validate_term(term: Field, gates: AdmissionGates, *, check_values: bool) ->
 
 
 def _validate_field(match_field: Field) -> Problems:
-    operator, values = match_field["operator"], match_field["values"]
+    operator = match_field["operator"]
+    values = match_field["values"]
     if operator.text not in ("In", "NotIn"):
         yield operator.invalid_value(operator.text, "not a valid selector operator")
     elif len(values.items) != 1:

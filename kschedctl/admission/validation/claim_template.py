@@ -66,7 +66,8 @@ def _validate_storage(spec: Field) -> Problems:
 
 
 def _validate_data_sources(spec: Field) -> Problems:
-    data_source, data_source_ref = spec["dataSource"], spec["dataSourceRef"]
+    data_source = spec["dataSource"]
+    data_source_ref = spec["dataSourceRef"]
     for field in (data_source, data_source_ref):
         if field.is_set:
             yield from _validate_data_source(field)
@@ -85,7 +86,8 @@ def _validate_data_sources(spec: Field) -> Problems:
 
 def _validate_data_source(data_source: Field) -> Problems:
     yield from validate_required_strings(data_source, "name", "kind")
-    api_group, kind = data_source["apiGroup"], data_source["kind"].text
+    api_group = data_source["apiGroup"]
+    kind = data_source["kind"].text
     if not api_group.text and kind != "PersistentVolumeClaim":
         yield data_source.invalid_value(kind, "must be 'PersistentVolumeClaim' when referencing the default apiGroup")
     if api_group.text:

@@ -98,7 +98,8 @@ def validate_object_field_selector(
     selector: Field, supported_paths: tuple[str, ...], gates: AdmissionGates
 ) -> Problems:
     """Validate a `fieldRef`, which must name a supported field or a single label or annotation."""
-    api_version, field = selector["apiVersion"], selector["fieldPath"]
+    api_version = selector["apiVersion"]
+    field = selector["fieldPath"]
     if not field.text:
         yield field.required()
         return
@@ -135,7 +136,8 @@ def validate_resource_field(selector: Field, *, in_volume: bool) -> Problems:
     divisor = selector["divisor"]
     if divisor.quantity == ZERO:
         return
-    divisor_text, name = str(divisor.quantity), resource.text
+    divisor_text = str(divisor.quantity)
+    name = resource.text
     resource_name = name.partition(".")[2]
     if resource_name == "cpu" and name in _RESOURCES and divisor_text not in ("1m", "1"):
         yield divisor.invalid_value(name, "only divisor's values 1m and 1 are supported with the cpu resource")

@@ -37,7 +37,8 @@ def validate_job_spec(spec: Field, gates: AdmissionGates) -> Problems:
         for name in ("backoffLimitPerIndex", "maxFailedIndexes", "successPolicy"):
             if spec[name].is_set:
                 yield spec[name].invalid("requires indexed completion mode")
-    has_failure_policy, rules = spec["podFailurePolicy"].is_set, spec["podFailurePolicy"]["rules"]
+    has_failure_policy = spec["podFailurePolicy"].is_set
+    rules = spec["podFailurePolicy"]["rules"]
     if len(rules.items) > _MAX_RULES:
         yield rules.too_many(_MAX_RULES)
     for rule in rules.items:
@@ -52,7 +53,9 @@ def validate_job_spec(spec: Field, gates: AdmissionGates) -> Problems:
 
 
 def _validate_indexed(spec: Field) -> Problems:
-    completions, parallelism, max_failed = spec["completions"], spec["parallelism"], spec["maxFailedIndexes"]
+    completions = spec["completions"]
+    parallelism = spec["parallelism"]
+    max_failed = spec["maxFailedIndexes"]
     if not completions.is_set and not parallelism.is_set and spec.path == "spec":
         completions = completions.with_value(1)  # a Job template gets no defaults
     if not completions.is_set:
@@ -81,7 +84,8 @@ def _validate_indexed(spec: Field) -> Problems:
 
 
 def _validate_success_rule(rule: Field, completions: int) -> Problems:
-    count, indexes = rule["succeededCount"], rule["succeededIndexes"]
+    count = rule["succeededCount"]
+    indexes = rule["succeededIndexes"]
     if not count.is_set and not indexes.is_set:
         yield rule.required("at least one of succeededCount or succeededIndexes must be specified")
     yield from validate_nonnegative(count)
@@ -98,7 +102,8 @@ def _validate_success_rule(rule: Field, completions: int) -> Problems:
 
 def _count(indexes: str, completions: int) -> int:
     """Count indexes such as `1,3-5`, as upstream validateIndexesFormat does."""
-    total, previous = 0, -1
+    total = 0
+    previous = -1
     for interval in indexes.split(",") if indexes else ():
         for position, text in enumerate(interval.split("-", 1)):
             if (index := parse_int(text)) is None:
@@ -107,12 +112,15 @@ def _count(indexes: str, completions: int) -> int:
                 raise ValueError(f"too large index: {quote(text)}")
             if index <= previous:
                 raise ValueError(f"non-increasing order, previous: {previous}, current: {index}")
-            total, previous = total + (index - previous if position else 1), index
+            total = total + (index - previous if position else 1)
+            previous = index
     return total
 
 
 def _validate_failure_rule(rule: Field, spec: Field, gates: AdmissionGates) -> Problems:
-    action, exit_codes, conditions = rule["action"], rule["onExitCodes"], rule["onPodConditions"].items
+    action = rule["action"]
+    exit_codes = rule["onExitCodes"]
+    conditions = rule["onPodConditions"].items
     yield from _validate_choice(action, ("Count", "FailIndex", "FailJob", "Ignore"))
     if action.text == "FailIndex" and not spec["backoffLimitPerIndex"].is_set:
         yield action.invalid("requires the backoffLimitPerIndex to be set")
@@ -132,7 +140,8 @@ def _validate_failure_rule(rule: Field, spec: Field, gates: AdmissionGates) -> P
 
 def _validate_exit_codes(exit_codes: Field, pod_spec: Field) -> Problems:
     yield from _validate_choice(exit_codes["operator"], ("In", "NotIn"))
-    container_name, values = exit_codes["containerName"], exit_codes["values"]
+    container_name = exit_codes["containerName"]
+    values = exit_codes["values"]
     names = [container["name"].text for key in ("containers", "initContainers") for container in pod_spec[key].items]
     if container_name.is_set and container_name.text not in names:
         yield container_name.invalid("must be one of the container or initContainer names in the pod template")

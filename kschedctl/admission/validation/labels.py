@@ -40,7 +40,8 @@ def validate_label_selector(selector: Field, gates: AdmissionGates) -> Problems:
 
 def validate_value_count(requirement: Field, *, ordered: bool = False) -> Problems:
     """Validate the operator and its number of values. `ordered` allows Gt and Lt, as node selectors do."""
-    operator, values = requirement["operator"].text, requirement["values"]
+    operator = requirement["operator"].text
+    values = requirement["values"]
     if operator in ("In", "NotIn"):
         if not values.items:
             yield values.required("must be specified when `operator` is 'In' or 'NotIn'")
@@ -56,7 +57,8 @@ def validate_value_count(requirement: Field, *, ordered: bool = False) -> Proble
 
 def validate_merged_keys(term: Field, gates: AdmissionGates) -> Problems:
     """Validate `matchLabelKeys` and `mismatchLabelKeys` after they were merged into the selector."""
-    selector, match_label_keys = term["labelSelector"], term["matchLabelKeys"]
+    selector = term["labelSelector"]
+    match_label_keys = term["matchLabelKeys"]
     for field in (match_label_keys, term["mismatchLabelKeys"]):
         if field.items and not selector.is_set:
             yield field.forbidden(_NO_SELECTOR_MESSAGE)
@@ -84,7 +86,8 @@ def _validate_keys_appear_once(term: Field, selector: Field) -> Problems:
 
 def validate_unmerged_keys(term: Field, gates: AdmissionGates) -> Problems:
     """Validate `matchLabelKeys` when the API server does not merge them. None may be in the selector."""
-    match_label_keys, selector = term["matchLabelKeys"], term["labelSelector"]
+    match_label_keys = term["matchLabelKeys"]
+    selector = term["labelSelector"]
     if match_label_keys.items and not selector.is_set:
         yield match_label_keys.forbidden(_NO_SELECTOR_MESSAGE)
     selector_keys = {expression["key"].text for expression in selector["matchExpressions"].items}

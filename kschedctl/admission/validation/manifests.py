@@ -70,7 +70,8 @@ def manifest_problems(
         return [*validate_shared_metadata(pod["metadata"], gates), *validate_pod(pod, pod_spec, gates)]
     if problems or obj.kind not in _VALIDATORS:
         return problems  # admission validates the rest of a new pod
-    metadata, spec = Field("metadata", document.get("metadata")), Field("spec", document.get("spec"))
+    metadata = Field("metadata", document.get("metadata"))
+    spec = Field("spec", document.get("spec"))
     problems += (*validate_object_name(metadata), *validate_shared_metadata(metadata, gates))
     if obj.kind == "PodDisruptionBudget":  # it gets only the metadata rules that all kinds share
         exempt_paths = ("metadata.name", "metadata.generateName", "metadata.finalizers[")
@@ -83,7 +84,8 @@ def manifest_problems(
 
 
 def _validate_template(manifest: _Manifest, spec: Field) -> Problems:
-    obj, gates = manifest.obj, manifest.gates
+    obj = manifest.obj
+    gates = manifest.gates
     typed_spec = (obj.spec.job_template if isinstance(obj, CronJob) else obj).spec.template.spec
     template = template_document(spec["template"], typed_spec, gates)
     if obj.kind == "StatefulSet":
@@ -105,7 +107,8 @@ def _validate_service_template(manifest: _Manifest, kind: str) -> Problems:
 
 
 def _validate_deployment(manifest: _Manifest) -> Problems:
-    spec, strategy = manifest.spec, manifest.spec["strategy"]
+    spec = manifest.spec
+    strategy = manifest.spec["strategy"]
     yield from _validate_service_template(manifest, "ReplicaSet")
     yield from _validate_strategy_type(strategy, ("Recreate", "RollingUpdate"))
     if strategy["type"].text == "Recreate" and strategy["rollingUpdate"].is_set:
@@ -125,7 +128,8 @@ def _validate_daemon_set(manifest: _Manifest) -> Problems:
     yield from validate_nonnegative(manifest.spec["revisionHistoryLimit"])
     if strategy["type"].text not in ("", "RollingUpdate"):
         return
-    limits, live_strategy = strategy["rollingUpdate"], manifest.live and manifest.live.spec.update_strategy
+    limits = strategy["rollingUpdate"]
+    live_strategy = manifest.live and manifest.live.spec.update_strategy
     yield from _validate_percentages(limits, "maxUnavailable", "maxSurge")
     # An omitted limit gets its default, or keeps its live value if the deploy tool never set it.
     live_limits = live_strategy and live_strategy.rolling_update
@@ -139,7 +143,9 @@ def _validate_daemon_set(manifest: _Manifest) -> Problems:
 
 
 def _validate_stateful_set(manifest: _Manifest) -> Problems:
-    spec, strategy, gates = manifest.spec, manifest.spec["updateStrategy"], manifest.gates
+    spec = manifest.spec
+    strategy = manifest.spec["updateStrategy"]
+    gates = manifest.gates
     if manifest.live is None:
         for name in (manifest.name, spec["serviceName"]):
             yield from validate_dns_label(name) if name.text else ()
@@ -168,7 +174,8 @@ def _validate_job(manifest: _Manifest) -> Problems:
     from kschedctl.admission.validation.jobs import validate_job_spec
 
     job: Job = manifest.obj
-    spec, name = manifest.spec, manifest.name
+    spec = manifest.spec
+    name = manifest.name
     labels = spec["template"]["labels"]
     if job.spec.manual_selector:
         yield from _validate_manual_selector(manifest)
@@ -203,7 +210,8 @@ def _validate_generated_labels(job_spec: Field, job_name: str | None, *, exists:
 
 
 def _validate_manual_selector(manifest: _Manifest) -> Problems:
-    selector, labels = manifest.spec["selector"], manifest.obj.spec.template.metadata.labels
+    selector = manifest.spec["selector"]
+    labels = manifest.obj.spec.template.metadata.labels
     if not selector.is_set:
         yield from [selector.required()] if manifest.live is None else ()
         return
@@ -219,7 +227,8 @@ def _validate_cron_job(manifest: _Manifest) -> Problems:
     from kschedctl.admission.validation.jobs import validate_job_spec
     from kschedctl.admission.validation.schedules import validate_schedule, validate_time_zone
 
-    spec, job_spec = manifest.spec, manifest.spec["jobTemplate"]["spec"]
+    spec = manifest.spec
+    job_spec = manifest.spec["jobTemplate"]["spec"]
     yield from validate_schedule(spec["schedule"], is_new=manifest.live is None)
     yield from validate_time_zone(spec["timeZone"])
     yield from validate_optional_enum(spec["concurrencyPolicy"], ("Allow", "Forbid", "Replace"))
@@ -246,7 +255,8 @@ def _validate_disruption_budget(manifest: _Manifest) -> Problems:
 
 
 def _validate_claim(manifest: _Manifest) -> Problems:
-    spec, source = manifest.spec, manifest.obj.spec.data_source
+    spec = manifest.spec
+    source = manifest.obj.spec.data_source
     if source and source.name and not source.restored_name and not spec["dataSourceRef"].is_set:
         spec = spec.with_value({**spec.value, "dataSource": None})
     yield from validate_claim_spec(spec, manifest.gates)

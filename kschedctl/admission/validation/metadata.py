@@ -26,7 +26,8 @@ _OPTIONAL_OWNER_FIELDS = ("controller", "blockOwnerDeletion")
 
 def validate_object_name(metadata: Field) -> Problems:
     """Validate `name` and `generateName`, the metadata that differs between replicas."""
-    name, generate_name = metadata["name"], metadata["generateName"]
+    name = metadata["name"]
+    generate_name = metadata["generateName"]
     if generate_name.text:
         yield from generate_name.invalid_each(dns_subdomain_problems(mask_trailing_dash(generate_name.text)))
     if name.text:

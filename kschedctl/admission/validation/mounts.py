@@ -14,7 +14,8 @@ _RECURSIVE_READ_ONLY_MODES = ("Disabled", "Enabled", "IfPossible")
 
 def validate_mounts(container: Field, volumes: Mapping[str, Field]) -> Problems:
     """Validate a container's mounts and devices against `volumes`, the pod's valid volumes by name."""
-    mounts, devices = container["volumeMounts"], container["volumeDevices"]
+    mounts = container["volumeMounts"]
+    devices = container["volumeDevices"]
     is_privileged = container["securityContext"]["privileged"].is_true
     device_paths = {device["name"].text: device["devicePath"].text for device in devices.items}
     seen_paths: set[str] = set()
@@ -28,7 +29,8 @@ def validate_mounts(container: Field, volumes: Mapping[str, Field]) -> Problems:
 def _validate_mount(
     mount: Field, volumes: Mapping[str, Field], device_paths: Mapping[str, str], seen_paths: set[str]
 ) -> Problems:
-    name, path = mount["name"], mount["mountPath"]
+    name = mount["name"]
+    path = mount["mountPath"]
     if not name.text:
         yield name.required()
     if name.text not in volumes:
@@ -46,7 +48,8 @@ def _validate_mount(
 
 def _validate_mount_details(mounts: Field, mount: Field, *, is_privileged: bool) -> Problems:
     """Validate the mount fields that the API server reports without the list index."""
-    sub_path, sub_path_expr = mount["subPath"], mount["subPathExpr"]
+    sub_path = mount["subPath"]
+    sub_path_expr = mount["subPathExpr"]
     if sub_path.text:
         yield from validate_local_descending_path(Field(f"{mounts.path}.subPath", sub_path.value))
     if sub_path_expr.text:
@@ -84,7 +87,8 @@ def _validate_devices(devices: Field, mounts: Field, volumes: Mapping[str, Field
     seen_names: set[str] = set()
     seen_paths: set[str] = set()
     for device in devices.items:
-        name, path = device["name"], device["devicePath"]
+        name = device["name"]
+        path = device["devicePath"]
         volume = volumes.get(name.text)
         if not name.text:
             yield name.required()

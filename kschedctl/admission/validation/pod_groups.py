@@ -24,7 +24,8 @@ _MAX_CLAIMS = 4
 _MAX_TEMPLATES = 8
 _MAX_TEMPLATE_DEPTH = 4
 """The maximum template nesting depth, including the PodGroup level."""
-_LEAF_TEMPLATES_FIELD, _COMPOSITE_TEMPLATES_FIELD = "podGroupTemplates", "compositePodGroupTemplates"
+_LEAF_TEMPLATES_FIELD = "podGroupTemplates"
+_COMPOSITE_TEMPLATES_FIELD = "compositePodGroupTemplates"
 
 
 def group_problems(group: PodGroup | CompositePodGroup | Workload, gates: AdmissionGates) -> Problems:
@@ -56,7 +57,8 @@ def _validate_name(obj: TopLevel) -> Problems:
 
 def _validate_references(spec: Field, *, required: bool = False) -> Problems:
     """Validate the references to the parent group and the Workload template."""
-    parent_field, workload = spec["parentCompositePodGroupName"], spec["workloadRef"]
+    parent_field = spec["parentCompositePodGroupName"]
+    workload = spec["workloadRef"]
     if parent_field.is_set:
         yield from _validate_dns_subdomain(parent_field)
     if required and not workload.is_set:
@@ -144,7 +146,8 @@ def _validate_gang_policy(policy: Field) -> Problems:
 
 
 def _validate_workload(spec: Field, gates: AdmissionGates) -> Problems:
-    leaf_templates, composite_templates = spec[_LEAF_TEMPLATES_FIELD], spec[_COMPOSITE_TEMPLATES_FIELD]
+    leaf_templates = spec[_LEAF_TEMPLATES_FIELD]
+    composite_templates = spec[_COMPOSITE_TEMPLATES_FIELD]
     yield from _validate_globally_unique_names(spec, {leaf["name"].text for leaf in leaf_templates.items})
     for template in composite_templates.items:
         if _template_depth(template) >= _MAX_TEMPLATE_DEPTH:

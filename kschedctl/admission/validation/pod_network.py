@@ -14,7 +14,8 @@ _MAX_HOSTNAME = 64
 
 def validate_dns_config(dns_config: Field, dns_policy: str, gates: AdmissionGates) -> Problems:
     """Validate `dnsConfig`, which `dnsPolicy: None` requires."""
-    nameservers, search_domains = dns_config["nameservers"], dns_config["searches"]
+    nameservers = dns_config["nameservers"]
+    search_domains = dns_config["searches"]
     if dns_policy == "None":
         if not dns_config.is_set:
             yield dns_config.required("must provide `dnsConfig` when `dnsPolicy` is None")

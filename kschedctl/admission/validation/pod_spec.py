@@ -54,7 +54,8 @@ def validate_pod(pod: Field, typed_spec: PodSpec, gates: AdmissionGates) -> Prob
         typed_spec: The same spec as typed objects.
         gates: The API server's feature gates and version differences.
     """
-    spec, metadata = pod["spec"], pod["metadata"]
+    spec = pod["spec"]
+    metadata = pod["metadata"]
     containers = [c for list_name in _CONTAINER_LISTS for c in spec[list_name].items]
     yield from validate_pod_annotations(metadata["annotations"], spec, containers, gates)
     yield from _validate_spec(spec, metadata, containers, typed_spec, gates)
@@ -71,7 +72,8 @@ def validate_pod(pod: Field, typed_spec: PodSpec, gates: AdmissionGates) -> Prob
 
 def validate_pod_template(template: Field, typed_spec: PodSpec, gates: AdmissionGates) -> Problems:
     """Follow upstream ValidatePodTemplateSpec. `template` must come from `template_document`."""
-    spec, annotations = template["spec"], template["metadata"]["annotations"]
+    spec = template["spec"]
+    annotations = template["metadata"]["annotations"]
     containers = [c for list_name in _CONTAINER_LISTS for c in spec[list_name].items]
     # The API server leaves `metadata` out of these paths.
     annotations = template["annotations"].with_value_of(annotations)
@@ -187,7 +189,8 @@ def _validate_group_reference(spec: Field, gates: AdmissionGates) -> Problems:
             if workload_ref["podGroupReplicaKey"].text:
                 yield from validate_dns_label(workload_ref["podGroupReplicaKey"])
         return
-    scheduling_group, name = spec["schedulingGroup"], spec["schedulingGroup"]["podGroupName"]
+    scheduling_group = spec["schedulingGroup"]
+    name = spec["schedulingGroup"]["podGroupName"]
     if scheduling_group.is_set and not name.is_set:
         yield name.invalid("must specify one of: `podGroupName`")
     elif scheduling_group.is_set:

@@ -59,7 +59,8 @@ def _validate_probe(name: str, probe: Field, grace_seconds: int) -> Problems:
     yield from _validate_handler(probe, ("exec", "httpGet", "tcpSocket", "grpc"), grace_seconds)
     for field_name in _NONNEGATIVE_FIELDS:
         yield from validate_nonnegative(probe[field_name])
-    probe_grace, success_threshold = probe["terminationGracePeriodSeconds"], probe["successThreshold"]
+    probe_grace = probe["terminationGracePeriodSeconds"]
+    success_threshold = probe["successThreshold"]
     if probe_grace.is_set and probe_grace.number <= 0:
         yield probe_grace.invalid("must be greater than 0")
     if name == "readinessProbe":

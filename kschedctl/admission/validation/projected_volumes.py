@@ -40,7 +40,8 @@ def validate_downward_api_file(
     """Validate a downward API volume item."""
     yield from validate_required_strings(downward_api_file, "path")
     yield from validate_local_non_reserved_path(downward_api_file["path"])
-    field_ref, resource_field_ref = downward_api_file["fieldRef"], downward_api_file["resourceFieldRef"]
+    field_ref = downward_api_file["fieldRef"]
+    resource_field_ref = downward_api_file["resourceFieldRef"]
     if field_ref.is_set:
         yield from validate_object_field_selector(field_ref, supported_paths, gates)
         if resource_field_ref.is_set:
@@ -97,7 +98,8 @@ def _validate_secret_and_config_map(source: Field, volume: Field, used_paths: se
 
 
 def _validate_token(token: Field, volume: Field) -> Problems:
-    expiration_seconds, path = token["expirationSeconds"], token["path"]
+    expiration_seconds = token["expirationSeconds"]
+    path = token["path"]
     if expiration_seconds.is_set and expiration_seconds.number < 600:
         yield expiration_seconds.invalid("may not specify a duration less than 10 minutes")
     if expiration_seconds.number > _MAX_TOKEN_SECONDS:
@@ -110,7 +112,9 @@ def _validate_token(token: Field, volume: Field) -> Problems:
 
 
 def _validate_bundle(bundle: Field, gates: AdmissionGates) -> Problems:
-    name, signer, selector = bundle["name"], bundle["signerName"], bundle["labelSelector"]
+    name = bundle["name"]
+    signer = bundle["signerName"]
+    selector = bundle["labelSelector"]
     if name.is_set and signer.is_set:
         yield bundle.invalid_value(_bundle_as_go_struct(bundle, gates), "only one of name and signerName may be used")
     elif name.is_set:

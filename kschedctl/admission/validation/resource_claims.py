@@ -16,7 +16,8 @@ def validate_resource_claims(claims: Field, annotations: Field) -> Problems:
             yield Field("[]").forbidden("static pods do not support resource claims")
             continue
         yield from _validate_name(claim["name"], seen_names)
-        claim_name, template_name = claim["resourceClaimName"], claim["resourceClaimTemplateName"]
+        claim_name = claim["resourceClaimName"]
+        template_name = claim["resourceClaimTemplateName"]
         if claim_name.is_set and template_name.is_set:
             error_detail = "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
             yield claim.invalid_value(_as_go_struct(claim), error_detail)

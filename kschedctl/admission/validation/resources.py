@@ -91,7 +91,8 @@ def _validate_init_limits(resources: Field, spec: PodSpec) -> Problems:
 
 
 def _validate_aggregates(resources: Field, spec: PodSpec) -> Problems:
-    requests, limits = resources["requests"].entries, resources["limits"].entries
+    requests = resources["requests"].entries
+    limits = resources["limits"].entries
     container_sums = container_totals(spec, container_requests)
     for name, container_total in sorted(container_sums.items()):
         if name in requests and requests[name].quantity < container_total:
@@ -112,7 +113,8 @@ def _validate_aggregates(resources: Field, spec: PodSpec) -> Problems:
 
 
 def _validate_requirements(resources: Field, name_rule: NameRule, gates: AdmissionGates) -> Problems:
-    limits, requests = resources["limits"].entries, resources["requests"].entries
+    limits = resources["limits"].entries
+    requests = resources["requests"].entries
     for name, limit in limits.items():
         yield from _validate_entry(name, limit, name_rule, gates)
     for name, request in requests.items():
@@ -181,7 +183,8 @@ def _validate_claims(claims: Field, pod_claims: Collection[str]) -> Problems:
     """Validate `resources.claims`. It may list a whole claim or each of its requests, but only once."""
     seen_claim_keys: set[str] = set()
     for claim in claims.items:
-        claim_name, request = claim["name"].text, claim["request"]
+        claim_name = claim["name"].text
+        request = claim["request"]
         if not claim_name:
             yield claim.required()
             continue

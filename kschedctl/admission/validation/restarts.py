@@ -22,7 +22,8 @@ def validate_container_restart(container: Field, gates: AdmissionGates) -> Probl
 
 def validate_init_container_restart(container: Field, gates: AdmissionGates) -> Problems:
     """Validate the restart policy of an init container. `Always` makes it a sidecar."""
-    policy, restart_rules = container["restartPolicy"], container["restartPolicyRules"]
+    policy = container["restartPolicy"]
+    restart_rules = container["restartPolicyRules"]
     if not policy.is_set:
         if restart_rules.items:
             yield policy.required("must specify restartPolicy when restart rules are used")
@@ -36,7 +37,8 @@ def validate_init_container_restart(container: Field, gates: AdmissionGates) -> 
 
 
 def _validate_policy(container: Field, gates: AdmissionGates) -> Problems:
-    policy, restart_rules = container["restartPolicy"], container["restartPolicyRules"]
+    policy = container["restartPolicy"]
+    restart_rules = container["restartPolicyRules"]
     if not policy.is_set and restart_rules.items:
         yield policy.required("must specify restartPolicy when restart rules are used")
     yield from validate_enum(policy, _POLICIES)
@@ -44,7 +46,8 @@ def _validate_policy(container: Field, gates: AdmissionGates) -> Problems:
     allowed_actions = _ACTIONS if gates.restart_all_containers else _ACTIONS[:1]
     listed_actions = allowed_actions if gates.facts.lists_all_restart_actions else _ACTIONS[:1]
     for restart_rule in restart_rules.items:
-        action, exit_codes = restart_rule["action"], restart_rule["exitCodes"]
+        action = restart_rule["action"]
+        exit_codes = restart_rule["exitCodes"]
         if action.text not in allowed_actions:
             yield action.unsupported(listed_actions)
         if not exit_codes.is_set:
@@ -66,7 +69,8 @@ def validate_resize_policies(container: Field, pod_policy: str, gates: Admission
     resize_policies = container["resizePolicy"]
     seen_resources: set[str] = set()
     for policy in resize_policies.items:
-        resource, restart_policy = policy["resourceName"].text, policy["restartPolicy"].text
+        resource = policy["resourceName"].text
+        restart_policy = policy["restartPolicy"].text
         if resource in seen_resources:
             yield policy.duplicate(resource)
         seen_resources.add(resource)

@@ -59,7 +59,8 @@ def _parse_range(expression: str, minimum: int, maximum: int, names: tuple[str, 
     span, *steps = expression.split("/")
     ends = span.split("-")
     numbers = [minimum, maximum] if ends[0] in ("*", "?") else list(map(parse_number, ends))
-    start, end = numbers[0], maximum if steps and len(numbers) == 1 else numbers[-1]
+    start = numbers[0]
+    end = maximum if steps and len(numbers) == 1 else numbers[-1]
     for is_wrong, problem in (
         (len(numbers) > 2, "too many hyphens"),
         (len(steps) > 1, "too many slashes"),

@@ -21,7 +21,8 @@ def validate_seccomp(profile: Field) -> Problems:
     """Validate a seccomp profile, if set."""
     if not profile.is_set:
         return
-    profile_type, localhost_profile = profile["type"], profile["localhostProfile"]
+    profile_type = profile["type"]
+    localhost_profile = profile["localhostProfile"]
     if not profile_type.text:
         yield profile_type.required("type is required when seccompProfile is set")
     elif profile_type.text not in _TYPES:
@@ -40,7 +41,8 @@ def validate_apparmor(profile: Field) -> Problems:
     """Validate an AppArmor profile, if set."""
     if not profile.is_set:
         return
-    profile_type, localhost_profile = profile["type"], profile["localhostProfile"]
+    profile_type = profile["type"]
+    localhost_profile = profile["localhostProfile"]
     if profile_type.text == "Localhost":
         if not localhost_profile.is_set:
             yield localhost_profile.required("must be set when AppArmor type is Localhost")
@@ -76,7 +78,8 @@ def validate_profile_annotations(annotations: Field, container_names: set[str]) 
     for annotation_key, annotation_field in annotation_fields.items():
         if not annotation_key.startswith(_APPARMOR_PREFIX):
             continue
-        container_name, profile = annotation_key.removeprefix(_APPARMOR_PREFIX), annotation_field.text
+        container_name = annotation_key.removeprefix(_APPARMOR_PREFIX)
+        profile = annotation_field.text
         if container_name not in container_names:
             yield annotation_field.invalid_value(container_name, "container not found")
         if profile not in ("", "runtime/default", "unconfined") and not profile.startswith(_LOCALHOST):
@@ -118,7 +121,8 @@ def validate_annotations_match(spec: Field, annotations: Mapping[str, str], cont
 def _validate_profile_matches(
     profile: Field, annotation: str, profile_kind: str, default_profiles: tuple[str, ...]
 ) -> Problems:
-    profile_type, localhost_profile = profile["type"], profile["localhostProfile"]
+    profile_type = profile["type"]
+    localhost_profile = profile["localhostProfile"]
     annotations_by_type = {"Unconfined": ("unconfined",), "RuntimeDefault": default_profiles}
     if profile_type.text in annotations_by_type:
         if annotation not in annotations_by_type[profile_type.text]:

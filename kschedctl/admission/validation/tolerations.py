@@ -19,7 +19,9 @@ _EMPTY_KEY_MESSAGE = 'operator must be Exists when `key` is empty, which means "
 def validate_tolerations(tolerations: Field, gates: AdmissionGates) -> Problems:
     """Validate all tolerations of a pod."""
     for toleration in tolerations.items:
-        key, operator, effect = toleration["key"], toleration["operator"], toleration["effect"]
+        key = toleration["key"]
+        operator = toleration["operator"]
+        effect = toleration["effect"]
         if key.text:
             yield from label_key_errors(key, gates)
         elif operator.text != "Exists":

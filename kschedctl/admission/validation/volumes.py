@@ -98,7 +98,8 @@ def _validate_volume(volume: Field, pod_name: str, gates: AdmissionGates) -> Pro
 
 
 def _validate_initiator_length(volume: Field) -> Problems:
-    name, volume_source = volume["name"], volume["iscsi"]
+    name = volume["name"]
+    volume_source = volume["iscsi"]
     name_length_bytes = len(f"{name.text}:{volume_source['targetPortal'].text}".encode())
     if volume_source["initiatorName"].is_set and name_length_bytes > 64:
         yield name.invalid_value(
@@ -182,7 +183,8 @@ def _required_fields_validator(*field_names: str) -> SourceValidator:
 
 
 def _validate_flocker(volume_source: Field, _: AdmissionGates) -> Problems:
-    name, uuid = volume_source["datasetName"].text, volume_source["datasetUUID"].text
+    name = volume_source["datasetName"].text
+    uuid = volume_source["datasetUUID"].text
     if not name and not uuid:
         yield volume_source.required("one of datasetName and datasetUUID is required")
     if name and uuid:
@@ -234,7 +236,9 @@ def _validate_downward_api(volume_source: Field, gates: AdmissionGates) -> Probl
 
 
 def _validate_fc(volume_source: Field, _: AdmissionGates) -> Problems:
-    target_wwns, wwids, lun = volume_source["targetWWNs"], volume_source["wwids"], volume_source["lun"]
+    target_wwns = volume_source["targetWWNs"]
+    wwids = volume_source["wwids"]
+    lun = volume_source["lun"]
     if not target_wwns.items and not wwids.items:
         yield target_wwns.required("must specify either targetWWNs or wwids, but not both")
     if target_wwns.items and wwids.items:
@@ -257,7 +261,8 @@ def _validate_azure_disk(volume_source: Field, _: AdmissionGates) -> Problems:
     yield from validate_required_strings(volume_source, "diskName", "diskURI")
     yield from validate_enum(volume_source["cachingMode"], _CACHING_MODES)
     yield from validate_enum(volume_source["kind"], _DISK_KINDS)
-    disk_uri, is_managed = volume_source["diskURI"], volume_source["kind"].text == "Managed"
+    disk_uri = volume_source["diskURI"]
+    is_managed = volume_source["kind"].text == "Managed"
     if is_managed and not disk_uri.text.startswith("/subscriptions/"):
         yield disk_uri.unsupported((_MANAGED_DISK,))
     if not is_managed and not disk_uri.text.startswith("https://"):
@@ -265,7 +270,8 @@ def _validate_azure_disk(volume_source: Field, _: AdmissionGates) -> Problems:
 
 
 def _validate_storage_os(volume_source: Field, _: AdmissionGates) -> Problems:
-    name, namespace = volume_source["volumeName"], volume_source["volumeNamespace"]
+    name = volume_source["volumeName"]
+    namespace = volume_source["volumeNamespace"]
     yield from validate_required(name, validate_dns_label)
     if namespace.text:
         yield from validate_dns_label(namespace)
@@ -273,7 +279,8 @@ def _validate_storage_os(volume_source: Field, _: AdmissionGates) -> Problems:
 
 
 def _validate_csi(volume_source: Field, gates: AdmissionGates) -> Problems:
-    driver, secret = volume_source["driver"], volume_source["nodePublishSecretRef"]
+    driver = volume_source["driver"]
+    secret = volume_source["nodePublishSecretRef"]
     if not driver.text:
         yield driver.required()
     if driver.text or gates.facts.reports_missing_driver_twice:

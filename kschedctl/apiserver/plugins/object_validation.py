@@ -117,7 +117,8 @@ def _changes_job_template(live_job: Job, applied_job: Job, document: Mapping[str
     """Return whether a Job's template changes in a way that is forbidden. A suspended Job allows some changes."""
     if live_job.spec.template == applied_job.spec.template:
         return False
-    live, applied = live_job.spec.template, with_kueue_fields(applied_job, live_job).spec.template
+    live = live_job.spec.template
+    applied = with_kueue_fields(applied_job, live_job).spec.template
     stored = Field("", without_unknown_fields(document)).at("spec.template").mapping
     if live_job.spec.suspend:
         digest = (live_job.metadata.kschedctl_digests or {}).get(SUSPENDED_SPEC)

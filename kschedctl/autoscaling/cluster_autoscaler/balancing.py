@@ -54,7 +54,8 @@ def balance_scale_up(new_node_count: int, groups: Sequence[GroupSize]) -> list[i
 
     Upstream sorts the groups once, so a tie goes to the group that began smaller.
     """
-    group_sizes, group_indexes = [group.size for group in groups], []
+    group_sizes = [group.size for group in groups]
+    group_indexes = []
     for _ in range(min(new_node_count, headroom(groups))):
         smallest_group_index = min(
             (i for i, group in enumerate(groups) if group_sizes[i] < group.maximum),
@@ -69,7 +70,8 @@ def are_nodes_similar(
     first_template: TemplateNodeInfo, second_template: TemplateNodeInfo, flags: AutoscalerFlags
 ) -> bool:
     """Return whether two groups are balanced against each other (upstream IsCloudProviderNodeInfoSimilar)."""
-    first, second = first_template.node, second_template.node
+    first = first_template.node
+    second = second_template.node
     differing_keys = {key for key, _ in first.metadata.labels.items() ^ second.metadata.labels.items()}
     equal_keys = first.metadata.labels.keys() - differing_keys
     if flags.balancing_label:

@@ -130,7 +130,8 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
 
     def no_scale_up_reason(self, pod_class: int) -> NoScaleUpReason:
         """Return why a class gets no node. Unlike upstream, name a limit only if the pods would otherwise fit."""
-        filter_reasons, remedy = self.filter_reasons(pod_class), ""
+        filter_reasons = self.filter_reasons(pod_class)
+        remedy = ""
         if self.skip_reason is not None and not filter_reasons:
             return self.skip_reason
         message = ", ".join(filter_reasons)

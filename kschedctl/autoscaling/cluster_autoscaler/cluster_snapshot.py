@@ -33,8 +33,12 @@ class ClusterSnapshot:
     """Adds nodes and pods on trial. It never scores or preempts."""
 
     def __init__(self, cluster: ClusterState, framework: Framework, launch_nodes: NodeLauncher) -> None:
-        self.cluster, self._framework, self._launch_nodes = cluster, framework, launch_nodes
-        self._evaluation_cache, self._last_template, self._template_repeats = EvaluationCache(), -1, 0
+        self.cluster = cluster
+        self._framework = framework
+        self._launch_nodes = launch_nodes
+        self._evaluation_cache = EvaluationCache()
+        self._last_template = -1
+        self._template_repeats = 0
         self._next_row = 0
         self._last_results: dict[int, tuple[PodRecord, int, Evaluation | None]] = {}
         self._spare_nodes = SpareTrialNodes(cluster)
@@ -71,7 +75,8 @@ class ClusterSnapshot:
         self._spare_nodes.restock(templates, self._launch, ordered_nodes, sample_pods)
 
     def _launch(self, templates: Sequence[NewNode]) -> list[str]:
-        cluster, pool_zone_keys = self.cluster, [(template.pool, template.zone) for template in templates]
+        cluster = self.cluster
+        pool_zone_keys = [(template.pool, template.zone) for template in templates]
         has_new_template = any(pool_zone not in self._daemon_pods for pool_zone in pool_zone_keys)
         self._spare_nodes.hide_idle_nodes()
         node_names, pending = self._launch_nodes(templates, has_new_template)
@@ -90,7 +95,8 @@ class ClusterSnapshot:
 
     def evaluate(self, pod: PodRecord) -> Evaluation | None:
         """Run PreFilter and Filter on all nodes. The result may be None if no node passes."""
-        revision, last_result = self.cluster.journal.revision, self._last_results.get(pod.pod_class.index)
+        revision = self.cluster.journal.revision
+        last_result = self._last_results.get(pod.pod_class.index)
         if last_result is not None and last_result[0] is pod and last_result[1] == revision:
             return last_result[2]
         self._template_repeats = self._template_repeats + 1 if pod.pod_class.template == self._last_template else 0

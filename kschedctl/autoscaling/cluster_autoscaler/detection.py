@@ -38,7 +38,9 @@ def has_cluster_autoscaler(autoscaling: AutoscalingSettings) -> bool:
 
 
 def _collect_autoscaler_objects(objects: Iterable[TopLevel]) -> AutoscalerObjects:
-    config_maps, commands, is_stopped = [], [], False
+    config_maps = []
+    commands = []
+    is_stopped = False
     for obj in objects:
         if type(obj) is AutoscalerConfigMap:
             config_maps.append(obj)

@@ -58,7 +58,8 @@ def discover(autoscaling: AutoscalingSettings, version: Version) -> ClusterAutos
 
 
 def _discover(autoscaling: AutoscalingSettings, minor_version: int) -> ClusterAutoscaler:
-    objects, groups_file = autoscaler_objects(autoscaling), autoscaling.node_groups or NodeGroupFile()
+    objects = autoscaler_objects(autoscaling)
+    groups_file = autoscaling.node_groups or NodeGroupFile()
     nodes = [obj for obj in autoscaling.loaded.objects if type(obj) is Node]
     command = next(iter(objects.commands), AutoscalerCommand())
     version_rules = AutoscalerBehavior.for_minor(command.minor or minor_version)
@@ -103,7 +104,10 @@ class _GroupFinder:
     def __init__(
         self, objects: AutoscalerObjects, groups_file: NodeGroupFile, nodes: Sequence[Node], flags: AutoscalerFlags
     ) -> None:
-        self._autoscaler_objects, self._groups_file, self._nodes, self._flags = (objects, groups_file, nodes, flags)
+        self._autoscaler_objects = objects
+        self._groups_file = groups_file
+        self._nodes = nodes
+        self._flags = flags
         self._cluster_labels = ClusterLabels(nodes)
         autoscaler_statuses = [config_map.kschedctl_status for config_map in objects.config_maps]
         self._status_by_group = {

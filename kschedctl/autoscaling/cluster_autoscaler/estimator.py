@@ -51,8 +51,11 @@ class _BinPacker:
         *,
         in_batches: bool,
     ) -> None:
-        self._snapshot, self._template, self._max_nodes = snapshot, template, max_nodes
-        self._version_rules, self._in_batches = version_rules, in_batches
+        self._snapshot = snapshot
+        self._template = template
+        self._max_nodes = max_nodes
+        self._version_rules = version_rules
+        self._in_batches = in_batches
         self.pods_by_node: dict[str, list[PodRecord]] = {}
         self._node_names: list[str] = []
         self._node_rows = np.zeros(0, np.int64)
@@ -99,7 +102,8 @@ class _BinPacker:
 
     def _place_pod(self, pod: PodRecord, new_nodes: slice | None, *, advances_cursor: bool = True) -> bool:
         """Search some of the new nodes, or all nodes, circularly from the last match."""
-        snapshot, evaluation = self._snapshot, self._snapshot.evaluate(pod)
+        snapshot = self._snapshot
+        evaluation = self._snapshot.evaluate(pod)
         if evaluation is None:
             return False
         rows = snapshot.cluster.nodes.rows if new_nodes is None else self._node_rows[new_nodes]

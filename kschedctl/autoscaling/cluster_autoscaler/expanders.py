@@ -23,7 +23,8 @@ class ExpansionOption(Struct, frozen=True, eq=False):
 
 def wasted_fraction(expansion_option: ExpansionOption) -> float:
     """Return the unrequested fraction of the new nodes' cpu, plus that of their memory."""
-    capacity, total_waste = node_capacity(expansion_option.template), 0.0
+    capacity = node_capacity(expansion_option.template)
+    total_waste = 0.0
     for resource in ("cpu", "memory"):
         if total_capacity := len(expansion_option.nodes) * capacity.get(resource, 0):
             pods = (pod for node_pods in expansion_option.nodes for pod in node_pods)

@@ -74,7 +74,8 @@ class NodeCensus:
 
 def cluster_limits(flags: AutoscalerFlags, nodes: Sequence[Node]) -> list[ClusterLimit]:
     """Return the limits with their current usage."""
-    capacities, limits = [node_capacity(node) for node in nodes], []
+    capacities = [node_capacity(node) for node in nodes]
+    limits = []
     if flags.max_nodes_total > 0:
         limits.append(ClusterLimit("--max-nodes-total", "nodes", 0, flags.max_nodes_total, len(nodes)))
     for flag, resource, bounds_text, unit_size in (

@@ -84,7 +84,8 @@ def group_templates(
 
 def _sample_sort_key(node: Node) -> tuple[int, int, int, int, int, str]:
     """Upstream copies an arbitrary member. Prefer a small one without manually added taints or labels."""
-    allocatable, spec = node_allocatable(node), node.spec
+    allocatable = node_allocatable(node)
+    spec = node.spec
     cpu_and_memory = allocatable.get("cpu", 0), round(allocatable.get("memory", 0) / 2**30)
     return spec.unschedulable, len(spec.taints), *cpu_and_memory, len(node.metadata.labels), node.name
 

@@ -38,11 +38,13 @@ def is_expendable(pod: Pod | AdmittedPod, flags: AutoscalerFlags) -> bool:
 
 def remove_expendable_pods(snapshot: ClusterSnapshot, flags: AutoscalerFlags) -> dict[int, int]:
     """Free the resources of the running pods that are expendable. Return their highest priority by node row."""
-    pods, priority_by_row = snapshot.cluster.pods, dict[int, int]()
+    pods = snapshot.cluster.pods
+    priority_by_row = dict[int, int]()
     is_below_cutoff = pods.classes.priority[pods.pod_class] < flags.expendable_pods_priority_cutoff
     for pod_id in np.flatnonzero(is_below_cutoff & (pods.node >= 0)).tolist():
         if is_expendable(pods.records[pod_id].pod, flags):
-            row, priority = int(pods.node[pod_id]), pods.records[pod_id].priority
+            row = int(pods.node[pod_id])
+            priority = pods.records[pod_id].priority
             priority_by_row[row] = max(priority, priority_by_row.get(row, priority))
             snapshot.cluster.remove(pod_id)
     return priority_by_row
@@ -67,7 +69,8 @@ def select_unschedulable_pods(
     """Put the pods that fit existing nodes into the trial, highest priority first, and group the others."""
     expendable_by_row = remove_expendable_pods(snapshot, flags)
     pods_by_class: dict[tuple[int, int], list[PodRecord]] = {}
-    ignored_pods, allowed_schedulers = [], flags.allowed_scheduler_names
+    ignored_pods = []
+    allowed_schedulers = flags.allowed_scheduler_names
     for pod in sorted(pods, key=lambda pod: -pod.priority):
         class_key = _class_key(pod)
         if is_expendable(pod.pod, flags):

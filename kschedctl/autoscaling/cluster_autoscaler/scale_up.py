@@ -104,8 +104,10 @@ class ScaleUpRound:
         self._is_first = census is None
         self._census = census or NodeCensus(autoscaler, cluster.nodes_by_addition(), cluster.looked_at)
         self._next_round = partial(ScaleUpRound, autoscaler, settings, snapshot, census=self._census)
-        self._flags, self._version_rules = autoscaler.flags, autoscaler.version_rules
-        self._snapshot, self._equivalence_groups = snapshot, pod_groups
+        self._flags = autoscaler.flags
+        self._version_rules = autoscaler.version_rules
+        self._snapshot = snapshot
+        self._equivalence_groups = pod_groups
         self._limits = self._census.limits
         self._candidates = group_candidates(
             autoscaler, settings, snapshot, [pods[0] for pods in pod_groups], self._census, with_reasons=self._is_first
@@ -116,7 +118,8 @@ class ScaleUpRound:
 
     def run_while_booting(self, rank: Rank, max_nodes: int) -> ScaleUp:
         """Run this round, and further ones for the pods that do not fit the nodes that were ordered."""
-        scale_up, snapshot = self.run(rank), self._snapshot
+        scale_up = self.run(rank)
+        snapshot = self._snapshot
         upcoming_nodes = list(scale_up.nodes)
         templates = [fit.template for candidate in self._candidates for fit in candidate.zone_fits]
         # Upstream sorts by priority only, so small pods can break up the capacity that was ordered for large ones.
@@ -168,7 +171,8 @@ class ScaleUpRound:
 
     def expansion_options(self) -> list[ExpansionOption]:
         """Estimate each group that can help. Nodes that were already requested are used before any others."""
-        options, usable_candidates = [], list(self._usable_candidates.values())
+        options = []
+        usable_candidates = list(self._usable_candidates.values())
         for candidate in [c for c in usable_candidates if c.upcoming_nodes][:1] or usable_candidates:
             template = candidate.best_fit.template
             pod_groups = [self._equivalence_groups[index] for index in sorted(candidate.best_fit.schedulable_classes)]
@@ -182,10 +186,12 @@ class ScaleUpRound:
         similar_groups = self._similar_groups(self._usable_candidates[option.group.name])
         classes = similar_groups[0].best_fit.schedulable_classes
         node_count = min(limit.cap_node_count(len(option.nodes), option.template) for limit in self._limits)
-        zone_counts, nodes = [Counter(group.nodes_per_zone) for group in similar_groups], list[NewNode]()
+        zone_counts = [Counter(group.nodes_per_zone) for group in similar_groups]
+        nodes = list[NewNode]()
         group_indexes = balance_scale_up(node_count, [group.size for group in similar_groups])
         for pods, group_index in zip(option.nodes, group_indexes, strict=False):
-            group, counts = similar_groups[group_index], zone_counts[group_index]
+            group = similar_groups[group_index]
+            counts = zone_counts[group_index]
             # The cloud provider keeps the zones of a group even, whichever zone the pods need.
             fit = min(
                 (fit for fit in group.zone_fits if fit.schedulable_classes >= classes or not group.chooses_zone),

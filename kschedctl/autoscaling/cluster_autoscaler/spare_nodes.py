@@ -70,10 +70,12 @@ class SpareTrialNodes:
         batch = [template for template in templates for _ in range(self._batch_size)]
         names = launch(batch)
         rows = [cluster.nodes.row_of[name] for name in names]
-        self._pod_ids_by_row, self._generation = {}, cluster.nodes.generation
+        self._pod_ids_by_row = {}
+        self._generation = cluster.nodes.generation
         spreading_namespaces = {pod.namespace for pod in sample_pods if spread_keys(pod)}
         counts_hosts = any(HOSTNAME in spread_keys(pod) for pod in sample_pods)
-        ordered_templates, is_idle = set(map(_key, ordered_nodes)), np.zeros(cluster.nodes.count, bool)
+        ordered_templates = set(map(_key, ordered_nodes))
+        is_idle = np.zeros(cluster.nodes.count, bool)
         for template, row in zip(batch, rows, strict=True):
             pod_ids = self._pod_ids_by_row.setdefault(_key(template), {})[row] = list(cluster.usage.pods[row])
             is_idle[row] = (
@@ -86,7 +88,8 @@ class SpareTrialNodes:
 
     def take(self, templates: Sequence[NewNode]) -> list[str]:
         """Use a spare node for each template, or none if there are too few, and return their names."""
-        cluster, pod_ids_by_row = self._cluster, dict[int, list[int]]()
+        cluster = self._cluster
+        pod_ids_by_row = dict[int, list[int]]()
         for template in templates:
             stock = self._pod_ids_by_row.get(_key(template), {})
             row = next((row for row in stock if row not in pod_ids_by_row and self._is_spare(row)), None)
@@ -121,7 +124,8 @@ class SpareTrialNodes:
         self._cluster.lose_nodes(rows)
 
     def _set_idle(self, is_idle: Mask | None) -> None:
-        was_idle, self.is_idle = self.is_idle, is_idle
+        was_idle = self.is_idle
+        self.is_idle = is_idle
         self._cluster.journal.record(lambda: setattr(self, "is_idle", was_idle), visible_to_plugins=False)
 
 

@@ -40,7 +40,9 @@ def absent_label_requirements(labels: Container[str]) -> tuple[NodeSelectorRequi
 
 def labels_from_ec2_type(ec2_type: Ec2InstanceType) -> dict[str, str]:
     """Return the provider's own labels for an instance type."""
-    network_info, instance_store, ebs_info = (ec2_type.network_info, ec2_type.instance_storage_info, ec2_type.ebs_info)
+    network_info = ec2_type.network_info
+    instance_store = ec2_type.instance_storage_info
+    ebs_info = ec2_type.ebs_info
     label_values: dict[str, object] = {
         "cpu": ec2_type.v_cpu_info.default_v_cpus,
         "memory": ec2_type.memory_info.mib,

@@ -76,7 +76,8 @@ def _parse_entry(document: Document, index: int, node_type: Mapping[str, Any], d
     source_fields = [name for name in _NODE_SOURCE_FIELDS if name in node_type]
     if len(source_fields) != 1:
         raise InputError("expected exactly one of like, file or node", place=document.place("shapes", index))
-    source_path, template = ("shapes", index, source_fields[0]), None
+    source_path = ("shapes", index, source_fields[0])
+    template = None
     if "like" not in node_type:
         if "file" in node_type:
             nodes = load_node_templates(str(directory / node_type["file"]))

@@ -70,7 +70,8 @@ class InstanceTypeFile(Struct, frozen=True):
     def _resolve_catalogue(
         self, nodes: Sequence[Node], csi_nodes: Iterable[CsiNode], default_zones: Sequence[str]
     ) -> Iterator[InstanceType]:
-        cluster_labels, csi_nodes_by_name = (ClusterLabels(nodes), {csi_node.name: csi_node for csi_node in csi_nodes})
+        cluster_labels = ClusterLabels(nodes)
+        csi_nodes_by_name = {csi_node.name: csi_node for csi_node in csi_nodes}
         sorted_nodes = sorted(nodes, key=lambda node: node.name)
         problems: list[KschedError] = []
         for entry in self.entries:

@@ -33,7 +33,9 @@ class ClusterLabels:
     def __init__(self, nodes: Iterable[Node]) -> None:
         self._values_by_zone: dict[str, dict[str, str]] = {}
         self._non_zonal_keys: set[str] = set()
-        arch_counts, zone_counts, labeled_node_counts = (Counter[str](), Counter[str](), Counter[tuple[str, str]]())
+        arch_counts = Counter[str]()
+        zone_counts = Counter[str]()
+        labeled_node_counts = Counter[tuple[str, str]]()
         for node in nodes:
             labels = node.metadata.labels
             arch_counts[labels.get(ARCH, "amd64")] += 1
@@ -58,7 +60,8 @@ class ClusterLabels:
         """Return a node's labels with all those of a zone. Drop labels that are unknown for that zone."""
         if not zone:
             return dict(labels)
-        zone_labels, old_zone = dict(labels), zone_from_labels(labels)
+        zone_labels = dict(labels)
+        old_zone = zone_from_labels(labels)
         for label_key in dict.fromkeys([*self._values_by_zone, *filter(_is_location_key, labels)]):
             if label_key in self._non_zonal_keys or (label_key in labels and old_zone in ("", zone)):
                 continue

@@ -38,7 +38,8 @@ class ClaimOrder(Generic[T]):
         """Sort the list, given that a stable sort would move the entry at `index` to `target_index`."""
         if index == target_index:
             return
-        claims, pod_counts = self.items, self._pod_counts
+        claims = self.items
+        pod_counts = self._pod_counts
         quarter_length = len(claims) // 4
         if len(claims) <= INSERTION_LIMIT or (
             len(claims) >= _MIN_PARTIAL_INSERTION_LENGTH

@@ -57,11 +57,13 @@ class StateNode:
     """
 
     def __init__(self, node: Node | None, claim: NodeClaim | None) -> None:
-        self.node, self.claim = node, claim
+        self.node = node
+        self.claim = claim
         labels = node.metadata.labels if node else {}
         node_or_claim = node if claim is None or labels.get(REGISTERED) == "true" else claim
         assert node_or_claim is not None
-        self.name, self.labels = node_or_claim.name, node_or_claim.metadata.labels
+        self.name = node_or_claim.name
+        self.labels = node_or_claim.metadata.labels
         self.taints: tuple[Taint, ...] = node_or_claim.spec.taints
         self.is_initialized = claim is None or labels.get(INITIALIZED) == "true"
         self.is_deleting = claim.is_deleting if claim else node_or_claim.metadata.deletion_timestamp is not None

@@ -61,7 +61,8 @@ def cheaper_options(claim: PlannedClaim, max_price: float, *, spot_only: bool) -
 
     Spot prices count if there are any. The result is empty if it would be too short for `minValues`.
     """
-    table, requirements = claim.template.table, claim.labels.requirements
+    table = claim.template.table
+    requirements = claim.labels.requirements
     if spot_only:
         requirements = {**requirements, CAPACITY_TYPE: single_value(SPOT)}
     options = []

@@ -29,7 +29,8 @@ class ExpectedDaemonPod:
 
     def __init__(self, pod: Pod) -> None:
         self.name = f"{pod.namespace}/{(pod.metadata.controller or pod).name}"
-        self.requests, self.ports = pod_request_amounts(pod), host_ports(pod.spec)
+        self.requests = pod_request_amounts(pod)
+        self.ports = host_ports(pod.spec)
         self._tolerations = pod.spec.tolerations
         self._node_term_alternatives = PodConstraints.from_spec(pod.spec).node_term_alternatives()
 

@@ -39,7 +39,9 @@ class PlannedHost(ABC):
     """
 
     def __init__(self, hostname: str, taints: Sequence[Taint], type_options: int) -> None:
-        self.hostname, self.taints, self.options = hostname, taints, type_options
+        self.hostname = hostname
+        self.taints = taints
+        self.options = type_options
         self.labels = PossibleLabels({})
         self.pods: list[Pod] = []
         self.requested: Amounts = {}
@@ -80,11 +82,13 @@ class PlannedClaim(PlannedHost):
 
     def __init__(self, template: NodePoolTemplate, claim_number: int, type_options: int) -> None:
         super().__init__(f"<new node {claim_number}>", template.taints, type_options)
-        self.template, self.labels = template, template.labels
+        self.template = template
+        self.labels = template.labels
 
     def options_fitting(self, pod: PodData) -> int:
         """Return the options that have the resources and host ports for another pod."""
-        template, requested = self.template, self.requested
+        template = self.template
+        requested = self.requested
         type_options = self.options & template.types_fitting_daemons
         for name, amount in pod.requests.items():
             type_options &= template.available(name).at_least(requested.get(name, 0) + amount)
@@ -126,13 +130,16 @@ class ExistingHost(PlannedHost):
         volume_limits: Mapping[str, int],
     ) -> None:
         super().__init__(state_node.labels.get(HOSTNAME) or state_node.name, state_node.taints, 1)
-        self.state, self._api, self._daemons = state_node, api, daemons
+        self.state = state_node
+        self._api = api
+        self._daemons = daemons
         self._volume_limits = dict(volume_limits)
         self._is_loaded = False
 
     def options_fitting(self, pod: PodData) -> int:
         """Return 1 if the node has the resources and host ports for another pod."""
-        free_amounts, requested = self._available_amounts, self.requested
+        free_amounts = self._available_amounts
+        requested = self.requested
         for name, amount in pod.requests.items():
             if requested.get(name, 0) + amount > free_amounts.get(name, 0):
                 return 0
@@ -150,7 +157,8 @@ class ExistingHost(PlannedHost):
         """Return a resource that is too scarce for another pod, or "". This also loads the node's details."""
         if not self._is_loaded:
             self._load_details()
-        free_amounts, requests = self._available_amounts, pod.requests
+        free_amounts = self._available_amounts
+        requests = pod.requests
         for name in (*requests, *free_amounts):
             if self.requested.get(name, 0) + requests.get(name, 0) > free_amounts.get(name, 0):
                 return name

@@ -36,7 +36,8 @@ def launch_claim(
 
     Of the zones that the claim allows at the same price, the one with the lowest `rank` is used.
     """
-    pool, requirements = claim.template.pool, claim.labels.requirements
+    pool = claim.template.pool
+    requirements = claim.labels.requirements
     instance_type, offering = _choose_offering(claim)
     if rank is not None:
         equal_offerings = (
@@ -72,7 +73,8 @@ def launch_claim(
 
 def node_from_launched_claim(claim: NodeClaim, class_types: NodeClassTypes) -> NewNode:
     """Return the node of a NodeClaim that was launched before the input was taken."""
-    node, zone = node_from_claim(claim), claim.metadata.labels.get(ZONE, "")
+    node = node_from_claim(claim)
+    zone = claim.metadata.labels.get(ZONE, "")
     labels = class_types.cluster.labels_in_zone(class_types.cluster.with_kubelet_labels(claim.metadata.labels), zone)
     labels |= {REGISTERED: "true", INITIALIZED: "true"}
     instance_type = class_types.table.by_name.get(labels.get(INSTANCE_TYPE, ""))
@@ -94,7 +96,9 @@ def _choose_offering(claim: PlannedClaim) -> tuple[InstanceType, Offering]:
     Unless the NodePool has `minValues`, the provider first drops metal and accelerated types if others remain, and
     spot offerings that cost more than on-demand.
     """
-    type_table, type_options, is_filtered = (claim.template.table, claim.options, not claim.template.min_values_keys)
+    type_table = claim.template.table
+    type_options = claim.options
+    is_filtered = not claim.template.min_values_keys
     if is_filtered:
         non_exotic_types = type_options & ~_metal_type_mask(type_table.types)
         for resource in _ACCELERATORS:

@@ -63,8 +63,11 @@ class NodePoolTemplate:
         *,
         relax_min_values: bool,
     ) -> None:
-        template, node_class = pool.spec.template, pool.spec.template.spec.node_class_ref
-        self.pool, self.table, self.taints = pool, type_table, template.spec.taints
+        template = pool.spec.template
+        node_class = pool.spec.template.spec.node_class_ref
+        self.pool = pool
+        self.table = type_table
+        self.taints = template.spec.taints
         self._declared_requirements = dict(build_terms(template.metadata.labels, template.spec.requirements))
         added_labels = {
             NODE_POOL: pool.name,

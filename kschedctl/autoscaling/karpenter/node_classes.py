@@ -71,7 +71,8 @@ class NodeClassTypes:
         loaded_class = api.find(Ec2NodeClass, node_class_ref.name)
         is_edited = node_class != loaded_class
         node_class = node_class or Ec2NodeClass()
-        nodes, csi_nodes = api.all(Node), api.all(CsiNode)
+        nodes = api.all(Node)
+        csi_nodes = api.all(CsiNode)
         self.cluster = ClusterLabels(nodes)
         all_labels = (node.metadata.labels for node in nodes)
         self.launched_types = {labels.get(INSTANCE_TYPE) for labels in all_labels if NODE_POOL in labels}

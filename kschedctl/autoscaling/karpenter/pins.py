@@ -70,7 +70,10 @@ class _Diagnosis:
         rules: Collection[TopologyRule],
         required_groups: Collection[TopologyGroup],
     ) -> None:
-        self._pod, self._constraints, self._rules, self._required_groups = pod, constraints, rules, required_groups
+        self._pod = pod
+        self._constraints = constraints
+        self._rules = rules
+        self._required_groups = required_groups
         required_terms = constraints.node_term_alternatives()[0]
         self._label_terms = (
             (PinKind.NODE_LABEL, "nodeSelector", "spec.nodeSelector", build_terms(constraints.node_selector)),
@@ -108,7 +111,8 @@ class _Diagnosis:
                 yield self._topology_pin(rule.group)
 
     def _topology_pin(self, group: TopologyGroup) -> Pin:
-        text, field = f"{group.kind} on {group.key}", _TOPOLOGY_FIELDS[group.kind]
+        text = f"{group.kind} on {group.key}"
+        field = _TOPOLOGY_FIELDS[group.kind]
         if group not in self._required_groups:
             return Pin(PinKind.PREFERENCE, f"preferred {text}", field)
         if group.kind is TopologyKind.ANTI_AFFINITY and not self._constraints.anti_affinity:

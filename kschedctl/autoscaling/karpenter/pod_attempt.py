@@ -80,7 +80,9 @@ class PodAttempt:
         rejected_hosts: dict[Hashable, set[PlannedHost]],
     ) -> None:
         self.constraints = constraints
-        self._pod_data, self._settings, self._terms = pod_data, settings, constraints.active_terms()
+        self._pod_data = pod_data
+        self._settings = settings
+        self._terms = constraints.active_terms()
         self._host_rules = tuple(rule for rule in topology_rules if rule.group.key == HOSTNAME)
         self._domain_rules = [rule for rule in topology_rules if rule.group.key != HOSTNAME]
         rejection_key = (
@@ -95,7 +97,8 @@ class PodAttempt:
 
     def first_fit(self, hosts: Iterable[PlannedHost]) -> HostFit | None:
         """Return the first host that takes the pod. The tests run cheapest first, since no reason is reported."""
-        pod_data, rejected_hosts = self._pod_data, self._rejected_hosts
+        pod_data = self._pod_data
+        rejected_hosts = self._rejected_hosts
         narrowing_cache: dict[PossibleLabels, list[PossibleLabels]] = {}
         hosts = filterfalse(rejected_hosts.__contains__, hosts)
         for domain_rule in self._domain_rules:
@@ -173,7 +176,8 @@ class PodAttempt:
                 yield from self._add_topology_domains(narrowed_labels)
 
     def _add_topology_domains(self, labels: PossibleLabels) -> Iterator[PossibleLabels | ClaimFailure]:
-        possible_domains, domain_choices = {}, []
+        possible_domains = {}
+        domain_choices = []
         for rule in self._domain_rules:
             key = rule.group.key
             possible_domains[key] = labels.requirements.get(key, ANY_VALUE)

@@ -34,7 +34,8 @@ class PodData:
     """What equivalent pods need from a node."""
 
     def __init__(self, pod: Pod, constraints: PodConstraints, api: ApiReader) -> None:
-        self.namespace, self.labels = pod.namespace, pod.metadata.labels
+        self.namespace = pod.namespace
+        self.labels = pod.metadata.labels
         self.constraints = constraints
         self.requests = pod_request_amounts(pod)
         self.ports = host_ports(pod.spec)
@@ -55,7 +56,8 @@ class PodBatch:
     def __init__(
         self, api: ApiReader, pending_pods: Iterable[Pod], deleting_nodes: list[str], settings: KarpenterSettings
     ) -> None:
-        self._api, self._settings = api, settings
+        self._api = api
+        self._settings = settings
         self._pod_data_cache: dict[Hashable, PodData] = {}
         self.pods: list[tuple[Pod, PodData]] = []
         self.ignored: dict[str, str] = {}
@@ -72,13 +74,15 @@ class PodBatch:
         """Return the pods by descending CPU and memory, then oldest first."""
 
         def sort_key(pod_and_data: tuple[Pod, PodData]) -> tuple[int, int, str, str]:
-            pod, requests = pod_and_data[0], pod_and_data[1].requests
+            pod = pod_and_data[0]
+            requests = pod_and_data[1].requests
             return (-requests.get(CPU, 0), -requests.get(MEMORY, 0), pod.metadata.creation_timestamp or "", pod.uid)
 
         return sorted(self.pods, key=sort_key)
 
     def _pod_data(self, pod: Pod) -> PodData:
-        metadata, spec = pod.metadata, pod.spec
+        metadata = pod.metadata
+        spec = pod.spec
         claims = claim_uses(pod) if spec.volumes else ()
         if spec.volumes:  # the service account token's volume has a random name
             spec = replace(spec, volumes=())

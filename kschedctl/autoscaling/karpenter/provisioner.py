@@ -164,7 +164,8 @@ class Provisioner:
         for template in self.templates:
             if not template.instance_types:
                 continue
-            failed_step, type_options = ClaimStep.LIMITS, template.within_limits()
+            failed_step = ClaimStep.LIMITS
+            type_options = template.within_limits()
             if type_options:
                 for outcome in attempt.try_new_claim(PlannedClaim(template, len(self.new_claims), type_options)):
                     if not isinstance(outcome, ClaimFailure):

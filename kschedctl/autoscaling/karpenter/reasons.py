@@ -38,7 +38,9 @@ class PoolDiagnosis:
     def __init__(
         self, template: NodePoolTemplate, class_types: NodeClassTypes, pod: PodData, *, is_recorded_empty: bool = False
     ) -> None:
-        self._template, self._class_types, self._pod = template, class_types, pod
+        self._template = template
+        self._class_types = class_types
+        self._pod = pod
         self._is_recorded_empty = is_recorded_empty
 
     def reason(self, outcomes: Sequence[HostFit | ClaimFailure]) -> NoScaleUpReason:
@@ -102,7 +104,8 @@ class PoolDiagnosis:
         return self._new_reason(f"would exceed {limits_text}", NoScaleUpCode.LIMIT, limits)
 
     def _explain_failure(self, failure: ClaimFailure) -> NoScaleUpReason:
-        key, requirements = failure.taint_or_key, (failure.labels or self._template.labels).requirements
+        key = failure.taint_or_key
+        requirements = (failure.labels or self._template.labels).requirements
         if failure.step is ClaimStep.TAINT:
             return self._new_reason(f"untolerated taint {key}")
         if failure.step in (ClaimStep.REQUIREMENTS, ClaimStep.VOLUME_REQUIREMENTS):
@@ -119,7 +122,8 @@ class PoolDiagnosis:
         return self._explain_no_instance_type(requirements)
 
     def _explain_conflict(self, failure: ClaimFailure) -> NoScaleUpReason:
-        key, required_values = failure.taint_or_key, dict(failure.terms)[failure.taint_or_key]
+        key = failure.taint_or_key
+        required_values = dict(failure.terms)[failure.taint_or_key]
         requirer_text = "the pod" if failure.step is ClaimStep.REQUIREMENTS else "a volume"
         message = f"{requirer_text} requires {key} {_values_text(required_values)}"
         allowed_values = self._template.labels.requirements.get(key)
@@ -216,7 +220,8 @@ class PoolDiagnosis:
         self, reason: NoScaleUpReason, requirements: Requirements, alternative: str = ""
     ) -> NoScaleUpReason:
         """Name each requirement of the NodePool that alone excludes a type for the pod, and the smallest such type."""
-        table, pool_requirements = self._class_types.table, self._template.labels.requirements
+        table = self._class_types.table
+        pool_requirements = self._template.labels.requirements
         options = {}
         for key, type_mask in sole_obstacles(table, requirements, self._large_enough_types()):
             if requirements[key] != pool_requirements.get(key):  # the pod asks for it
@@ -233,7 +238,8 @@ class PoolDiagnosis:
     def _unstated_label(self, requirements: Requirements) -> str:
         """Return a required label whose value is unknown for a type that matches in every other respect."""
         type_table = self._class_types.table
-        possible_types, unlabeled_types_by_key = type_table.all_types, {}
+        possible_types = type_table.all_types
+        unlabeled_types_by_key = {}
         for key, values in requirements.items():
             matching_types = type_table.compatible_types([(key, values)])
             unlabeled_types_by_key[key] = type_table.types_without_label(key) & ~matching_types

@@ -54,7 +54,8 @@ class ValueSet(Struct, frozen=True, cache_hash=True):
             finite_set, other_set = (other, self) if self.is_complement else (self, other)
             common_values = frozenset(value for value in finite_set.values if value in other_set)
             return ValueSet(common_values, min_values=min_values)
-        gte, lte = _tighter_bound(max, self.gte, other.gte), _tighter_bound(min, self.lte, other.lte)
+        gte = _tighter_bound(max, self.gte, other.gte)
+        lte = _tighter_bound(min, self.lte, other.lte)
         if gte is not None and lte is not None and gte > lte:
             return ValueSet(min_values=min_values)
         excluded_values = frozenset(value for value in self.values | other.values if _within_bounds(value, gte, lte))
@@ -83,12 +84,14 @@ def single_value(value: str) -> ValueSet:
 
 def value_set(expression: Expression) -> ValueSet:
     """Return the values that a node selector requirement allows."""
-    operator, values = expression.operator, expression.values
+    operator = expression.operator
+    values = expression.values
     min_values = expression.min_values if isinstance(expression, NodeClaimRequirement) else None
     if operator in ("In", "NotIn"):
         return ValueSet(frozenset(values), operator == "NotIn", min_values=min_values)
     bound = (parse_int(values[0]) or 0) if values else 0
-    gte, lte = {"Gt": bound + 1, "Gte": bound}.get(operator), {"Lt": bound - 1, "Lte": bound}.get(operator)
+    gte = {"Gt": bound + 1, "Gte": bound}.get(operator)
+    lte = {"Lt": bound - 1, "Lte": bound}.get(operator)
     return ValueSet(frozenset(), operator != "DoesNotExist", gte, lte, min_values)
 
 

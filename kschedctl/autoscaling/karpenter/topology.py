@@ -32,7 +32,9 @@ class TopologyTracker:
     def __init__(
         self, api: ApiReader, nodes: Sequence[StateNode], templates: Sequence[NodePoolTemplate], batch: PodBatch
     ) -> None:
-        self._api, self._nodes, self._templates = api, nodes, templates
+        self._api = api
+        self._nodes = nodes
+        self._templates = templates
         self._excluded_pod_uids = {pod.uid for pod, _ in batch.pods if pod.spec.node_name}
         self._groups: dict[Hashable, TopologyGroup] = {}
         self._inverse_group_by_key: dict[Hashable, TopologyGroup] = {}

@@ -103,7 +103,8 @@ class TopologyRule(Struct, frozen=True):
         return []
 
     def _least_populated(self, domains: Sequence[str]) -> list[ValueSet]:
-        topology_group, pods_by_domain = self.group, self.group.counts
+        topology_group = self.group
+        pods_by_domain = self.group.counts
         eligible_counts = [pod_count for domain, pod_count in pods_by_domain.items() if domain in self.pod_domains]
         global_minimum = 0 if len(eligible_counts) < topology_group.min_domains else min(eligible_counts, default=inf)
         lowest_count = min(map(pods_by_domain.__getitem__, domains), default=0)

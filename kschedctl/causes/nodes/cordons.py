@@ -87,7 +87,8 @@ def _waiting_pdbs(
     decision: Decision, nodes: Sequence[str], namespaces: set[str]
 ) -> Iterator[tuple[PodDisruptionBudget, list[PodRecord]]]:
     """Yield each PDB that allows no eviction until one of `nodes` is uncordoned, with the pods that it protects."""
-    cluster, own = decision.cluster, decision.pod
+    cluster = decision.cluster
+    own = decision.pod
     if not cluster.objects.has_any(PodDisruptionBudget):
         return
     unbound = [each for each in cluster.pods.records if cluster.pods.node[each.id] < 0 and not each.pod.node_name]
@@ -156,8 +157,10 @@ def retired_pool(attempt: FailedAttempt) -> Iterator[Remark]:
     """Point to the pool that replaces the cordoned nodes, if it only lacks a node near the pod's volume."""
     if attempt.main.cause.code != CauseCode.CORDONED or attempt.is_drained or _has_local_volume(attempt):
         return
-    nodes, cordoned = attempt.cluster.nodes.objects, list(map(attempt.node, attempt.nodes))
-    pool, zone = node_pool(cordoned[0]) or "", cordoned[0].metadata.labels.get(ZONE)
+    nodes = attempt.cluster.nodes.objects
+    cordoned = list(map(attempt.node, attempt.nodes))
+    pool = node_pool(cordoned[0]) or ""
+    zone = cordoned[0].metadata.labels.get(ZONE)
     successor = retired_pools(nodes).get(pool)
     if not (successor and zone) or any(node_pool(node) != pool for node in cordoned):
         return

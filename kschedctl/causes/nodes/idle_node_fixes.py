@@ -93,7 +93,8 @@ def _missing_labels(context: FixContext, nodes: Sequence[Node]) -> _Labels:
     """Deal the nodes that lack a topology key out to its domains, the emptiest first."""
     labels: dict[str, dict[str, str]] = {}
     for counts in context.pre_filter_phase.states.get(SPREAD_PLUGIN) or ():
-        key, values = counts.constraint.topology_key, counts.constraint.column.values
+        key = counts.constraint.topology_key
+        values = counts.constraint.column.values
         codes = sorted(np.flatnonzero(counts.eligible_domains).tolist(), key=lambda c: (counts.counts[c], values[c]))
         unlabeled = [node.name for node in nodes if key not in node.metadata.labels and _may_label(node, key)]
         for name, code in zip(sorted(unlabeled), cycle(codes)):
@@ -118,7 +119,8 @@ def _setup_step(
         for node in nodes
         if node.name in labels or node.name in cleared
     ]
-    phrases, notes = [], []
+    phrases = []
+    notes = []
     if labels:  # only the user knows each node's domain, so there is no command
         keys = " and ".join(sorted({key for each in labels.values() for key in each}))
         values = format_names(["/".join(labels[name].values()) for name in sorted(labels)], 3)

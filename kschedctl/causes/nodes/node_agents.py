@@ -136,7 +136,8 @@ def _reserved(spec: PodSpec, nodes: Sequence[Node]) -> list[Node]:
 
 
 def _needs(cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Sequence[Node]) -> Iterator[_Need]:
-    code, key = reason.cause.code, reason.cause.key
+    code = reason.cause.code
+    key = reason.cause.key
     if code == CauseCode.INSUFFICIENT_RESOURCE and "/" in key and reason.max_allocatable == 0:
         yield _Need(f"there is no {key} on any eligible node", _device_plugins(cluster, key))
     elif code == CauseCode.UNTOLERATED_TAINT and key.endswith(_STARTUP_TAINT_SUFFIX):
@@ -210,7 +211,8 @@ def _possible_labelers(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[
 def _pod_fault(cluster: ClusterState, agent: DaemonSet, node_names: set[str]) -> _Fault | None:
     are_new = []
     for record in cluster.pods.records:
-        pod, owner = record.pod.source, record.pod.metadata.controller
+        pod = record.pod.source
+        owner = record.pod.metadata.controller
         if pod is None or owner is None or pod.is_terminating or record.namespace != agent.namespace:
             continue
         node = pod.spec.node_name or pinned_node(pod)

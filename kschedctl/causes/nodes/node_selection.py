@@ -62,7 +62,8 @@ def _default_selector(key: str, requirement: str, pod: AdmittedPod, objects: Obj
     if platform is None or pod.source is None:
         return
     written = controller_template_spec(pod.source, objects.find) or pod.source.spec
-    namespace, annotation = objects.find(Namespace, pod.namespace), platform.selector_annotation
+    namespace = objects.find(Namespace, pod.namespace)
+    annotation = platform.selector_annotation
     if key in (written.node_selector or {}) or (namespace and annotation in namespace.metadata.annotations):
         return
     yield Origin(
@@ -185,9 +186,11 @@ def near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
 
 def _near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
     """Only a cordon or a label counts on used nodes, unless nothing else explains a shortage."""
-    used, main = list[tuple[int, Remark]](), attempt.main
+    used = list[tuple[int, Remark]]()
+    main = attempt.main
     for reason, fitting in _single_failures(attempt):
-        code, idle = reason.cause.code, [node for node in fitting if _is_idle(node, attempt)]
+        code = reason.cause.code
+        idle = [node for node in fitting if _is_idle(node, attempt)]
         check = attempt.origins.by_cause.get(reason.cause, Origin()).requirement or "its node affinity"
         if code == CauseCode.NODE_SELECTOR:
             yield from _mislabeled(reason, fitting, idle, attempt)

@@ -146,7 +146,8 @@ def _is_own_pool(context: FixContext, taint: Taint) -> bool:
     is_device = any(taint.key in node.status.allocatable for node in context.cluster.nodes.objects)
     if taint.key in _SYSTEM_TAINTS or (is_device and taint.key not in context.requests):
         return False
-    cluster, device_resources = (context.cluster, [node_name for node_name in context.requests if "/" in node_name])
+    cluster = context.cluster
+    device_resources = [node_name for node_name in context.requests if "/" in node_name]
     selected_mask = cluster.present.mask.copy()
     if selects_pool(context.spec) or selects_value(context.spec, taint.value):
         selected_mask &= required_node_mask(context.spec, cluster)

@@ -82,11 +82,14 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
 
 def job_deadlock(facts: PodFacts) -> JobDeadlock | None:
     """Detect jobs that wait for each other."""
-    cluster, pod, resource = facts.session.cluster, facts.pod, facts.main.cause.key
+    cluster = facts.session.cluster
+    pod = facts.pod
+    resource = facts.main.cause.key
     is_shortage = facts.main.cause.code == CauseCode.INSUFFICIENT_RESOURCE and not facts.main.too_large
     if not is_shortage or HASH_LABEL in pod.pod.labels or (own_job := _job(facts, pod)) is None:
         return None
-    jobs, nodes = _waiting_jobs(facts), facts.blocked_nodes
+    jobs = _waiting_jobs(facts)
+    nodes = facts.blocked_nodes
     if own_job not in jobs.values() or not nodes or not _needs_their_pods(facts, jobs):
         return None
     rows = {cluster.nodes.row_of[node.name] for node in nodes}
@@ -116,12 +119,15 @@ def _waiting_jobs(facts: PodFacts) -> dict[int, WorkloadKey]:
 
 def _needs_their_pods(facts: PodFacts, jobs: Mapping[int, WorkloadKey]) -> bool:
     """Return whether the pod fits on some node without the waiting jobs, but on none once other pods finish."""
-    cluster, resource = facts.session.cluster, facts.main.cause.key
+    cluster = facts.session.cluster
+    resource = facts.main.cause.key
     if (column := cluster.resources.column(resource)) is None:
         return False
-    has_fitting_node, free = False, (cluster.nodes.allocatable - cluster.usage.requested)[:, column]
+    has_fitting_node = False
+    free = (cluster.nodes.allocatable - cluster.usage.requested)[:, column]
     for row in (cluster.nodes.row_of[node.name] for node in facts.blocked_nodes):
-        missing, held = facts.pod.pod_class.requests[resource] - int(free[row]), 0
+        missing = facts.pod.pod_class.requests[resource] - int(free[row])
+        held = 0
         for each in (cluster.pods.records[pod] for pod in cluster.usage.pods[row]):
             finishes = each.id not in jobs and each.pod.spec.restart_policy in ("Never", "OnFailure")
             if finishes or cluster.pods.terminating[each.id]:
@@ -193,7 +199,8 @@ class WholeJob(BlockCause, frozen=True, kw_only=True):
 
 def whole_job(facts: PodFacts) -> WholeJob | None:
     """Compare what all pods of a distributed job request with what its nodes have."""
-    cluster, job = facts.session.cluster, facts.workload
+    cluster = facts.session.cluster
+    job = facts.workload
     if facts.main.cause.code != CauseCode.INSUFFICIENT_RESOURCE or not (roles := _roles(facts)):
         return None
     excluded = {node for each in facts.reasons if each.cause.code in NODE_EXCLUDING_CAUSES for node in each.nodes}
@@ -202,7 +209,9 @@ def whole_job(facts: PodFacts) -> WholeJob | None:
     rivals = [(each, role) for each, role in roles if cluster.pods.node[each.id] in (-1, *rows)]
     shortages = (each for each in facts.reasons if each.cause.code == facts.main.cause.code and not each.too_large)
     for resource in sorted((each.cause.key for each in shortages), key=lambda name: "/" not in name):
-        by_role, held, column = Counter[str](), 0, cluster.resources.names.index(resource)
+        by_role = Counter[str]()
+        held = 0
+        column = cluster.resources.names.index(resource)
         for member, role in rivals:
             by_role[role] += (amount := member.pod_class.requests.get(resource, 0))
             held += amount * bool(cluster.pods.node[member.id] >= 0)
@@ -214,7 +223,8 @@ def whole_job(facts: PodFacts) -> WholeJob | None:
 
 def _roles(facts: PodFacts) -> list[tuple[PodRecord, str]]:
     """Return the pods of the pod's distributed job, if it has one, each with its role."""
-    job, controller = facts.workload, facts.pod.pod.metadata.controller
+    job = facts.workload
+    controller = facts.pod.pod.metadata.controller
     kind = next((row for row in GANG_KINDS if job.kind in row.kinds), None)
     is_service = controller is None or controller.kind in ("StatefulSet", "DaemonSet")
     if kind is None or is_service or HASH_LABEL in facts.pod.pod.labels:

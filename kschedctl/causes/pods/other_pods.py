@@ -54,7 +54,8 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        key, values = self.topology_key, self.values
+        key = self.topology_key
+        values = self.values
         supply = f"the eligible nodes have only {format_names(values, 4)}"
         supply = (
             f"all {self.node_count} eligible nodes are {values[0]}" if len(values) == 1 < self.node_count else supply
@@ -84,7 +85,9 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
 
 def too_few_domains(facts: PodFacts) -> TooFewDomains | None:
     """Detect a rule that the eligible nodes cannot satisfy, whatever runs on them."""
-    code, key, spec = facts.main.cause.code, facts.main.cause.key, facts.pod.pod.spec
+    code = facts.main.cause.code
+    key = facts.main.cause.key
+    spec = facts.pod.pod.spec
     if code not in (CauseCode.POD_ANTI_AFFINITY, CauseCode.SPREAD_MIN_DOMAINS) or key == HOSTNAME:
         return None
     workload = _replicated_owner(facts)
@@ -131,7 +134,9 @@ def _repels_itself(workload: Deployment | StatefulSet, spec: PodSpec, key: str) 
 
 def emptiest_domains(attempt: FailedAttempt) -> Iterator[Remark]:
     """Yield the domains with the fewest matching pods, if the main reason is the skew."""
-    main, reasons, decision = attempt.main, attempt.reasons, attempt.decision
+    main = attempt.main
+    reasons = attempt.reasons
+    decision = attempt.decision
     if main.cause.code != CauseCode.SPREAD_SKEW or attempt.origins.daemon_set or decision.pre_filter_phase is None:
         return
     names = decision.cluster.nodes.names
@@ -146,14 +151,16 @@ def emptiest_domains(attempt: FailedAttempt) -> Iterator[Remark]:
         if not obstacles:
             continue
         domains = sorted(domain_name(column.values[code]) for code in np.flatnonzero(is_emptiest))
-        noun, pods = _NOUNS.get(main.cause.key, "domain"), plural(counts.minimum, "matching pod")
+        noun = _NOUNS.get(main.cause.key, "domain")
+        pods = plural(counts.minimum, "matching pod")
         subject = f"{noun}s {format_names(domains, 2)} count" if domains[1:] else f"{noun} {domains[0]} counts"
         texts = format_names(list(dict.fromkeys(map(_obstacle_text, obstacles))), 2)
         yield Remark("EmptiestDomain", f"{subject} for skew with {pods}, but the pod cannot run there: {texts}")
 
 
 def _obstacle_text(reason: ReasonGroup) -> str:
-    code, key = reason.cause.code, reason.cause.key
+    code = reason.cause.code
+    key = reason.cause.key
     if code == CauseCode.UNTOLERATED_TAINT:
         return f"taint {key}"
     if code == CauseCode.INSUFFICIENT_RESOURCE:
@@ -200,7 +207,8 @@ def repelling_workloads(attempt: FailedAttempt) -> Iterator[Remark]:
                 owners.add(attempt.owner_of(record))
                 keys.update(requirement.key for requirement in term.selector.requirements)
     if others := sorted(owners - {attempt.owner_of(pod)}, key=str):
-        names, labels = format_names(list(map(str, others)), 2), pod.pod.labels
+        names = format_names(list(map(str, others)), 2)
+        labels = pod.pod.labels
         selected = ", ".join(f"{key}={labels[key]}" for key in sorted(keys) if key in labels)
         yield Remark(
             "RepellingWorkload",

@@ -43,7 +43,8 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[Steps]]:
     ):
         for term_index, term in enumerate(affinity_rules.required if affinity_rules else ()):
             term_path = ("spec", "affinity", affinity_field, _REQUIRED, term_index)
-            rule_text, current_key = f"{rule_name} {_selector_phrase(term)}", term.topology_key
+            rule_text = f"{rule_name} {_selector_phrase(term)}"
+            current_key = term.topology_key
             fix_text = f"Make the {rule_text} over {current_key} preferred"
             preferred_term = {
                 "weight": 100,

@@ -30,7 +30,8 @@ _MAX_EVICTIONS: Final = 6
 def lower_min_count(cluster: ClusterState, group_summary: GroupSummary, min_count: int) -> ChangeStep | None:
     """Lower the group's minCount. Return None if its object is not in the input."""
     namespace, group_name, *subgroup_names = group_summary.name.split("/")
-    kind, count_field = group_summary.kind, "minCount"
+    kind = group_summary.kind
+    count_field = "minCount"
     path: tuple[str | int, ...] = ("spec", "schedulingPolicy", "gang")
     if kind == "CompositePodGroup":
         count_field = "minGroupCount"
@@ -41,7 +42,8 @@ def lower_min_count(cluster: ClusterState, group_summary: GroupSummary, min_coun
             return None
         path = ("spec", "podGroups", pod_group_names.index(subgroup_names[0]), "policy", "gang")
     assert group_summary.minimum is not None
-    group_reference, operation = (Reference(kind, namespace, group_name), replace_op(min_count, *path, count_field))
+    group_reference = Reference(kind, namespace, group_name)
+    operation = replace_op(min_count, *path, count_field)
     # The minimum of a PodGroup is mutable from the API versions of Kubernetes 1.37 on.
     pod_group = cluster.objects.find(PodGroup, group_name, namespace) if kind == "PodGroup" else None
     is_mutable = pod_group is not None and not pod_group.api_version.endswith("/v1alpha2")
@@ -103,7 +105,8 @@ def best_domains(context: FixContext, group_summary: GroupSummary) -> list[tuple
 
     Without a topology constraint, the cluster is one domain.
     """
-    node_count, topology_key = context.cluster.nodes.count, group_summary.topology_key
+    node_count = context.cluster.nodes.count
+    topology_key = group_summary.topology_key
     if topology_key is None:
         return [("", np.arange(node_count))]
     rows_by_domain: dict[str, list[int]] = {}

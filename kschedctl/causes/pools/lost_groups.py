@@ -54,7 +54,8 @@ def retired_pools(nodes: Sequence[Node]) -> dict[str, str]:
 
 def lasting_node_types(nodes: Sequence[Node], pods: Iterable[Pod]) -> NodeTypeCatalog:
     """Return the cluster's own node types outside such zones and pools. A pool gains the zones of one it replaces."""
-    failed, retired = failed_zones(nodes), retired_pools(nodes)
+    failed = failed_zones(nodes)
+    retired = retired_pools(nodes)
     healthy = [node for node in nodes if node.metadata.labels.get(ZONE) not in failed]
     catalog = own_node_types([node for node in healthy if node_pool(node) not in retired], pods)
     pool_of = {node.name: node_pool(node) for node in healthy}

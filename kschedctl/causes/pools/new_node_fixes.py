@@ -53,17 +53,20 @@ def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> I
     """
     if is_daemon_set_pod(context.record.pod):
         return
-    nodes, spec = context.cluster.nodes.objects, context.spec
+    nodes = context.cluster.nodes.objects
+    spec = context.spec
     node_rows = _suitable_rows(context, np.arange(len(nodes)))
     evacuated_zones = _evacuated_zones(nodes, node_rows, closed_nodes) | failed_zones(nodes)
     type_rows = _distinct_node_types(context, [row for row in node_rows if _zone(nodes[row]) not in evacuated_zones])
-    topology, volume_conflict = _volume_topology(context), _rejected_mask(context, *_STORAGE_PLUGINS)
+    topology = _volume_topology(context)
+    volume_conflict = _rejected_mask(context, *_STORAGE_PLUGINS)
     spreads_over_zones = _spreads_over_zones(context)
     is_zonal = (
         spreads_over_zones or bool(topology or evacuated_zones) or ZONE in str((spec.node_selector, spec.affinity))
     )
     for row in type_rows[:_MAX_NODE_TYPES]:
-        source_node, needs_other_zone = nodes[row], volume_conflict[row] and topology
+        source_node = nodes[row]
+        needs_other_zone = volume_conflict[row] and topology
         template = _with_topology(source_node, topology) if needs_other_zone else source_node
         templates = {_zone(template): (template, source_node)}
         for node in (nodes[other_row] for other_row in type_rows if spreads_over_zones and not needs_other_zone):
@@ -93,7 +96,8 @@ def _zone(node: Node) -> str | None:
 
 def _spreads_over_zones(context: FixContext) -> bool:
     """Return whether the replicas may need new nodes in several zones."""
-    spec, owner = context.spec, context.pod.metadata.controller
+    spec = context.spec
+    owner = context.pod.metadata.controller
     anti_affinity = spec.affinity.pod_anti_affinity if spec.affinity else None
     topology_keys = [
         c.topology_key for c in spec.topology_spread_constraints if c.when_unsatisfiable == "DoNotSchedule"
@@ -105,7 +109,8 @@ def _spreads_over_zones(context: FixContext) -> bool:
 def add_nodes_text(source_node: Node, new_node_count: int, *, continues: bool = False) -> str:
     """Word the instruction to add copies of a node. It `continues` a sentence that adds others."""
     add, check = ("", "check") if continues else ("Add ", "Check")
-    pool, instance_type = node_pool(source_node), source_node.metadata.labels.get(INSTANCE_TYPE)
+    pool = node_pool(source_node)
+    instance_type = source_node.metadata.labels.get(INSTANCE_TYPE)
     if pool is None:
         return f"{add}{plural(new_node_count, 'node')} like {source_node.name}"
     nodes_text = plural(new_node_count, f"{instance_type} node" if instance_type else "node")
@@ -118,9 +123,12 @@ def _add_nodes_step(
     context: FixContext, templates: list[tuple[Node, Node]], is_zonal: bool, new_node_count: int
 ) -> ChangeStep:
     """Add nodes round-robin from `templates`, each a new node and the existing node that it copies."""
-    edits, additions, locations = [], [], []
+    edits = []
+    additions = []
+    locations = []
     for index, (template, source_node) in enumerate(templates[:new_node_count]):
-        node_count, labels = len(range(index, new_node_count, len(templates))), template.metadata.labels
+        node_count = len(range(index, new_node_count, len(templates)))
+        labels = template.metadata.labels
         edits.append(ObjectCreation(_new_node_objects(context, template, source_node, node_count)))
         changed_labels = {key: value for key, value in labels.items() if source_node.metadata.labels.get(key) != value}
         additions.append(AddNode(node_count, source_node.name, labels=changed_labels, first=True))
@@ -182,7 +190,8 @@ def add_nodes_like(context: FixContext, node_rows: Ints, new_node_count: int, te
 
 def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
     """Return the worker nodes whose copies the pod could use without wasting a GPU, closest first."""
-    cluster, nodes = context.cluster, context.cluster.nodes.objects
+    cluster = context.cluster
+    nodes = context.cluster.nodes.objects
     suitable_mask = required_node_mask(context.spec, cluster) & cluster.present.mask
     for name, requested_amount in context.requests.items():
         suitable_mask &= context.allocatable(name) >= requested_amount
@@ -214,7 +223,8 @@ def _distinct_node_types(context: FixContext, node_rows: list[int]) -> list[int]
     volume_conflict = _rejected_mask(context, *_STORAGE_PLUGINS)
     affinity_mismatch = _rejected_mask(context, "NodeAffinity")
     spread_conflict = _rejected_mask(context, "PodTopologySpread", "InterPodAffinity")
-    spreads_over_zones, type_rows = _spreads_over_zones(context), dict[object, int]()
+    spreads_over_zones = _spreads_over_zones(context)
+    type_rows = dict[object, int]()
     for row in node_rows:
         node = context.cluster.nodes.objects[row]
         allocatable_amounts = tuple(sorted(node.status.allocatable.items(), key=str))

@@ -51,7 +51,8 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
         """See `BlockCause.hint`."""
         if self.reason.code != NoScaleUpCode.LIMIT or not self.reason.limits:
             return self.reason.remedy
-        limit, pool = self.reason.limits[0], pool_title(self.reason.autoscaler, self.reason.pool)
+        limit = self.reason.limits[0]
+        pool = pool_title(self.reason.autoscaler, self.reason.pool)
         if limit.cluster_wide:
             return f"Raise the cluster-wide limit on {limit.resource} (now {limit.plain_maximum})"
         is_karpenter = self.reason.autoscaler == AutoscalerName.KARPENTER

@@ -63,7 +63,8 @@ class _RemovalTrial:
     """Tests pod removals on each node independently."""
 
     def __init__(self, context: FixContext, node_rows: Ints, plugins: Collection[str]) -> None:
-        self._context, self._node_rows = context, context.closest_rows(node_rows, _MAX_NODES)
+        self._context = context
+        self._node_rows = context.closest_rows(node_rows, _MAX_NODES)
         self._cluster = context.cluster
         skipped_plugins = {pod_id.name for pod_id in context.framework.plugins if pod_id.name not in plugins}
         pre_filter_phase = context.pre_filter_phase
@@ -83,7 +84,8 @@ class _RemovalTrial:
             yield trial_rows
 
     def _pod_fits_rows(self, trial_rows: HypotheticalRows, row_mask: Mask | None = None) -> Mask:
-        framework, pod_record = self._context.framework, self._context.record
+        framework = self._context.framework
+        pod_record = self._context.record
         return framework.run_filter_plugins(pod_record, self._pre_filter_phase, trial_rows, row_mask=row_mask).feasible
 
     def wait_for_terminating(self) -> Iterator[ChangeStep]:
@@ -107,10 +109,12 @@ class _RemovalTrial:
 
     def single_evictions(self, group_key_of: Callable[[PodRecord], object]) -> Iterator[ChangeStep]:
         """Evict a single pod, least important first, and only the first pod for each `group_key_of`."""
-        framework, sufficient_pods = self._context.framework, list[int]()
+        framework = self._context.framework
+        sufficient_pods = list[int]()
         base_rows = framework.hypothetical_rows(self._pre_filter_phase, self._cluster, self._node_rows)
         for pod_id_per_row in zip_longest(*self._pods_by_row, fillvalue=-1):
-            trial_rows, pods = (base_rows.take(np.arange(len(pod_id_per_row))), np.array(pod_id_per_row, np.int64))
+            trial_rows = base_rows.take(np.arange(len(pod_id_per_row)))
+            pods = np.array(pod_id_per_row, np.int64)
             framework.add_or_remove_pods(self._pre_filter_phase, trial_rows, pods, -1)
             sufficient_pods += pods[self._pod_fits_rows(trial_rows, pods >= 0)].tolist()
         first_by_key: dict[object, int] = {}
@@ -141,7 +145,8 @@ class _RemovalTrial:
         """Evict pods on other nodes that block through anti-affinity, spread or shared devices."""
         if not any(self._sees_other_nodes(plugin_name) for plugin_name in self._context.rejected_by_plugin):
             return
-        pod_record, node_row_by_pod = self._context.record, self._cluster.pods.node
+        pod_record = self._context.record
+        node_row_by_pod = self._cluster.pods.node
         pods_elsewhere = np.flatnonzero((node_row_by_pod >= 0) & ~np.isin(node_row_by_pod, self._node_rows)).tolist()
         namespace = pod_record.namespace
         labels = pod_record.pod.labels
@@ -160,7 +165,8 @@ class _RemovalTrial:
 
     def scale_down_fixes(self) -> Iterator[ChangeStep]:
         """Scale down another workload, but never to zero."""
-        ownership, priority_by_workload = self._context.ownership, dict[WorkloadKey, int]()
+        ownership = self._context.ownership
+        priority_by_workload = dict[WorkloadKey, int]()
         own_workload = ownership.root_owner(self._context.pod)
         store = self._context.cluster.objects
         # An autoscaler would undo a manual scale-down.
@@ -191,7 +197,8 @@ class _RemovalTrial:
         replicas = [(pod_id, pod) for pod_id, pod in bound_pods if not pod.is_terminating]
         if len(replicas) > _MAX_REPLICAS:
             return
-        pod_id_by_name, pods = {pod.name: pod_id for pod_id, pod in replicas}, [pod for _, pod in replicas]
+        pod_id_by_name = {pod.name: pod_id for pod_id, pod in replicas}
+        pods = [pod for _, pod in replicas]
         if workload_key.kind == "StatefulSet":
             pods.sort(key=lambda pod: -pod_ordinal(pod.name))
         else:
@@ -213,7 +220,8 @@ class _RemovalTrial:
 
     def _bound_pods_of_workload(self, workload_key: WorkloadKey) -> list[tuple[int, Pod]]:
         """Return a workload's bound pods. Look them up by pod class, because replacements can reuse names."""
-        pod_table, ownership = self._cluster.pods, self._context.ownership
+        pod_table = self._cluster.pods
+        ownership = self._context.ownership
         class_in_workload = np.array(
             [
                 (pod := pod_class.pod.source) is not None

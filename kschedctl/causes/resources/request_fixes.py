@@ -51,7 +51,8 @@ def lower_request_step(context: FixContext, resource_name: str, max_request: int
     """Lower a request to at most `max_request`. Return None if that is impossible or would remove a request."""
     if resource_name in ("memory", "ephemeral-storage"):
         max_request -= max_request % 2**20
-    spec, request = context.spec, context.requests[resource_name]
+    spec = context.spec
+    request = context.requests[resource_name]
     new_spec = (_with_lower_request(spec, resource_name, max_request) if max_request else None) or spec
     changed_containers = list(_changed_containers(spec, new_spec))
     if any(_container_index(context.document, field, old.name) is None for field, old, _ in changed_containers):

@@ -37,7 +37,8 @@ _MIN_FRAGMENTED_SHARE: Final = 0.25
 
 def request_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
     """Yield the default or the containers that set a request."""
-    resource, spec = cause.key, pod.spec
+    resource = cause.key
+    spec = pod.spec
     yield from _default_request(resource, pod, objects)
     parts = request_parts_text(resource, spec)
     origin = Origin(
@@ -91,7 +92,8 @@ def _limit_range_default(
     resource: str, amount: Quantity, names: Sequence[str], pod: AdmittedPod, objects: ObjectStore
 ) -> Iterator[Origin]:
     subject, verb, need = ("containers", "set", "they need") if names[1:] else ("container", "sets", "it needs")
-    subject, exists = f"{subject} {format_names(names)}", bool(pod.metadata.creation_timestamp)
+    subject = f"{subject} {format_names(names)}"
+    exists = bool(pod.metadata.creation_timestamp)
     for limit_range, index, key, default in _default_requests(resource, pod.namespace, objects):
         setting = f"{key}.{resource} of LimitRange {limit_range.full_name}"
         if default == amount:
@@ -136,7 +138,8 @@ def daemon_overhead(attempt: FailedAttempt) -> Iterator[Remark]:
 
     if not attempt.is_shortage or len(attempt.nodes) < len(attempt.eligible_nodes):
         return
-    cluster, resource = attempt.cluster, attempt.main.cause.key
+    cluster = attempt.cluster
+    resource = attempt.main.cause.key
     largest = max(map(attempt.node, attempt.nodes), key=lambda node: node_allocatable(node).get(resource, 0))
     if NODE_POOL in largest.metadata.labels and cluster.objects.has_any(NodePool):
         return  # the NodePool's own reason names them
@@ -151,7 +154,9 @@ def daemon_overhead(attempt: FailedAttempt) -> Iterator[Remark]:
 
 def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
     """Yield the workload that fragments the resource or requests most of it, or much of it on the only node."""
-    main, nodes, cluster = attempt.main, attempt.nodes, attempt.cluster
+    main = attempt.main
+    nodes = attempt.nodes
+    cluster = attempt.cluster
     is_sole_shortage = main.cause.code == CauseCode.INSUFFICIENT_RESOURCE and len(nodes) == len(attempt.eligible_nodes)
     if not is_sole_shortage or main.too_large or attempt.remarks:
         return
@@ -160,14 +165,17 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
     extended = [name for name in attempt.decision.pod.pod_class.requests if "/" in name]
     nodes = [node for node in nodes if all(name in attempt.node(node).status.allocatable for name in extended)]
     attempt = replace(attempt, nodes=nodes)
-    amounts, movable = _amounts_by_owner(attempt, resource), [_movable_amounts(attempt, n, resource) for n in nodes]
+    amounts = _amounts_by_owner(attempt, resource)
+    movable = [_movable_amounts(attempt, n, resource) for n in nodes]
     if not amounts:
         return
     owner, own_amounts = max(amounts.items(), key=lambda pair: sum(pair[1]))
-    rows, column = [cluster.nodes.row_of[node] for node in nodes], cluster.resources.names.index(resource)
+    rows = [cluster.nodes.row_of[node] for node in nodes]
+    column = cluster.resources.names.index(resource)
     total = sum(cluster.nodes.allocatable[rows, column].tolist())
     free = (cluster.nodes.allocatable[rows, column] - cluster.usage.requested[rows, column]).clip(0).tolist()
-    text, pods = partial(format_resource_amount, resource), plural(len(own_amounts), "pod")
+    text = partial(format_resource_amount, resource)
+    pods = plural(len(own_amounts), "pod")
     if nodes[1:] and own_amounts[1:] and _is_fragmented(main.needs or 0, total, free, movable):
         yield Remark(
             "Fragmented",

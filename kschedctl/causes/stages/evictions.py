@@ -186,7 +186,8 @@ def _unhealthy_pods_text(store: Store, pdb_state: PdbState) -> str:
 
 def _overlap_step(drain_result: DrainSimulation, blocked_pod: PodOnDrainedNode) -> str:
     """Name the PDB to narrow, if just one of two also selects other workloads."""
-    store, pdbs = drain_result.api_state, blocked_pod.blocking_pdbs
+    store = drain_result.api_state
+    pdbs = blocked_pod.blocking_pdbs
     others_by_pdb = {}
     for pdb in pdbs:
         pods = filter(pdb.selects, store.candidate_pods(pdb.source.namespace, pdb.selector).values())
@@ -202,7 +203,8 @@ def _overlap_step(drain_result: DrainSimulation, blocked_pod: PodOnDrainedNode) 
 
 
 def _pdb_next_step(blocking_pdb: BlockingPdb, pdb_state: PdbState) -> str:
-    pdb_spec, pdb_title = pdb_state.source.spec, f"PDB {pdb_state.name}"
+    pdb_spec = pdb_state.source.spec
+    pdb_title = f"PDB {pdb_state.name}"
     if blocking_pdb.pending_pods:
         return "Before draining, fix what would keep pods pending; their PDBs then allow the other evictions"
     if (operator := pdb_state.source.metadata.controller) and pdb_state.healthy >= pdb_state.expected_pods:

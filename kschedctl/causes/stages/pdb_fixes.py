@@ -42,9 +42,12 @@ def pdb_candidates(api_state: ApiState, pdb_state: PdbState, workload: TopLevel 
         return [[step]] if pdb_state.healthy > 1 else []
     if pdb_state.needs_scale and not pdb_state.expected_pods:
         return [list(fixes(api_state, pdb_state)) for fixes in (_selector_fixes, _absolute_min_available_fixes)]
-    pdb, scale_fixes, second_replica = pdb_state.source, [], None
+    pdb = pdb_state.source
+    scale_fixes = []
+    second_replica = None
     if isinstance(workload, Deployment) and not _is_singleton(workload):
-        bounds, replicas = _active_bounds(api_state, workload), replica_count(workload) or 0
+        bounds = _active_bounds(api_state, workload)
+        replicas = replica_count(workload) or 0
         missing_count = max(1, pdb_state.desired_healthy - pdb_state.healthy + 1)
         if not pdb_state.blocks_without(-missing_count):
             scale_fixes = [_scale_up_fix(workload, bounds, replicas + missing_count)]
@@ -112,11 +115,13 @@ def _selector_fixes(api_state: ApiState, pdb_state: PdbState) -> Iterator[Change
 
 def _absolute_min_available_fixes(api_state: ApiState, pdb_state: PdbState) -> Iterator[ChangeStep]:
     """Restate a rule that needs a replica count as the minAvailable that it means for the current pods."""
-    pdb, spec = pdb_state.source, pdb_state.source.spec
+    pdb = pdb_state.source
+    spec = pdb_state.source.spec
     pods = api_state.candidate_pods(pdb.namespace, pdb_state.selector).values()
     selected_pod_count = sum(pdb_state.selects(pod) and not (pod.is_terminal or pod.is_terminating) for pod in pods)
     if spec.max_unavailable is None:
-        min_available, operations = (scaled_value(spec.min_available or 0, selected_pod_count, round_up=True), [])
+        min_available = scaled_value(spec.min_available or 0, selected_pod_count, round_up=True)
+        operations = []
     else:
         min_available = selected_pod_count - scaled_value(spec.max_unavailable, selected_pod_count, round_up=True)
         operations = [remove_op("spec", "maxUnavailable")]

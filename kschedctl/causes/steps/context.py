@@ -29,7 +29,8 @@ from kschedctl.scheduler.plugins.taint_toleration import TaintToleration
 from kschedctl.simulation.session import Session
 from kschedctl.workloads import Ownership, WorkloadKey
 
-_UNSCHEDULABLE_PLUGIN, _TAINT_PLUGIN = NodeUnschedulable.spec.name, TaintToleration.spec.name
+_UNSCHEDULABLE_PLUGIN = NodeUnschedulable.spec.name
+_TAINT_PLUGIN = TaintToleration.spec.name
 
 
 class FixContext:
@@ -48,8 +49,12 @@ class FixContext:
     ) -> None:
         framework = decision.framework
         assert framework is not None
-        self.session, self.pod, self.record, self.framework = session, pod, decision.pod, framework
-        self.cluster, self.protected_pods = session.cluster, protected_pods
+        self.session = session
+        self.pod = pod
+        self.record = decision.pod
+        self.framework = framework
+        self.cluster = session.cluster
+        self.protected_pods = protected_pods
         self.pre_filter_phase, self.rejected_by_plugin = self._run_plugins(self.record, None)
         if (
             _UNSCHEDULABLE_PLUGIN in self.rejected_by_plugin and _TAINT_PLUGIN in self.rejected_by_plugin
@@ -182,7 +187,8 @@ class FixContext:
 
     def free_without_protected(self, resource: str) -> Ints:
         """Return each node's free amount, ignoring the spared pods."""
-        free_by_node, pods = self.free(resource).copy(), self.cluster.pods
+        free_by_node = self.free(resource).copy()
+        pods = self.cluster.pods
         for pod in sorted(self.protected_pods):
             free_by_node[pods.node[pod]] += pods.records[pod].pod_class.requests.get(resource, 0)
         return free_by_node
@@ -203,7 +209,8 @@ class FixContext:
 
     def closest_rows(self, node_rows: Ints, max_rows: int) -> Ints:
         """Return the rows with the smallest shortfall, breaking ties by name."""
-        node_names, shortfalls = self.cluster.nodes.names, self.shortfall()
+        node_names = self.cluster.nodes.names
+        shortfalls = self.shortfall()
         sorted_rows = sorted(
             node_rows.tolist(),
             key=lambda row: (round(float(shortfalls[row]), 6), len(node_names[row]), node_names[row]),

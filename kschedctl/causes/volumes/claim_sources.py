@@ -57,7 +57,8 @@ def volume_claim_source(context: FixContext, claim_use: ClaimUse, claim: Persist
         index = volume_index(context, claim_use)
         template_pointer = pointer("spec", "volumes", index, "ephemeral", "volumeClaimTemplate")
         return ClaimSource(claim_reference, f"volume {claim_use.volume}", _POD, template_pointer)
-    claim_exists, stateful_set = _exists(claim), stateful_set_of(context)
+    claim_exists = _exists(claim)
+    stateful_set = stateful_set_of(context)
     for template_index, template in enumerate(stateful_set.spec.volume_claim_templates if stateful_set else ()):
         if stateful_set is not None and claim.name == f"{template.name}-{context.pod.name}":
             if claim_exists and not _is_repeated(context, stateful_set, template, claim):

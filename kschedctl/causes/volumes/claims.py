@@ -110,12 +110,14 @@ def _unbound_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterat
 
 
 def _unprovisioned_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterator[Origin]:
-    name, class_name = f"PVC {claim.name}", claim_class_name(claim)
+    name = f"PVC {claim.name}"
+    class_name = claim_class_name(claim)
     if (storage_class := objects.find(StorageClass, class_name)) is None:
         problem = f"its StorageClass {class_name} is not in the input" if class_name else "it has no StorageClass"
         hint = f"Recreate {name} with the storageClassName of an existing class, or create a PV that matches it"
         if default := missing_default_texts(claim, objects):
-            problem, hint = f"it sets no storageClassName, and {default[0]}", default[1]
+            problem = f"it sets no storageClassName, and {default[0]}"
+            hint = default[1]
         clause = f"{name} is not bound: {problem}"
         yield Origin("", named(claim), "spec.storageClassName", hint, clause=clause, recurs=default is not None)
     elif storage_class.volume_binding_mode != "WaitForFirstConsumer":
@@ -154,7 +156,9 @@ def _bound_volume(
     spec: PodSpec,
     objects: ObjectStore,
 ) -> Origin:
-    location, remarks, immediate_class = _location(volume), [], ""
+    location = _location(volume)
+    remarks = []
+    immediate_class = ""
     if others := [name for name in _claims_in(location, spec, claim.namespace, objects) if name != claim.name]:
         remarks.append(Remark("OtherClaims", f"PVC {' and '.join(others)} {'are' if others[1:] else 'is'} there too"))
     is_provisioned = storage_class is not None and storage_class.provisioner != NO_PROVISIONER
@@ -215,7 +219,8 @@ def with_lost_location(origin: Origin, attempt: FailedAttempt) -> Origin:
     required = bound_volume_affinity(attempt.main.cause, attempt.cluster.objects)
     if origin.is_on_one_host:
         return _with_lost_node(origin, _domains(required, HOSTNAME)[0], attempt)
-    zones, nodes = _domains(required, "/zone"), attempt.cluster.nodes.objects
+    zones = _domains(required, "/zone")
+    nodes = attempt.cluster.nodes.objects
     # A node without a zone label may be there.
     if not zones or any(node.metadata.first_label(ZONE_KEYS) in (None, *zones) for node in nodes):
         return origin

@@ -172,7 +172,8 @@ class NoCapacityPublished(ComparisonCause, frozen=True, kw_only=True):
 
 def storage_capacity(facts: PodFacts) -> BlockCause | None:
     """Compare a PVC with what its driver publishes for the eligible nodes."""
-    objects, cause = facts.session.cluster.objects, facts.main.cause
+    objects = facts.session.cluster.objects
+    cause = facts.main.cause
     if cause.code != CauseCode.STORAGE_CAPACITY or not (nodes := facts.blocked_nodes):
         return None
     claim = objects.find(PersistentVolumeClaim, cause.name, cause.namespace)

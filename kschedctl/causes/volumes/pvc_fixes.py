@@ -32,7 +32,8 @@ _PLUGINS: Final = frozenset({"VolumeBinding", "VolumeZone", "VolumeRestrictions"
 
 def pvc_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
     """Fix every unusable PVC, and then those that rule out some nodes."""
-    unusable_fixes, other_fixes = dict[ClaimUse, list[Steps]](), dict[ClaimUse, list[Steps]]()
+    unusable_fixes = dict[ClaimUse, list[Steps]]()
+    other_fixes = dict[ClaimUse, list[Steps]]()
     for claim_use in claim_uses(context.pod):
         is_broken, steps = _fixes_for(context, claim_use, node_rows)
         (unusable_fixes if is_broken else other_fixes)[claim_use] = [(step,) for step in steps]
@@ -62,7 +63,8 @@ def _blocking_sets(context: FixContext, claim_uses: Sequence[ClaimUse], node_row
 
 def _rejected_nodes(context: FixContext, claim_use: ClaimUse) -> Mask:
     """Return the mask of nodes that one volume rules out."""
-    pod, session = context.pod, context.session
+    pod = context.pod
+    session = context.session
     with session.cluster.fork():
         volumes = tuple(volume for volume in pod.spec.volumes if volume.name == claim_use.volume)
         pod_record = session.add_candidate(replace(pod, spec=replace(pod.spec, volumes=volumes)))
@@ -87,7 +89,8 @@ def _fixes_for(context: FixContext, claim_use: ClaimUse, node_rows: Ints) -> tup
     if problem in (VolumeClaimProblem.LOST, VolumeClaimProblem.DELETED):
         reason = "its volume is lost" if claim.status.phase == "Lost" else "it is being deleted"
         return True, recreate_claim(claim_use, claim, catalog, reason)
-    is_unbound, volume = problem is VolumeClaimProblem.UNBOUND, claim.spec.volume_name
+    is_unbound = problem is VolumeClaimProblem.UNBOUND
+    volume = claim.spec.volume_name
     if not is_unbound and volume and volume not in catalog.volumes:
         return True, recreate_claim(claim_use, claim, catalog, f"PersistentVolume {volume} was not found")
     return is_unbound, valid_claim_fixes(context, claim_use, claim, node_rows, catalog)

@@ -66,21 +66,26 @@ def missing_default_texts(claim: PersistentVolumeClaim, objects: ObjectStore) ->
 
 def _size_text(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
     """Convert a decimal size that only looks as large as a binary request."""
-    capacity, requested = volume_capacity(volume), requested_storage(claim)
+    capacity = volume_capacity(volume)
+    requested = requested_storage(claim)
     is_misleading = capacity < requested and str(requested).endswith("Gi") and str(capacity).endswith("G")
     return f"{capacity} = {capacity.value() * 10 // 2**30 / 10}Gi" if is_misleading else str(capacity)
 
 
 def named_volume_texts(claim: PersistentVolumeClaim, volume: PersistentVolume) -> tuple[str, str, str] | None:
     """Return the cause, the step and the PV's field if the PV in a PVC's `volumeName` cannot bind it."""
-    subject, reference = f"PVC {claim.name} names PV {volume.name}", volume.spec.claim_ref
+    subject = f"PVC {claim.name} names PV {volume.name}"
+    reference = volume.spec.claim_ref
     if reference is None:
         if volume_class_name(volume) != claim_class_name(claim):
-            problem, field = f'has storageClassName "{volume_class_name(volume)}"', "spec.storageClassName"
+            problem = f'has storageClassName "{volume_class_name(volume)}"'
+            field = "spec.storageClassName"
         elif volume_capacity(volume) < requested_storage(claim):
-            problem, field = f"has only {volume_capacity(volume)}", "spec.capacity"
+            problem = f"has only {volume_capacity(volume)}"
+            field = "spec.capacity"
         elif not set(claim.spec.access_modes).issubset(volume.spec.access_modes):
-            problem, field = f"allows only {', '.join(volume.spec.access_modes)}", "spec.accessModes"
+            problem = f"allows only {', '.join(volume.spec.access_modes)}"
+            field = "spec.accessModes"
         else:
             return None
         step = "Recreate the unbound PVC to match the PV. Keep its volumeName, or it gets an empty volume"
@@ -106,7 +111,8 @@ def named_volume_texts(claim: PersistentVolumeClaim, volume: PersistentVolume) -
 
 
 def _step(claim: PersistentVolumeClaim, closest: NearMiss) -> str:
-    name, create = closest.volume.name, f"a PV that matches PVC {claim.name}"
+    name = closest.volume.name
+    create = f"a PV that matches PVC {claim.name}"
     if closest.kind == "released":
         return f"Clear spec.claimRef of PV {name} if PVC {claim.name} may get its old data. Otherwise, create {create}"
     if closest.kind == "taken":

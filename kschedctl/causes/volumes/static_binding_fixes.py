@@ -113,7 +113,8 @@ def _is_released(context: FixContext, volume: PersistentVolume) -> bool:
 
 
 def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> ChangeStep:
-    volume_reference, operation = (Reference("PersistentVolume", "", volume.name), remove_op("spec", "claimRef"))
+    volume_reference = Reference("PersistentVolume", "", volume.name)
+    operation = remove_op("spec", "claimRef")
     mark_available_op = add_with_parents(to_document(volume), "Available", "status", "phase")
     claim_ref = volume.spec.claim_ref
     is_same_claim = claim_ref is not None and claim_ref.namespace == claim.namespace and claim_ref.name == claim.name
@@ -144,7 +145,8 @@ def _shrink_claim(
     class_volumes: Sequence[PersistentVolume],
 ) -> Iterator[ChangeStep]:
     """Shrink the PVC to an available volume or to the provisioner's capacity."""
-    requested_bytes, class_name = storage_bytes(claim.spec.resources.requests), claim_class_name(claim)
+    requested_bytes = storage_bytes(claim.spec.resources.requests)
+    class_name = claim_class_name(claim)
     size_text_by_bytes = {
         storage_bytes(volume.spec.capacity): str(volume.spec.capacity.get("storage")) for volume in class_volumes
     }

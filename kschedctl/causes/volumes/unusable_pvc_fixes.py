@@ -45,7 +45,8 @@ def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: Stora
         step = create_storage_class_step("standard", catalog)
         claim = new_claim(claim_use.key.namespace, claim_use.key.name, "standard", None)
         fix_text = f"If the cluster has no PVC {claim.name}, create it and a StorageClass for it"
-        edits, note = ((*step.edits, ObjectCreation((claim,))), "the volume starts empty")
+        edits = (*step.edits, ObjectCreation((claim,)))
+        note = "the volume starts empty"
         yield replace(step, text=fix_text, edits=edits, consequence=note, risk=Risk.TRADE_OFF)
     if not is_from_stateful_set:
         yield from context.typo_steps(f"volumes/{volume_index(context, claim_use)}/")
@@ -68,7 +69,8 @@ def missing_ephemeral_fixes(context: FixContext, claim_use: ClaimUse, catalog: S
 
 
 def _wait_for_claim(claim: PersistentVolumeClaim, controller_name: str) -> ChangeStep:
-    note, dedup_key = f"the {controller_name} controller creates it", f"claim {claim.name}"
+    note = f"the {controller_name} controller creates it"
+    dedup_key = f"claim {claim.name}"
     return ChangeStep(
         FixKind.WAIT, f"Wait for PVC {claim.name}", (ObjectCreation((claim,)),), consequence=note, dedup_key=dedup_key
     )

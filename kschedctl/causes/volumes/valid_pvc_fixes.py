@@ -69,7 +69,8 @@ def valid_claim_fixes(
             edits = ObjectCreation((empty_claim,)), claim_name_patch(context, claim_use, empty_claim.name)
             yield ChangeStep(FixKind.NEW_CLAIM, fix_text, edits)
     elif claim_source.template is None and not _is_used_by_other_pods(context, claim_use):
-        step, own_class = delete_claim_and_data(context, claim), catalog.classes.get(claim_class_name(claim))
+        step = delete_claim_and_data(context, claim)
+        own_class = catalog.classes.get(claim_class_name(claim))
         yield step if own_class is None else _after_waiting_class(step, own_class)
 
 

@@ -91,7 +91,8 @@ def _features_used_by_object(api_object: TopLevel) -> _Evidence:
 
 def _features_used_by_pod(spec: Field) -> _Evidence:
     for part in (spec, *spec["initContainers"].items, *spec["containers"].items):
-        security_context, limits = part["securityContext"], part["resources"]["limits"]
+        security_context = part["securityContext"]
+        limits = part["resources"]["limits"]
         if not (
             security_context.is_set or limits.is_set or part["podNetwork"].is_set or part["hostCgroupNamespace"].is_set
         ):

@@ -28,7 +28,8 @@ def repair_step(component: str) -> str:
 @runs_on(CreatedPods)
 def stalled_components(created: CreatedPods) -> Iterator[Finding]:
     """Report each component that the pods need and that does not work."""
-    session, loaded = created.cluster.session, created.cluster.session.autoscaling.loaded
+    session = created.cluster.session
+    loaded = created.cluster.session.autoscaling.loaded
     if session.cluster.looked_at is None:
         return
     from kschedctl.simulation.control_plane import controller_manager_stall, has_built_in_controller, scheduler_stall

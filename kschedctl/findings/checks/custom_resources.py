@@ -98,7 +98,8 @@ def derived_pods(manifests: AppliedObjects) -> Iterator[Finding]:
 @runs_on(AppliedObjects)
 def ignored_fields(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report the fields that affect pods or their rollout, but are ignored."""
-    templates, objects = manifests.release.embedded_templates, manifests.cluster.objects
+    templates = manifests.release.embedded_templates
+    objects = manifests.cluster.objects
     for owner, unmodeled_fields in _annotated_fields_by_owner(templates, UNMODELED).items():
         message = f"{owner} has fields that affect its pods but are not simulated: {format_names(unmodeled_fields)}"
         yield CUSTOM_FIELDS_IGNORED.finding(message, [owner])

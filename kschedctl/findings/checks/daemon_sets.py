@@ -32,7 +32,8 @@ _MAX_NAMES: Final = 3
 @runs_on(SinglePod)
 def coverage_of_workload(single_pod: SinglePod) -> Iterator[Finding]:
     """Check the DaemonSet that a pod stands for or belongs to."""
-    pod, session = single_pod.pod, single_pod.cluster.session
+    pod = single_pod.pod
+    session = single_pod.cluster.session
     owner = (pod if isinstance(pod, Pod) else pod.pod).metadata.controller
     if owner and owner.kind == "DaemonSet":
         daemon_set = session.cluster.objects.find(DaemonSet, owner.name, pod.namespace)
@@ -50,7 +51,8 @@ def coverage_of_release(settled: SettledCluster) -> Iterator[Finding]:
 
 def skipped_nodes(daemon_set: DaemonSet, session: Session, *, is_asked: bool) -> Iterator[Finding]:
     """Report which nodes a DaemonSet skips, and why. Unless it `is_asked` about, do so only if that may be a slip."""
-    spec, nodes = daemon_pod_spec(daemon_set), session.cluster.nodes_by_addition()
+    spec = daemon_pod_spec(daemon_set)
+    nodes = session.cluster.nodes_by_addition()
     names_by_reason: dict[str, list[str]] = {}
     doubtful_taints: dict[str, None] = {}
     for node in nodes:

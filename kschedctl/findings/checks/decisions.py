@@ -42,7 +42,8 @@ NODE_NAME_SET = register(
 @runs_on(SinglePod)
 def sampling(single_pod: SinglePod) -> Iterator[Finding]:
     """Report that kube-scheduler would look at fewer nodes than this result did."""
-    decision, cluster = single_pod.decision, single_pod.cluster
+    decision = single_pod.decision
+    cluster = single_pod.cluster
     if decision is None or decision.framework is None or cluster.options.sampling is not Sampling.OFF:
         return
     profile = decision.framework.profile

@@ -220,12 +220,14 @@ def late_quotas(settled: SettledCluster) -> Iterator[Finding]:
 @runs_on(SettledCluster)
 def helm_resources(settled: SettledCluster) -> Iterator[Finding]:
     """Report the objects of a chart that Helm does not adopt, or waits for in vain."""
-    release, api_state = settled.cached(_release), settled.result.api_state
+    release = settled.cached(_release)
+    api_state = settled.result.api_state
     if release.tool is not HELM or release.managers == [FLUX]:
         return
     step = "Give it another name. If you deploy with --take-ownership, accept this finding"
     for record in names_of(_manifests(settled).skipped_objects):
-        namespace, reference = record.metadata.namespace or _manifests(settled).namespace, record.names[0]
+        namespace = record.metadata.namespace or _manifests(settled).namespace
+        reference = record.names[0]
         is_managed = (
             settled.cluster.session.admission_inputs.cluster.cached(ClusterNames)
             .managed_by_helm.get(namespace, {})
@@ -235,7 +237,8 @@ def helm_resources(settled: SettledCluster) -> Iterator[Finding]:
             key = WorkloadKey(reference.partition("/")[0], namespace, record.name)
             yield OBJECT_EXISTS.finding(f"{key} exists, and lacks {'='.join(CHART_LABEL)}", [key], next_step=step)
     for obj in (obj for obj in release.resources if CHART_LABEL in obj.metadata.labels.items()):
-        key, live = WorkloadKey(obj.kind, *object_key(obj)), release.live_object(obj)
+        key = WorkloadKey(obj.kind, *object_key(obj))
+        live = release.live_object(obj)
         is_foreign = live and live.metadata.uid and HELM.markers[0] not in live.metadata.annotations
         # One with the label may come from `helm template | kubectl apply`, if no other object shows Helm.
         if live and is_foreign and (release.managers == [HELM] or CHART_LABEL not in live.metadata.labels.items()):
@@ -253,12 +256,14 @@ def helm_resources(settled: SettledCluster) -> Iterator[Finding]:
 @runs_on(SettledCluster)
 def helm_hooks(settled: SettledCluster) -> Iterator[Finding]:
     """Report the hooks that Helm cannot create because they exist, and the PVCs among them that it cannot delete."""
-    manifests, cluster = _manifests(settled), settled.cluster
+    manifests = _manifests(settled)
+    cluster = settled.cluster
     records = [each for each in names_of(manifests.skipped_objects) if is_hook(each)]
     release = Release([*manifests.objects, *records], cluster.objects) if records else settled.cached(_release)
     hooks = [*release.pre_hooks, *release.post_hooks] if release.tool is HELM else []
     for index, hook in enumerate(hooks):
-        key, exists = user_facing_key(hook), release.live_object(hook) is not None
+        key = user_facing_key(hook)
+        exists = release.live_object(hook) is not None
         if isinstance(hook, ObjectNames):
             namespace = hook.metadata.namespace or manifests.namespace
             key = WorkloadKey(hook.names[0].partition("/")[0], namespace, hook.name)

@@ -47,7 +47,8 @@ def unknown_scales(api_state: ApiState, pods: Iterable[Pod]) -> Iterator[Finding
     """Report the PDBs of evicted pods whose owner may have no scale subresource."""
     from kschedctl.simulation.disruption_budgets import DisruptionBudgets, has_scale_subresource
 
-    budgets, owner_kind_by_pdb = DisruptionBudgets(api_state), {}
+    budgets = DisruptionBudgets(api_state)
+    owner_kind_by_pdb = {}
     for pod in pods:
         if (owner := pod.metadata.controller) is None or has_scale_subresource(api_state, owner) is not None:
             continue

@@ -56,7 +56,8 @@ def dormant_workloads(settled: SettledCluster) -> Iterator[Finding]:
     from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
 
     result = settled.result
-    api_state, simulator = result.api_state, result.simulator
+    api_state = result.api_state
+    simulator = result.simulator
     keys = [workload_key(obj) for obj in result.spec.manifests if isinstance(obj, Deployment | StatefulSet | Job)]
     bounds_by_workload = replica_bounds_by_workload(api_state) if keys else {}
     for key in dict.fromkeys(keys):
@@ -110,7 +111,8 @@ def _deferred_updates(result: SimulationResult) -> Iterator[tuple[Workload, Roll
     failed_keys = {pod.workload for pod in result.unscheduled if not pod.was_pending}
     for manifest in (obj for obj in result.spec.manifests if isinstance(obj, WORKLOAD_TYPES)):
         key = workload_key(manifest)
-        workload, live = api_state.ownership.workload(key), api_state.loaded.ownership.workload(key)
+        workload = api_state.ownership.workload(key)
+        live = api_state.loaded.ownership.workload(key)
         if workload is None or live is None or key in failed_keys or embedded_template_path(manifest) is not None:
             continue
         template = pod_template(manifest)
@@ -149,7 +151,8 @@ def _later_scale(
     api_state: ApiState, workload: Deployment | StatefulSet, bounds: ReplicaBounds | None
 ) -> tuple[str, int]:
     """Return what will scale a workload up, and to at least how many replicas."""
-    key, replicas = workload_key(workload), replica_count(workload) or 0
+    key = workload_key(workload)
+    replicas = replica_count(workload) or 0
     if bounds is not None:
         if not (bounds.is_active(replicas) and bounds.scales_out):
             return "", 0

@@ -102,7 +102,8 @@ def bypassed_budgets(settled_cluster: SettledCluster) -> Iterator[Finding]:
 def quota_delays(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Name the namespaces whose quota would delay replacement pods if evicted pods took time to terminate."""
     result = settled_cluster.result
-    quotas, new_pods = result.session.quotas, dict[str, list[AdmittedPod]]()
+    quotas = result.session.quotas
+    new_pods = dict[str, list[AdmittedPod]]()
     for task in result.tasks if result.effects is EffectsModel.IMMEDIATE else ():
         if task.running_on and task.record is not None and quotas.quotas_in(task.pod.namespace):
             new_pods.setdefault(task.pod.namespace, []).append(task.record.pod)
@@ -116,7 +117,8 @@ def quota_delays(settled_cluster: SettledCluster) -> Iterator[Finding]:
 @runs_on(DrainedNodes)
 def refused_pods(drained_nodes: DrainedNodes) -> Iterator[Finding]:
     """Apply kubectl's `daemonSetFilter` and `localStorageFilter`."""
-    drain, options = drained_nodes.result, drained_nodes.result.drain_options
+    drain = drained_nodes.result
+    options = drained_nodes.result.drain_options
     listed_namespaces = {daemon_set.namespace for daemon_set in drain.api_state.loaded.all(DaemonSet)}
     pods_by_refusal = defaultdict[tuple[str, Weight], list[Pod]](list)
     for pod in (each.pod for each in drain.pods if not (each.pod.is_terminal or is_static_pod(each.pod))):
@@ -139,7 +141,8 @@ def refused_pods(drained_nodes: DrainedNodes) -> Iterator[Finding]:
 @runs_on(DrainedNodes)
 def waits(drained_nodes: DrainedNodes) -> Iterator[Finding]:
     """Report what `kubectl drain` would wait for."""
-    drain, timeout = drained_nodes.result, drained_nodes.timeout
+    drain = drained_nodes.result
+    timeout = drained_nodes.timeout
     if timeout and drain.duration > timeout:
         yield DRAIN_TIMEOUT.finding(
             f"the drain takes {drain.duration:g}s if pods use their whole grace periods, which exceeds --timeout "

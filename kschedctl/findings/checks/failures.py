@@ -108,7 +108,8 @@ def replicas_lost_together(disruptions: Disruptions) -> Iterator[Finding]:
 @runs_on(SettledCluster)
 def replicas_on_failed_nodes(settled: SettledCluster) -> Iterator[Finding]:
     """Report the workloads with several replicas that the failures among the changes leave without a ready one."""
-    api_state, pods_by_workload = settled.result.api_state, dict["WorkloadKey", list["Pod"]]()
+    api_state = settled.result.api_state
+    pods_by_workload = dict["WorkloadKey", list["Pod"]]()
     if settled.is_preparation:
         return
     failed_pods = {pod.full_name: pod for pod in api_state.failed_pods if is_ready(pod)}
@@ -196,10 +197,12 @@ def _is_long_running(pod: Pod) -> bool:
 
 def _replica_nodes(disruptions: Disruptions) -> dict[WorkloadKey, list[Node]]:
     """Map each long-running workload with several replicas to their nodes, highest priority first."""
-    api_state, cluster = disruptions.result.api_state, disruptions.result.session.cluster
+    api_state = disruptions.result.api_state
+    cluster = disruptions.result.session.cluster
     nodes_by_workload: dict[WorkloadKey, list[Node]] = {}
     for record in sorted(disruptions.displaced, key=lambda each: (-(each.pod.spec.priority or 0), each.full_name)):
-        pod, node = record.pod.source, cluster.nodes.objects[int(cluster.pods.node[record.id])]
+        pod = record.pod.source
+        node = cluster.nodes.objects[int(cluster.pods.node[record.id])]
         is_lost = any(taint.key == UNREACHABLE_TAINT for taint in node.spec.taints)
         if pod is not None and _is_long_running(pod) and not is_lost:
             nodes_by_workload.setdefault(api_state.workload_of(pod), []).append(node)

@@ -91,7 +91,8 @@ def gates_of_copies(created: CreatedPods) -> Iterator[Finding]:
     """Name the gates in the templates of pods that were counted or tried without them."""
     if created.simulator is not None:
         return
-    objects, workloads_by_gates = created.session.cluster.objects, dict[tuple[str, ...], dict[WorkloadKey, None]]()
+    objects = created.session.cluster.objects
+    workloads_by_gates = dict[tuple[str, ...], dict[WorkloadKey, None]]()
     manifests = {workload_key(obj): obj for obj in created.manifests if isinstance(obj, (Pod, *WORKLOAD_TYPES))}
     for pod in {record.pod_class.index: record.pod for record in created.pods}.values():
         if pod.metadata.creation_timestamp or pod.spec.scheduling_gates:

@@ -64,7 +64,8 @@ def simulated_evictions(settled: SettledCluster) -> Iterator[Finding]:
     """Check the pods that a drain or a failure displaced."""
     from kschedctl.whatif.changes.changes import DrainNodes
 
-    result, api_state = settled.result, settled.result.api_state
+    result = settled.result
+    api_state = settled.result.api_state
     displaced = [task.pod for task in result.tasks if task.running_on and task.origin is PodOrigin.DISPLACED]
     yield from _unknown_controllers(displaced)
     has_drain = any(isinstance(change, DrainNodes) for change in result.spec.changes)

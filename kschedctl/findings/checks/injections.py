@@ -37,14 +37,16 @@ _NEXT_STEP = "Ask the API server with --server-dry-run, which shows whether the 
 @runs_on(CreatedPods)
 def possible_injections(created: CreatedPods) -> Iterator[Finding]:
     """Name each webhook that receives a new pod and whose container, seen on another pod, would not be accepted."""
-    session, store = created.session, created.session.cluster.objects
+    session = created.session
+    store = created.session.cluster.objects
     if not (created.pods and store.all(MutatingWebhookConfiguration)):
         return
     from kschedctl.scheduler.cache.mutation.workload_sample import selecting_webhooks
 
     counts = Counter(record.pod_class.index for record in created.pods)
     for record in {record.pod_class.index: record for record in created.pods}.values():
-        pod, source = record.pod, record.pod.source
+        pod = record.pod
+        source = record.pod.source
         if source is None or pod.metadata.creation_timestamp or dry_run_of(source.spec):
             continue
         webhooks = {configuration for configuration, _ in selecting_webhooks(store, pod.namespace, pod.labels)}
@@ -87,7 +89,8 @@ def _without_images(template: PodTemplateSpec) -> PodTemplateSpec:
 
 def _obstacle(session: Session, pod: AdmittedPod, source: Pod, injection: Injection, count: int) -> str:
     """Say what would stop `count` such pods if they had the container, or return ""."""
-    container, spec = injection.container, source.spec
+    container = injection.container
+    spec = source.spec
     if container in injection.pod.spec.init_containers:
         spec = replace(spec, init_containers=(*spec.init_containers, container))
     else:
@@ -105,7 +108,9 @@ def _obstacle(session: Session, pod: AdmittedPod, source: Pod, injection: Inject
             extra = (pod_usage(entry, injected.spec) - pod_usage(entry, pod.spec)).nano
             if extra > 0 and used[entry].nano + extra * count > parse_quantity(hard).nano:
                 return f"they exceed {entry} of ResourceQuota {quota.name}"
-    state, before, after = session.cluster, pod_requests(pod.spec), pod_requests(injected.spec)
+    state = session.cluster
+    before = pod_requests(pod.spec)
+    after = pod_requests(injected.spec)
     for resource in (CPU, MEMORY):
         extra_amount = after.get(resource, ZERO) - before.get(resource, ZERO)
         if extra := extra_amount.nano // (10**6 if resource == CPU else 10**9):

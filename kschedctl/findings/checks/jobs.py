@@ -63,7 +63,8 @@ def preempted_jobs(single_pod: SinglePod) -> Iterator[Finding]:
 @runs_on(Disruptions)
 def disrupted_jobs(disruptions: Disruptions) -> Iterator[Finding]:
     """Check the pods that each Job loses in the simulation and then in its worst failure or drain."""
-    result, survival = disruptions.result, disruptions.survival
+    result = disruptions.result
+    survival = disruptions.survival
     cluster = result.session.cluster
     displaced_by_node: dict[str, list[AdmittedPod]] = {}
     displaced_by_zone: dict[str, list[AdmittedPod]] = {}

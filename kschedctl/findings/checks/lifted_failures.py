@@ -98,7 +98,8 @@ def _is_security_level_lowered(message: str, name: str, session: Session) -> boo
     match = re.search(r'violates PodSecurity "(\w+):[^"]*": (.*)', message)
     if match is None or (namespace := session.cluster.objects.find(Namespace, name)) is None:
         return False
-    level, controls = namespace.metadata.labels.get(ENFORCE_LABEL), re.sub(r" \([^()]*\)", "", match[2]).split(", ")
+    level = namespace.metadata.labels.get(ENFORCE_LABEL)
+    controls = re.sub(r" \([^()]*\)", "", match[2]).split(", ")
     return level == "privileged" or (
         (match[1], level) == ("restricted", "baseline")
         and _RESTRICTED_CONTROLS.issuperset(controls)

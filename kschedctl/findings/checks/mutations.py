@@ -68,7 +68,8 @@ def applied_mutators(manifests: AppliedObjects) -> Iterator[Finding]:
     release = manifests.release
     for document in release.raw_input.documents if release.raw_input else ():
         manifest = Field("", document.data)
-        row, spec = podless_kind(manifest["apiVersion"].text, manifest["kind"].text), manifest["spec"]
+        row = podless_kind(manifest["apiVersion"].text, manifest["kind"].text)
+        spec = manifest["spec"]
         key = row and row.mutation_key
         mutates = key and any(rule[key].value for rule in (spec, *spec["rules"].items))
         generators = repr([rule[row.generation_key].value for rule in spec["rules"].items]) if row else ""
@@ -99,7 +100,8 @@ def _loaded_vpa_updates(cluster: ClusterInput) -> list[Finding]:
 
 
 def _vpa_updates(session: Session) -> list[Finding]:
-    cluster, mutator = session.cluster, session.mutator
+    cluster = session.cluster
+    mutator = session.mutator
     if mutator is None or not cluster.objects.all(VerticalPodAutoscaler):
         return []
     pods = cluster.pods

@@ -111,7 +111,8 @@ def autoscalers_of_simulation(settled_cluster: SettledCluster) -> Iterator[Findi
 @runs_on(SettledCluster)
 def disruptions_by_new_settings(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Report the running nodes that an autoscaler disrupts once the release has changed its settings."""
-    spec, cluster = settled_cluster.result.spec, settled_cluster.cluster
+    spec = settled_cluster.result.spec
+    cluster = settled_cluster.cluster
     if not any(
         isinstance(obj, NodePool | Ec2NodeClass) or (type(obj) is Deployment and obj.kschedctl_autoscaler is not None)
         for obj in (*spec.manifests, *spec.pruned)
@@ -154,7 +155,8 @@ def autoscalers_of_disruptions(disruptions: Disruptions) -> Iterator[Finding]:
 
 def _missing_node_pools(session: Session, gaps: Gaps) -> Iterator[Finding]:
     """Report an input that has Karpenter's nodes but not its NodePools."""
-    cluster, gap = session.cluster, gaps.get(NodePool)
+    cluster = session.cluster
+    gap = gaps.get(NodePool)
     if gap is not None and (gap.text or gap.reason == "OtherVersion"):
         cause = f"its NodePools were not read: {gap.text or gap.detail or 'only karpenter.sh/v1 is supported'}"
     elif cluster.objects.all(NodePool) or not any(NODE_POOL in node.metadata.labels for node in cluster.nodes.objects):

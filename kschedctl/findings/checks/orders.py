@@ -61,7 +61,8 @@ def disagreeing_repeats(repeats: RepeatedQuestion) -> Iterator[Finding]:
         yield FAIL_MODE_ASSUMED.finding(f"if the failed nodes stay unreachable, {repeats.problem_if_unreachable}")
     if (comparison := repeats.comparison) is None:
         return
-    total, failure = len(comparison.orders), comparison.failure
+    total = len(comparison.orders)
+    failure = comparison.failure
     open_classes = list(failure.result.api_state.immediate_volumes.open_classes) if failure.result else []
     subject = f"{comparison.question.title} succeeds" if comparison.question.title else "fits"
     sentences = [

@@ -24,7 +24,8 @@ RECENTLY_PREEMPTED = register(
 @runs_on(SinglePod)
 def past_preemptions(single_pod: SinglePod) -> Iterator[Finding]:
     """Report the latest preemption of a pod's workload, with the preemptor and both priorities."""
-    cluster, decision = single_pod.cluster, single_pod.decision
+    cluster = single_pod.cluster
+    decision = single_pod.decision
     if decision is None or not cluster.cached(_has_preemptions):
         return
     # Few inputs have a preemption.

@@ -47,14 +47,17 @@ LOAD_BALANCER_PORT = register(
 @runs_on(CreatedPods)
 def serverless_pods(created: CreatedPods) -> Iterator[Finding]:
     """Report the pods that get their own node, but use what such a node lacks."""
-    row, cluster, reported = EKS_FARGATE, created.session.cluster, set[tuple[WorkloadKey, bool]]()
+    row = EKS_FARGATE
+    cluster = created.session.cluster
+    reported = set[tuple[WorkloadKey, bool]]()
     if row.scheduler in created.session.scheduler_names:
         return
     manifest_by_key = {workload_key(obj): obj for obj in created.manifests}
     for record in created.pods:
         if (pod := record.pod).spec.scheduler_name != row.scheduler and not is_pinned_to_fargate(pod):
             continue
-        workload, drivers = root_owner(pod, cluster.objects), _storage_drivers(pod, cluster.objects)
+        workload = root_owner(pod, cluster.objects)
+        drivers = _storage_drivers(pod, cluster.objects)
         manifest = manifest_by_key.get(workload, pod.source)
         features = [
             *unmet_needs(pod),

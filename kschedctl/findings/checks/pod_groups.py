@@ -75,7 +75,8 @@ GROUPS_NOT_EVALUATED = register(
 @runs_on(ClusterInput)
 def inferred_gates(cluster: ClusterInput) -> Iterator[Finding]:
     """Report each feature gate that was inferred from the objects."""
-    evidence_by_gate, gates = cluster.inferred_gates, cluster.scheduler.gates
+    evidence_by_gate = cluster.inferred_gates
+    gates = cluster.scheduler.gates
     for gate_name, evidence in evidence_by_gate.items():
         yield GATE_SHOWN.finding(
             f"feature gate {gate_name} is assumed to be enabled: {evidence}, which the API server drops without it"
@@ -138,7 +139,8 @@ def ignored_group(pods: Iterable[Pod | AdmittedPod], gates: FeatureGates) -> Fin
     if _GROUPS not in gates:
         finding_message = f"{groups_title} is ignored: Kubernetes {gates.version} does not support pod groups"
         return GROUPS_UNKNOWN.finding(finding_message)
-    unknown_field, known_field = "schedulingGroup", "workloadRef"
+    unknown_field = "schedulingGroup"
+    known_field = "workloadRef"
     if gates.version.facts.group_cycle is not GroupCycle.NONE:
         unknown_field, known_field = known_field, unknown_field
     if all(_group_field_name(pod) == unknown_field for pod in pods_in_groups):

@@ -84,7 +84,8 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
 @runs_on(CreatedPods)
 def node_pressure(created: CreatedPods) -> Iterator[Finding]:
     """Follow the eviction manager's Admit, which ignores tolerations. DaemonSet pods tolerate these taints."""
-    cluster, names_by_workload = created.session.cluster, dict[WorkloadKey, set[str]]()
+    cluster = created.session.cluster
+    names_by_workload = dict[WorkloadKey, set[str]]()
     nodes = enumerate(cluster.nodes.objects)
     names = {row: node.name for row, node in nodes if any(taint.key in _PRESSURE_TAINTS for taint in node.spec.taints)}
     for record in (each for each in created.pods if each.priority < _CRITICAL_PRIORITY) if names else ():
@@ -99,7 +100,8 @@ def node_pressure(created: CreatedPods) -> Iterator[Finding]:
 @runs_on(CreatedPods)
 def unready_nodes(created: CreatedPods) -> Iterator[Finding]:
     """Report nodes that are not ready and lack the taint that says so. The scheduler reads only the taint."""
-    cluster, is_placed = created.session.cluster, created.simulator is not None
+    cluster = created.session.cluster
+    is_placed = created.simulator is not None
     for row, node in enumerate(cluster.nodes.objects):
         is_unready = any(each.type == "Ready" and each.status != "True" for each in node.status.conditions)
         pods = created.pods if is_unready and not (node.is_down or node.spec.unschedulable) else ()

@@ -143,8 +143,10 @@ def manifests_under_later_kueue(applied: AppliedObjects) -> Iterator[Finding]:
 @runs_on(SettledCluster)
 def workloads_left_waiting(settled: SettledCluster) -> Iterator[Finding]:
     """Report the Workloads that wait without pods, which no list of pending pods shows."""
-    result, spec = settled.result, settled.result.spec
-    world, admission = result.api_state, admission_of(result.simulator.controllers)
+    result = settled.result
+    spec = settled.result.spec
+    world = result.api_state
+    admission = admission_of(result.simulator.controllers)
     is_unchanged = not (spec.manifests or spec.changes or spec.pruned)
     if settled.is_preparation or spec.ignore_pending or not KueueController.is_needed(world):
         return
@@ -158,7 +160,8 @@ def workloads_left_waiting(settled: SettledCluster) -> Iterator[Finding]:
     admission = admission or try_admission(result.session)
     waiting: dict[bool, dict[WorkloadKey, BlockReason]] = {True: {}, False: {}}
     for workload in admission.manager.workloads.values():
-        key, code = owner_key(workload.source), workload.waiting.code
+        key = owner_key(workload.source)
+        code = workload.waiting.code
         if key.kind in ("Pod", "Workload") or world.descendant_pods(key) or not workload.source.spec.active:
             continue
         if reason := admission.hold_reason(workload):
@@ -185,7 +188,8 @@ def _is_running(job: QueuedJob) -> bool:
 def _missing_kinds(created: CreatedPods, jobs: Sequence[QueuedJob]) -> Iterator[Finding]:
     if not jobs:
         return
-    cluster, objects = created.cluster, created.session.cluster.objects
+    cluster = created.cluster
+    objects = created.session.cluster.objects
     missing = [kind for kind in QUEUE_KINDS if not objects.has_any(kind)]
     keys = list(dict.fromkeys(job.display_key for job in jobs))
     is_unknown = any(LocalQueue in kinds for kinds in (cluster.absent, cluster.gaps, cluster.unstored))
@@ -211,7 +215,8 @@ def admission_findings(
 
     keys_by_feature: dict[str, list[WorkloadKey]] = {}
     for workload in workloads:
-        key, status = owner_key(workload.source), recorded_status(workload.source)
+        key = owner_key(workload.source)
+        status = recorded_status(workload.source)
         suffix = f"; its Workload records: {status}" if status else ""
         for feature in (own_features := list(features.of(workload))):
             keys_by_feature.setdefault(f"{feature} is not simulated{suffix}", []).append(key)

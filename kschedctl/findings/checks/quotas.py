@@ -64,7 +64,8 @@ def _rejection(quota: ResourceQuota, new_pods: list[PodRecord], cluster: Cluster
                 next_step=_SET_FIELDS_STEP,
                 settings=quota_settings(quota, missing, pod.spec, are_unset=True),
             )
-    new_pod_ids, node_row_by_pod = {pod_record.id for pod_record in new_pods}, cluster.pods.node
+    new_pod_ids = {pod_record.id for pod_record in new_pods}
+    node_row_by_pod = cluster.pods.node
     known_pods: list[AdmittedPod] = []
     existing_pods: list[AdmittedPod] = []
     for pod_record in cluster.pods.records:
@@ -72,7 +73,8 @@ def _rejection(quota: ResourceQuota, new_pods: list[PodRecord], cluster: Cluster
             known_pods.append(pod_record.pod)
             if node_row_by_pod[pod_record.id] >= 0 or pod_record.pod.metadata.creation_timestamp:
                 existing_pods.append(pod_record.pod)
-    usage_outside, existing_usage = usage_outside_input(quota, known_pods), total_usage(quota, existing_pods)
+    usage_outside = usage_outside_input(quota, known_pods)
+    existing_usage = total_usage(quota, existing_pods)
     used = {name: existing_usage[name] + usage_outside[name] for name in existing_usage}
     shortfall = first_exceeded_entry(quota, used, total_usage(quota, charged_pods))
     if shortfall is None:

@@ -146,7 +146,8 @@ def _is_sign_of_failure(obj: TopLevel) -> bool:
 @runs_on(SinglePod)
 def failures_of_pod(single_pod: SinglePod) -> Iterator[Finding]:
     """Check a pod that gets a node, at once or by preemption."""
-    decision, session = single_pod.decision, single_pod.cluster.session
+    decision = single_pod.decision
+    session = single_pod.cluster.session
     if decision is None or single_pod.is_resize or not _may_have_failures(session):
         return
     nodes = [decision.node_names[row] for row in decision.ties] or [*filter(None, [decision.selected_node])]
@@ -200,7 +201,8 @@ def failures_of_copies(created: CreatedPods) -> Iterator[Finding]:
     """Check counted copies and the replacements in trials, which may use any eligible node."""
     if created.simulator is not None or not _may_have_failures(created.cluster.session):
         return
-    state, contradictions = created.session.cluster, _contradictions(created.cluster.session)
+    state = created.session.cluster
+    contradictions = _contradictions(created.cluster.session)
     pods = {pod.pod_class.index: pod for pod in created.pods if created.is_trial or state.pods.node[pod.id] >= 0}
     rows = [state.nodes.row_of[name] for name in contradictions.node_names if name in state.nodes.row_of]
     nodes = [node for row in rows if not (node := state.nodes.objects[row]).spec.unschedulable]
@@ -212,7 +214,8 @@ def failures_of_copies(created: CreatedPods) -> Iterator[Finding]:
 def failures_of_scale_up(autoscaling: NodeAutoscaling) -> Iterator[Finding]:
     """Check the pools that get new nodes."""
     if autoscaling.outcome is not None and _may_have_failures(autoscaling.session):
-        session, nodes = autoscaling.session, autoscaling.outcome.scale_up.nodes
+        session = autoscaling.session
+        nodes = autoscaling.outcome.scale_up.nodes
         yield from _pool_findings(session, nodes, session, counted=autoscaling.counted)
 
 
@@ -257,7 +260,8 @@ def _pod_findings(
 
     if not (contradictions := _contradictions(cluster.session)):
         return
-    store, reported = contradictions.records.store, set[object]()
+    store = contradictions.records.store
+    reported = set[object]()
     bindings: dict[str, list[tuple[Contradiction, WorkloadKey]]] = {}
     updated_workloads = {
         workload_key(manifest)
@@ -306,7 +310,8 @@ def _binding_findings(
     """Report a webhook that fails bindings once, unless the change takes it out of their way."""
     record = failures[0][0].record
     is_unreachable = "failed calling webhook" in record.message
-    old_webhook, (owner, webhook) = find_webhook(before, name)[1], find_webhook(after, name)
+    old_webhook = find_webhook(before, name)[1]
+    owner, webhook = find_webhook(after, name)
     failures = [each for each in failures if not is_webhook_lifted(record.message, each[1].namespace, before, after)]
     if not failures:
         return
@@ -321,7 +326,8 @@ def _binding_findings(
         and (not manifests or (workload.namespace, workload.name) in released)
     ]
     title = f"webhook {name}" + (f" of {owner.kind} {owner.name}" if owner else "")
-    problem, step = "denies the binding", f"Change what {title} objects to, or exclude these pods from it"
+    problem = "denies the binding"
+    step = f"Change what {title} objects to, or exclude these pods from it"
     if is_unreachable:
         backend = f"Service {service.namespace}/{service.name}" if service else "the webhook"
         problem = "cannot be called and has failurePolicy: Fail"
@@ -377,7 +383,8 @@ def _is_about_old_template(contradiction: Contradiction, cluster: ClusterInput) 
 
 
 def _finding(check: CheckResult, contradiction: Contradiction, weight: Weight | None = None) -> Finding:
-    record, scope = contradiction.record, contradiction.scope
+    record = contradiction.record
+    scope = contradiction.scope
     clause = {
         "Pool": f"pool {scope.name} may get no new node",
         "Node": f"pods may not start on node {scope.name}",

@@ -94,17 +94,20 @@ def _configuration(request: AdmissionRequest) -> dict[str, str]:
 @runs_on(SettledCluster)
 def pruned_references(settled: SettledCluster) -> Iterator[Finding]:
     """Check that the workloads which stay can still replace their pods after pruning."""
-    release, api_state = settled.release, settled.result.api_state
+    release = settled.release
+    api_state = settled.result.api_state
     if release is None or release.base_objects is None:
         return iter(())
     suppliers = settled.cluster.session.admission_inputs.with_release(release).cached(Suppliers)
     pruned = {(namespace or release.namespace, stored_form(name)): name for namespace, name in suppliers.pruned}
     for obj in settled.result.spec.pruned:
-        (namespace, name), kind = object_key(obj), type(obj)
+        namespace, name = object_key(obj)
+        kind = type(obj)
         is_deleted = api_state.original.find(kind, name, namespace) and not api_state.find(kind, name, namespace)
         if is_deleted and isinstance(obj, PersistentVolumeClaim | PriorityClass | RuntimeClass):
             pruned[namespace, f"{obj.kind}/{name}"] = f"{obj.kind}/{name}"
-    applied, failing = set(map(workload_key, release.objects)), {pod.workload for pod in settled.result.unscheduled}
+    applied = set(map(workload_key, release.objects))
+    failing = {pod.workload for pod in settled.result.unscheduled}
     missing = []
     for obj in (obj for obj in (api_state.objects if pruned else ()) if isinstance(obj, WORKLOAD_TYPES)):
         key = workload_key(obj)
@@ -121,7 +124,8 @@ def pruned_references(settled: SettledCluster) -> Iterator[Finding]:
 
 def _references(workload: Workload) -> dict[tuple[str, str], str]:
     """Return the namespace and stored name of each object that a workload's pods need, with the pod's field."""
-    template, namespace = pod_template(workload), workload.namespace
+    template = pod_template(workload)
+    namespace = workload.namespace
     references = {
         ("", f"PriorityClass/{template.spec.priority_class_name}"): "/spec/priorityClassName",
         ("", f"RuntimeClass/{template.spec.runtime_class_name}"): "/spec/runtimeClassName",

@@ -92,10 +92,12 @@ def _temporary_replicas(result: SimulationResult, evicted_pods: Callable[[], Ite
     from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
     from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 
-    api_state, floors = result.api_state, {}
+    api_state = result.api_state
+    floors = {}
     has_changes = result.spec.manifests or result.spec.changes
     for key, bounds in replica_bounds_by_workload(api_state).items() if has_changes else ():
-        workload, before = api_state.ownership.workload(key), api_state.original.ownership.workload(key)
+        workload = api_state.ownership.workload(key)
+        before = api_state.original.ownership.workload(key)
         # Under the same load, the autoscaler returns to the count from before.
         floor = bounds.clamp(max(1, (before and replica_count(before)) or 0))
         if workload and bounds.scales_in and floor < (replicas := replica_count(workload) or 0) and not bounds.paused:
@@ -119,7 +121,10 @@ def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
     It counts if the additional pods would be pending in the simulation. Without one, the verdict is about a single
     pod or the free capacity, and does not depend on the replica count.
     """
-    cluster, pods, manifests, simulator = (created.session.cluster, created.pods, created.manifests, created.simulator)
+    cluster = created.session.cluster
+    pods = created.pods
+    manifests = created.manifests
+    simulator = created.simulator
     namespaces = {obj.namespace for obj in cluster.objects.all(ScaledObject).values() if obj.spec.fallback}
     if not namespaces:
         return

@@ -37,7 +37,8 @@ def ignored_resizes(created: CreatedPods) -> Iterator[Finding]:
 
 
 def _preempting_pods(cluster: ClusterInput) -> list[str]:
-    session, cluster_state = cluster.session, cluster.session.cluster
+    session = cluster.session
+    cluster_state = cluster.session.cluster
     with cluster_state.fork():
         bound_pods = (pod for pod in session.deferred_resizes if cluster_state.pods.node[pod.id] >= 0)
         return [

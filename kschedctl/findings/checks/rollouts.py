@@ -73,7 +73,8 @@ def quota_held_by_old_pods(settled_cluster: SettledCluster) -> Iterator[Finding]
     The simulation lets old pods terminate between steps, so it does not reach this peak.
     """
     result = settled_cluster.result
-    api_state, session = result.api_state, result.session
+    api_state = result.api_state
+    session = result.session
     for rollout in result.rollouts:
         key = rollout.workload
         if rollout.stuck or not session.quotas.quotas_in(key.namespace):

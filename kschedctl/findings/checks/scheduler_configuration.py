@@ -134,7 +134,8 @@ def scheduler_names(created: CreatedPods) -> Iterator[Finding]:
 
 
 def _default_scheduler_verdict(pod_record: PodRecord, session: Session) -> str:
-    cluster, configuration = session.cluster, session.scheduler.configuration
+    cluster = session.cluster
+    configuration = session.scheduler.configuration
     defaults = load_configuration(None, configuration.version, configuration.gates, configuration.registry)
     undo_mark = cluster.mark()
     try:

@@ -58,7 +58,8 @@ def unrendered_bundles(manifests: AppliedObjects) -> Iterator[Finding]:
         elif not rendered_objects.include(bundle):
             bundles_by_kind[row.kind].append(bundle)
     for bundles in bundles_by_kind.values():
-        first, keys = bundles[0], [bundle.key for bundle in bundles]
+        first = bundles[0]
+        keys = [bundle.key for bundle in bundles]
         command = first.text(first.row.commands, quote=shlex.quote)
         yield NOT_RENDERED.finding(
             f"pods of {format_names(list(map(str, keys)))} are not counted; "
@@ -87,7 +88,9 @@ def _renderer_findings(bundle: _Bundle, annotations: Mapping[str, Any]) -> Itera
 
 class _Bundle:
     def __init__(self, row: BundleKind, skipped: SkippedObject) -> None:
-        self.row, self.skipped, self._fields = row, skipped, dict(skipped.data)
+        self.row = row
+        self.skipped = skipped
+        self._fields = dict(skipped.data)
         self._fields |= {"release": self.text(row.release_names), "namespace": self.text(row.namespaces)}
         self.namespace = self._fields["namespace"]
         self.key = WorkloadKey(row.kind, self.text(["{metadata[namespace]}"]), self.text(["{metadata[name]}"]))

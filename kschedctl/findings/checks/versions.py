@@ -40,7 +40,8 @@ VERSION_ASSUMED = register(
 @runs_on(ClusterInput)
 def simulated_version(cluster: ClusterInput) -> Iterator[Finding]:
     """Compare the simulated version with what the input says."""
-    scheduler_version, kubelet_version = cluster.scheduler.version, cluster.kubelet_version
+    scheduler_version = cluster.scheduler.version
+    kubelet_version = cluster.kubelet_version
     for version in (header.kubernetes_version for header in cluster.headers):
         if is_version(version) and not scheduler_version.matches_cluster_version(parse_version(version)):
             yield OTHER_VERSION.finding(f"the cluster runs {version}; this result is for {scheduler_version}")

@@ -70,7 +70,8 @@ def claims_without_scheduler(created: CreatedPods) -> Iterator[Finding]:
     finding_by_claim: dict[tuple[str, str], Finding] = {}
     for pod_record in created.pods:
         if claim := claim_awaiting_scheduler(created.session.cluster, pod_record):
-            source_pod, simulator = pod_record.pod.source, created.simulator
+            source_pod = pod_record.pod.source
+            simulator = created.simulator
             workloads = [simulator.api_state.workload_of(source_pod)] if simulator and source_pod else []
             finding_by_claim.setdefault((pod_record.namespace, claim), _never_bound(pod_record, claim, workloads))
     yield from finding_by_claim.values()
@@ -187,8 +188,10 @@ def volumes_of_unreachable_nodes(disruptions: Disruptions) -> Iterator[Finding]:
 
     if not disruptions.survival.is_required or disruptions.survival.mode is not FailMode.UNREACHABLE:
         return
-    cluster_state, api_state = disruptions.result.session.cluster, disruptions.result.api_state
-    claim_users, claim_by_pod = ClaimUsers(cluster_state), dict[str, WorkloadKey]()
+    cluster_state = disruptions.result.session.cluster
+    api_state = disruptions.result.api_state
+    claim_users = ClaimUsers(cluster_state)
+    claim_by_pod = dict[str, WorkloadKey]()
     for record in disruptions.displaced:
         if (
             record.pod_class.controller is not None
@@ -215,7 +218,8 @@ def exceeded_attach_limits(settled_cluster: SettledCluster) -> Iterator[Finding]
     """
     if settled_cluster.further.new_nodes and not settled_cluster.is_preparation:
         return  # `attach_limits` covers the nodes that a search added
-    api_state, cluster = settled_cluster.result.api_state, settled_cluster.result.session.cluster
+    api_state = settled_cluster.result.api_state
+    cluster = settled_cluster.result.session.cluster
     limits: dict[str, int] = {}
     for csi_node in api_state.loaded.all(CsiNode):
         for driver in csi_node.spec.drivers:
@@ -224,7 +228,8 @@ def exceeded_attach_limits(settled_cluster: SettledCluster) -> Iterator[Finding]
     for node in api_state.all(Node) if limits else ():
         if api_state.loaded.find(Node, node.name) or api_state.find(CsiNode, node.name):
             continue
-        row, catalog = cluster.row_of(node.name), ClusterStorage.of(cluster).catalog
+        row = cluster.row_of(node.name)
+        catalog = ClusterStorage.of(cluster).catalog
         driver_by_volume: dict[str, str] = {}
         for pod_id in () if row is None else cluster.usage.pods[row]:
             with suppress(AttachmentError):

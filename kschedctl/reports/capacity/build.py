@@ -33,7 +33,8 @@ def capacity_report(
     """
     fill_result = capacity_result.fill_result
     blocking_source = None if fill_result.blocking_supply is None else request.wanted[fill_result.blocking_supply]
-    before, after = capacity_result.utilization_before, capacity_result.utilization_after
+    before = capacity_result.utilization_before
+    after = capacity_result.utilization_after
     node_capacities = node_capacities_before_after(before, after, capacity_result.session.cluster)
     return Capacity(
         scheduler=header.scheduler,

@@ -74,7 +74,8 @@ def _overlap(setting: Setting, other: Setting) -> bool:
 
 def _corrected_settings(fixes: Sequence[FixReport]) -> dict[NamedObject, list[Setting]]:
     """Return what has changed about each workload, and then what its first fix corrects."""
-    changed, corrected = dict[NamedObject, list[Setting]](), dict[NamedObject, list[Setting]]()
+    changed = dict[NamedObject, list[Setting]]()
+    corrected = dict[NamedObject, list[Setting]]()
     for fix in fixes:
         for each in fix.corrects:
             if each.setting.before is not None:

@@ -140,7 +140,8 @@ def _steps(problem: Problem, fixes: Sequence[FixReport]) -> list[tuple[str, str]
 
 def _group_facts(report: Check, risks: Sequence[WorkloadRisk], *, is_brief: bool = False) -> list[Fact]:
     """Return the worst risk of a cause, the other workloads that it hits, the cause and its fix."""
-    (worst, *others), group = sentences.worst_by_workload(risks), report.groups[risks[0].group]
+    worst, *others = sentences.worst_by_workload(risks)
+    group = report.groups[risks[0].group]
     lines = [sentences.risk_text(worst)]
     for same in grouped(others, lambda risk: risk.effect):
         effect = "" if same[0].effect is worst.effect else f", {sentences.EFFECT_LABELS[same[0].effect]}"
@@ -176,7 +177,8 @@ def _matrix(report: Check, workloads: Sequence[NamedObject]) -> HeatMap:
     """Show every workload's worst risk in each event, with all of them and their causes behind the cell."""
     risks = {(own[0].workload, own[0].event): own for own in grouped(report.risks, lambda r: (r.workload, r.event))}
     cells = [[_cell(risks.get((each, event), ())) for event in report.events] for each in workloads]
-    titles, events = list(map(workload_title, workloads)), [sentences.EVENT_LABELS[each] for each in report.events]
+    titles = list(map(workload_title, workloads))
+    events = [sentences.EVENT_LABELS[each] for each in report.events]
     note = "Open a cell to see its causes. A dash means that no risk was found."
     return HeatMap("Risks by workload", "workload", "event", titles, events, cells, UNLIMITED, [note])
 
@@ -184,7 +186,8 @@ def _matrix(report: Check, workloads: Sequence[NamedObject]) -> HeatMap:
 def _cell(risks: Sequence[WorkloadRisk]) -> HeatCell:
     if not risks:
         return HeatCell(0, "–", Tone.PLAIN)
-    worst, details = risks[0], [f"{sentences.risk_text(risk)}: {risk.cause.text}" for risk in risks]
+    worst = risks[0]
+    details = [f"{sentences.risk_text(risk)}: {risk.cause.text}" for risk in risks]
     if not worst.is_open:
         return HeatCell(0, sentences.status(worst), Tone.PLAIN, details)
     tone = Tone.NO if worst.effect.rank <= RiskEffect.DOWN.rank else Tone.MIXED

@@ -13,7 +13,8 @@ def build_charts(report: SideBySide) -> list[Chart]:
     """Chart the scheduled pods per side, and the nodes that gain or lose pods."""
     bars = [(side.label, [side.placed, side.wanted - side.placed]) for side in report.sides]
     charts: list[Chart] = [StackedBars("Pods by side", ["scheduled", "not scheduled"], bars, [Tone.YES, Tone.NO])]
-    gains, losses = _changes_by_node(report, 1, "gains"), _changes_by_node(report, 0, "loses")
+    gains = _changes_by_node(report, 1, "gains")
+    losses = _changes_by_node(report, 0, "loses")
     change_groups = [
         ("gains pods", True, {node: text for node, text in gains.items() if node not in losses}),
         ("gains and loses", True, {node: f"{text}; {losses[node]}" for node, text in gains.items() if node in losses}),

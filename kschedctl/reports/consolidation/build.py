@@ -41,7 +41,8 @@ def consolidation_report(
     scale_down: Sequence[ScaleDownReport] = (),
 ) -> Consolidation:
     """Build the report. `catalog_path` is the catalog file, if any, and `has_prices` says whether it has prices."""
-    simulation, final_utilization = consolidation.simulation, consolidation.utilization_after
+    simulation = consolidation.simulation
+    final_utilization = consolidation.utilization_after
     moved_pod_names = [entry.pod.full_name for removal in consolidation.removals for entry in removal.evicted_pods]
     cumulative_savings = accumulate(removal.price for removal in consolidation.removals)
     node_capacities = node_capacities_before_after(
@@ -129,7 +130,8 @@ def _kept_node_groups(consolidation: ConsolidationResult) -> list[StayingNodes]:
 def filter_reasons_by_node(decision: Decision) -> dict[str, tuple[str, ...]]:
     """Inspect a decision for `consolidation_report`. There is one per kept node, so a full explanation is too slow."""
     node_names = decision.node_names
-    reasons_by_row, shared_reasons = {}, dict[tuple[str, ...], tuple[str, ...]]()
+    reasons_by_row = {}
+    shared_reasons = dict[tuple[str, ...], tuple[str, ...]]()
     for rejection in group_node_rejections(decision):
         reasons = tuple(_filter_reasons(rejection.failures))
         reasons_by_row.update(dict.fromkeys(rejection.rows, shared_reasons.setdefault(reasons, reasons)))

@@ -45,7 +45,8 @@ def drain_report(
     after_removal: Sequence[PendingUntilNodeRemoval] = (),
 ) -> Drain:
     """Build the report. Failures must have been inspected with an `Inspector`."""
-    before, after = drain_result.utilization_before, drain_result.utilization_after
+    before = drain_result.utilization_before
+    after = drain_result.utilization_after
     node_capacities = node_capacities_before_after(before, after, drain_result.session.cluster)
     deadlocks = []
     other_reasons = stuck_reasons(drain_result.stuck_rollouts)

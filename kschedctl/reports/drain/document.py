@@ -142,7 +142,8 @@ def _pods_table(report: Drain) -> Table:
 
 
 def _pod_row(other_scheduler_pod_names: frozenset[str], pod: DrainedPod) -> Row:
-    pdbs_text, destination = (", ".join(pod.waited_for), sentences.destination_text(pod, other_scheduler_pod_names))
+    pdbs_text = ", ".join(pod.waited_for)
+    destination = sentences.destination_text(pod, other_scheduler_pod_names)
     delay_text = f", delayed by PDB {pdbs_text}" if pdbs_text else ""
     narrow_lines = [f"{pod.full_name} in wave {pod.wave}{delay_text}", f"  from {pod.node}", f"  to   {destination}"]
     return Row([pod.wave or 0, pod.full_name, pod.node, destination, pdbs_text], told=narrow_lines)

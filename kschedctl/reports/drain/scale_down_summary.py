@@ -73,9 +73,11 @@ def scale_down_causes(reports: Sequence[ScaleDownReport]) -> Iterator[tuple[str,
     managed = _managed(reports)
     removable = [report for report in managed if _is_removable(report)]
     yield from _removable_causes(removable)
-    groups, steps = _blockers_by_text(managed), []
+    groups = _blockers_by_text(managed)
+    steps = []
     for text, members in list(groups.items())[:_MAX_ROWS]:
-        nodes, blocker = list(dict.fromkeys(node for node, _ in members)), members[0][1]
+        nodes = list(dict.fromkeys(node for node, _ in members))
+        blocker = members[0][1]
         owners = format_names(list(dict.fromkeys(owner for _, each in members for owner in each.workloads)), 2)
         yield CAUSE_LABEL, f"{_nodes_text(nodes)} stay{'s' * (len(nodes) == 1)}: {text}{owners and f' ({owners})'}"
         if blocker.next_step and not _has_step(blocker):

@@ -79,7 +79,8 @@ def _count_phrases(*counts: tuple[int, str, str]) -> list[str]:
 
 def _outcome_after_emptying(report: Drain) -> list[str]:
     """Describe the pods without a node, if they only wait for the nodes' deletion or for another scheduler."""
-    waiting_count, other_count = len(report.waits_for_removal), len(other_scheduler_pods(report.pending))
+    waiting_count = len(report.waits_for_removal)
+    other_count = len(other_scheduler_pods(report.pending))
     has_failure = report.not_created or report.returning or report.refused or report.not_judged
     if has_failure or report.without_node != waiting_count + other_count:
         return []
@@ -108,7 +109,8 @@ class EvictionGroup(Struct, frozen=True):
 def eviction_groups(report: Drain) -> list[EvictionGroup]:
     """Group evictions by wave and workload."""
     evicted_pods = sorted(report.evicted, key=lambda pod: (pod.wave or 0, pod.workload))
-    groups, other_scheduler_pod_names = [], frozenset(other_scheduler_pods(report.pending))
+    groups = []
+    other_scheduler_pod_names = frozenset(other_scheduler_pods(report.pending))
     for (wave, workload), group in groupby(evicted_pods, key=lambda pod: (pod.wave or 0, pod.workload)):
         pods = list(group)
         pdbs = list(dict.fromkeys(pdb_name for pod in pods for pdb_name in pod.waited_for))

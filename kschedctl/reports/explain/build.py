@@ -45,7 +45,9 @@ _MAX_NODES_WITH_CONSUMERS: Final = 8
 
 def compare_with_runner_up(decision: Decision) -> Comparison | None:
     """Compare the selected node with the best node that scores lower, if there is one."""
-    score_phase, selected_row, framework = decision.scores, decision.selected, decision.framework
+    score_phase = decision.scores
+    selected_row = decision.selected
+    framework = decision.framework
     if (
         score_phase is None
         or framework is None
@@ -55,7 +57,8 @@ def compare_with_runner_up(decision: Decision) -> Comparison | None:
     ):
         return None
     node_names = decision.cluster.nodes.names
-    feasible_rows, total_scores = score_phase.feasible.tolist(), score_phase.totals.tolist()
+    feasible_rows = score_phase.feasible.tolist()
+    total_scores = score_phase.totals.tolist()
     selected_position = feasible_rows.index(selected_row)
     lower_positions = [
         position for position, total in enumerate(total_scores) if total < total_scores[selected_position]

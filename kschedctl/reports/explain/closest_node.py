@@ -50,7 +50,8 @@ def _is_resource_shortage(detail: FailureDetail) -> bool:
 
 
 def _relative_shortfall(detail: FailureDetail) -> float:
-    requested, free = detail.needs or 0, detail.free or 0
+    requested = detail.needs or 0
+    free = detail.free or 0
     # No eviction makes the node larger.
     too_large_penalty = 1.0 if detail.total is not None and detail.total < requested else 0.0
     return too_large_penalty + (requested - free) / max(requested, 1)

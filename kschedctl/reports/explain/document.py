@@ -125,7 +125,8 @@ def document(
             group = None
         else:
             printed_groups.append(group)
-    registry, cause = context.registry or IN_TREE, sentences.cause_lines(report)
+    registry = context.registry or IN_TREE
+    cause = sentences.cause_lines(report)
     steps = [] if report.stories else with_root_step(report, pod_steps(report))
     report_document = ReportDocument(
         Headline(_TONES.get(report.outcome, Tone.NO), sentences.verdict(report)),

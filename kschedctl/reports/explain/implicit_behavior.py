@@ -41,7 +41,8 @@ def implicit_behavior_notes(decision: Decision) -> list[str]:
 
 
 def _missing_template_notes(decision: Decision) -> Iterator[str]:
-    pod, find_object = decision.pod.pod, decision.cluster.objects.find
+    pod = decision.pod.pod
+    find_object = decision.cluster.objects.find
     created_claims = {status.name for status in pod.status.resource_claim_statuses}
     for claim in pod.spec.resource_claims:
         template_name = claim.resource_claim_template_name
@@ -57,7 +58,8 @@ def _missing_template_notes(decision: Decision) -> Iterator[str]:
 
 
 def _cordon_notes(decision: Decision) -> Iterator[str]:
-    cluster, node_row = decision.cluster, decision.selected
+    cluster = decision.cluster
+    node_row = decision.selected
     if node_row is not None and node_row < cluster.nodes.count and bool(cluster.nodes.unschedulable[node_row]):
         yield f"{decision.selected_node} is cordoned, but the pod tolerates the cordon"
 
@@ -88,7 +90,9 @@ def _spread_notes(decision: Decision) -> Iterator[str]:
 
 def _attach_limit_notes(decision: Decision) -> Iterator[str]:
     """Note why an attach limit does not stop the pod: the node has no CSINode, or already has the volume."""
-    cluster, node, node_row = decision.cluster, decision.selected_node, decision.selected
+    cluster = decision.cluster
+    node = decision.selected_node
+    node_row = decision.selected
     claims = {claim_use.key for claim_use in claim_uses(decision.pod.pod)}
     if not (claims and node and cluster.objects.all(CsiNode)) or node_row is None:
         return
@@ -115,7 +119,8 @@ def _not_allocatable_notes(decision: Decision) -> Iterator[str]:
             continue
         allocatable = cluster.nodes.allocatable[:, resource_column]
         for node_row in (allocatable < requested_amount).nonzero()[0].tolist():
-            node, node_allocatable = cluster.nodes.objects[node_row], int(allocatable[node_row])
+            node = cluster.nodes.objects[node_row]
+            node_allocatable = int(allocatable[node_row])
             if (quantity := node.status.capacity.get(resource_name)) is None:
                 continue
             capacity = to_resource_units(resource_name, parse_quantity(quantity))

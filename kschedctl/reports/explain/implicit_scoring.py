@@ -56,7 +56,8 @@ def _plugin_args(decision: Decision, plugin: str) -> object:
 def _default_spread_notes(decision: Decision) -> Iterator[str]:
     """Note default topology spread constraints if they affect the scores."""
     plugin_name = PodTopologySpread.spec.name
-    plugin_args, score_column = _plugin_args(decision, plugin_name), _score_column(decision, plugin_name)
+    plugin_args = _plugin_args(decision, plugin_name)
+    score_column = _score_column(decision, plugin_name)
     if (
         decision.pod.pod.spec.topology_spread_constraints
         or not isinstance(plugin_args, PodTopologySpreadArgs)
@@ -113,14 +114,16 @@ def _assumed_request_notes(decision: Decision) -> Iterator[str]:
         next(position for position in np.argsort(-score_phase.totals, kind="stable") if position != selected)
     )
     rows = score_phase.feasible[[selected, runner_up]]
-    usage, allocatable = decision.cluster.usage, decision.cluster.nodes.allocatable
+    usage = decision.cluster.usage
+    allocatable = decision.cluster.nodes.allocatable
     assumed_requests = np.maximum(usage.non_zero - usage.requested[:, _DEFAULTED_RESOURCES], 0)[rows]
     fractions = (assumed_requests / np.maximum(allocatable[rows][:, _DEFAULTED_RESOURCES], 1)).mean(axis=1)
     score_effect = strategy_sign * float(fractions[1] - fractions[0]) * MAX_NODE_SCORE * score_column.weight
     score_lead = int(score_phase.totals[selected] - score_phase.totals[runner_up])
     if 0 < score_lead < score_effect + score_column.weight:  # scores are cut to whole numbers
         fuller_index = int(fractions.argmax())
-        pods, pod_classes = decision.cluster.pods, decision.cluster.pods.classes
+        pods = decision.cluster.pods
+        pod_classes = decision.cluster.pods.classes
         pods_without_requests = []
         for pod in usage.pods[rows[fuller_index]]:
             pod_class = pods.pod_class[pod]
@@ -164,7 +167,8 @@ def _image_locality_notes(decision: Decision) -> Iterator[str]:
 def _unscored_resource_notes(decision: Decision) -> Iterator[str]:
     """Note a scoring strategy that covers none of the pod's requests."""
     plugin_name = NodeResourcesFit.spec.name
-    plugin_args, score_column = _plugin_args(decision, plugin_name), _score_column(decision, plugin_name)
+    plugin_args = _plugin_args(decision, plugin_name)
+    score_column = _score_column(decision, plugin_name)
     if score_column is None or len(score_column.weighted) < 2 or score_column.weighted.any():
         return
     if not isinstance(plugin_args, NodeResourcesFitArgs):

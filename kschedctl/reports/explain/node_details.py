@@ -68,7 +68,8 @@ def build_node_details(decision: Decision, node_name: str, compared_node: str | 
 
 
 def _plugin_scores(decision: Decision, node_row: int, compared_node: str | None) -> list[PluginPoints]:
-    score_phase, framework = decision.scores, decision.framework
+    score_phase = decision.scores
+    framework = decision.framework
     assert score_phase is not None
     assert framework is not None
     feasible_rows = score_phase.feasible.tolist()

@@ -50,7 +50,8 @@ def summarize_node_rejections(decision: Decision) -> list[tuple[list[Failure], I
 
     So nodes that are short of the same resources share a failure, which has the details of the extreme ones.
     """
-    filters, phase = decision.filters, decision.pre_filter_phase
+    filters = decision.filters
+    phase = decision.pre_filter_phase
     if decision.outcome is not Outcome.UNSCHEDULABLE or filters is None or phase is None or decision.examined is None:
         return [(rejection.failures, rejection.rows) for rejection in group_node_rejections(decision)]
     groups = _equal_rows(decision, ignores_amounts=True)
@@ -76,7 +77,9 @@ def _equal_rows(decision: Decision, *, ignores_amounts: bool = False) -> list[In
         is_rejected[decision.feasible] = False
     if decision.extender_result:  # an extender answers for each node
         return list(np.flatnonzero(is_rejected).reshape(-1, 1))
-    filters, phase, examined = decision.filters, decision.pre_filter_phase, decision.examined
+    filters = decision.filters
+    phase = decision.pre_filter_phase
+    examined = decision.examined
     groups = []
     if filters is not None and phase is not None and examined is not None:
         groups = filters.equal_rows(is_rejected & examined, phase.states, ignores_amounts=ignores_amounts)
@@ -86,7 +89,9 @@ def _equal_rows(decision: Decision, *, ignores_amounts: bool = False) -> list[In
 
 def _filter_results(decision: Decision, rows: list[int]) -> tuple[_Details, dict[int, Hashable]]:
     """Return the details of the examined rows among some, and a key for each that is equal for equal results."""
-    filters, phase, examined = decision.filters, decision.pre_filter_phase, decision.examined
+    filters = decision.filters
+    phase = decision.pre_filter_phase
+    examined = decision.examined
     if filters is None or phase is None or examined is None:
         return {}, {}
     is_wanted = np.zeros(len(decision.node_names), bool)

@@ -39,7 +39,8 @@ def is_not_started(pod: AdmittedPod) -> bool:
 
 def not_started_report(pod_record: PodRecord, cluster: ClusterState, claim_users: ClaimUsers) -> NotStarted:
     """Collect what the input shows about why a bound pod has not started."""
-    status, node_row = pod_record.pod.status, int(cluster.pods.node[pod_record.id])
+    status = pod_record.pod.status
+    node_row = int(cluster.pods.node[pod_record.id])
     waiting_containers = [
         WaitingContainer(name=container.name, reason=container.waiting_reason, init=is_init)
         for is_init, containers in ((True, status.init_container_statuses), (False, status.container_statuses))

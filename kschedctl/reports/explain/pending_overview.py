@@ -119,7 +119,8 @@ def preempt_headline(overview: PendingOverview) -> str:
 
 
 def _schedulable_text(overview: PendingOverview) -> str:
-    schedulable_count, pending_pod_count = overview.count("Scheduled"), overview.pods
+    schedulable_count = overview.count("Scheduled")
+    pending_pod_count = overview.pods
     if schedulable_count == pending_pod_count:
         return f"All {pending_pod_count} pending pods are schedulable"
     return f"{schedulable_count} of {pending_pod_count} pending pods are schedulable"

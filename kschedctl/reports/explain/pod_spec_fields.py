@@ -80,7 +80,8 @@ def _largest_request_path(spec: PodSpec, resource: str) -> FieldPath:
         return ("resources", "requests", resource)
     amount_by_path = {}
     for list_name, position, container in spec.indexed_containers():
-        requests, limits = container.resources.requests, container.resources.limits
+        requests = container.resources.requests
+        limits = container.resources.limits
         field_name, raw_quantities = ("requests", requests) if resource in requests else ("limits", limits)
         if resource in raw_quantities:
             path = (list_name, position, "resources", field_name, resource)

@@ -71,13 +71,15 @@ def _pdb_protected_pods(preemption: PreemptionResult, decision: Decision) -> Ite
     if nominated is None or not nominated.victims or nominated.num_pdb_violations:
         return
     cluster = decision.cluster
-    pdb_index, pods = PdbIndex.for_cluster(cluster), cluster.pods
+    pdb_index = PdbIndex.for_cluster(cluster)
+    pods = cluster.pods
     highest_victim_priority = max(pods.records[pod].priority for pod in nominated.victims)
     pdb_violating_pods = [
         pod for candidate in preemption.candidates.values() for pod in sorted(candidate.violating_victims)
     ]
     for pod in (*cluster.usage.pods[nominated.row], *pdb_violating_pods):
-        pod_record, node = pods.records[pod], cluster.nodes.names[pods.node[pod]]
+        pod_record = pods.records[pod]
+        node = cluster.nodes.names[pods.node[pod]]
         exhausted_pdbs = [
             position
             for position in pdb_index.matching_pdbs(pods.classes.group[pods.pod_class[pod]])

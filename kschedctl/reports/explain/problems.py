@@ -37,7 +37,8 @@ class ShortWorkload(NamedTuple):
 
 def workload_of(report: Explanation) -> WorkloadKey:
     """Return what a report is about, as the user named it."""
-    pod, workload = report.pod, report.pod.workload
+    pod = report.pod
+    workload = report.pod.workload
     if workload is None or workload.kind == "Pod":
         return WorkloadKey("Pod", pod.namespace, pod.name)
     return WorkloadKey(workload.kind, pod.namespace, workload.name + f" ({workload.role})" * bool(workload.role))
@@ -48,7 +49,8 @@ def report_problems(report: Explanation, workloads: Sequence[ShortWorkload] = ()
     if (shortfall := report.shortfall) is not None:
         key = WorkloadKey(shortfall.workload.kind, shortfall.workload.namespace or "", shortfall.workload.name)
         workloads = [ShortWorkload(key, shortfall.count, shortfall.ready, shortfall.desired)]
-        problem, state = _shortfall_problem(report, shortfall), shortfall_state(report, shortfall)
+        problem = _shortfall_problem(report, shortfall)
+        state = shortfall_state(report, shortfall)
     else:
         problem, state = _pod_problem(report)
     location = f" on node {report.selected_node}" if shortfall and report.selected_node else ""
@@ -66,7 +68,8 @@ def report_problems(report: Explanation, workloads: Sequence[ShortWorkload] = ()
 
 def _shortfall_problem(report: Explanation, shortfall: ShortfallReport) -> Problem:
     """Messages about existing pods name each pod, and those of a quota differ in their amounts."""
-    reason, key = shortfall.blocked_by, None
+    reason = shortfall.blocked_by
+    key = None
     if reason.stage != "create" and report.records and not reason.rule:
         key = report.records[0].reason
     elif reason.code in CONSEQUENCES:
@@ -98,7 +101,8 @@ def _pod_problem(report: Explanation) -> tuple[Problem, str]:
 
 
 def _unscheduled_problem(report: Explanation) -> Problem:
-    facts, cause = sentences.cause_lines(report, with_detail=True), None if report.group else report.cause
+    facts = sentences.cause_lines(report, with_detail=True)
+    cause = None if report.group else report.cause
     key = cause and (cause.key or cause.summary, report.needs_preemption)
     if report.preemption is not None and report.needs_preemption:
         facts.append(f"it fits {sentences.preempting_text(report.preemption)}")

@@ -25,7 +25,8 @@ def compare_with_recorded(
         simulated_message: The full simulated message. Empty if the pod is scheduled.
         other_pods: Equivalent pods that have a different recorded message.
     """
-    parsed_recorded, parsed_simulated = parse_message(recorded_message), parse_message(simulated_message)
+    parsed_recorded = parse_message(recorded_message)
+    parsed_simulated = parse_message(simulated_message)
     return EventComparison(
         written=recorded_message,
         ours=simulated_message,

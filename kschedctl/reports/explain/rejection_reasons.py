@@ -36,7 +36,8 @@ class _ReasonAccumulator(Struct):
 
 def group_reasons(nodes: Iterable[NodeReport]) -> list[ReasonGroup]:
     """Group all failures, most common first. A cordon's taint is not listed separately."""
-    rejections, node_names = [], list[str]()
+    rejections = []
+    node_names = list[str]()
     for failures, names in group_by_failures(nodes):
         if failures:
             rejections.append((failures, np.arange(len(node_names), len(node_names) + len(names))))
@@ -206,7 +207,8 @@ def shortage_text(subject: str, details: Sequence[FailureDetail], node_count: in
 
 def _request_and_range_texts(subject: str, requested_amount: int, amounts: Sequence[int]) -> tuple[str, str]:
     """Format a request and a range with enough precision to distinguish them."""
-    min_amount, max_amount = min(amounts), max(amounts)
+    min_amount = min(amounts)
+    max_amount = max(amounts)
     request_text, max_text = format_distinct_amounts(subject, (requested_amount, max_amount))
     if format_resource_amount(subject, min_amount) != max_text:
         request_text, min_text, max_text = format_distinct_amounts(subject, (requested_amount, min_amount, max_amount))

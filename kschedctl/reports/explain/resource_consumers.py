@@ -85,7 +85,8 @@ def _attached_volume_count(decision: Decision, record: PodRecord, driver: str) -
 
 
 def _consumer_report(decision: Decision, node: str, detail: FailureDetail, amount: int, record: PodRecord) -> Holder:
-    owner, own = record.pod.metadata.controller, decision.pod.pod.metadata.controller
+    owner = record.pod.metadata.controller
+    own = decision.pod.pod.metadata.controller
     return Holder(
         node=node,
         resource=detail.subject,
@@ -106,7 +107,8 @@ def _consumer_report(decision: Decision, node: str, detail: FailureDetail, amoun
 
 
 def _terminating_seconds(decision: Decision, record: PodRecord) -> int | None:
-    deleted_at, now = record.pod.metadata.deletion_timestamp, decision.cluster.looked_at
+    deleted_at = record.pod.metadata.deletion_timestamp
+    now = decision.cluster.looked_at
     if deleted_at is None or now is None:
         return None
     return max(0, (now - parse_start_time(deleted_at)) // 10**9)
@@ -199,7 +201,8 @@ def unrequested_devices(decision: Decision) -> list[str]:
 def device_consumer_rows(consumers: Sequence[DeviceHolder], nodes: Collection[str] = ()) -> Iterator[tuple[str, str]]:
     """Yield a labeled line for each of the first ResourceClaims that block the pod."""
     for i, consumer in enumerate(consumers[:_MAX_SHOWN]):
-        devices, claim = format_devices(consumer.devices, nodes), f"ResourceClaim {consumer.claim}"
+        devices = format_devices(consumer.devices, nodes)
+        claim = f"ResourceClaim {consumer.claim}"
         pod_noun, use_verb = ("pods", "use") if consumer.pods[1:] else ("pod", "uses")
         consumer_text = (
             f"{pod_noun} {join_names(consumer.pods)} {use_verb} {devices} ({claim})"

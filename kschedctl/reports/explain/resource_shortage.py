@@ -106,7 +106,8 @@ def request_with_decimal_suffix(shortage: Room) -> str:
 
 
 def _shortage_text(shortage: Room) -> str | None:
-    resource_name, node_noun = shortage.resource, "otherwise eligible node" if shortage.others else "node"
+    resource_name = shortage.resource
+    node_noun = "otherwise eligible node" if shortage.others else "node"
     nodes_have = f"the only {node_noun} has" if shortage.nodes == 1 else f"the {shortage.nodes} {node_noun}s have"
     request_text, largest_node_text, total_free_text, largest_free = format_distinct_amounts(
         resource_name, (shortage.needs, shortage.largest_node, shortage.free_in_all, shortage.largest_free)

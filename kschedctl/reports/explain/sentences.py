@@ -21,7 +21,9 @@ _MAX_VICTIMS: Final = 2
 
 def verdict(report: Explanation) -> str:
     """Return the headline."""
-    pod_title, node_count, is_plural = (subject_text(report.pod), report.cluster.nodes, bool(report.pod.equal_pods))
+    pod_title = subject_text(report.pod)
+    node_count = report.cluster.nodes
+    is_plural = bool(report.pod.equal_pods)
     group_verdict = _group_verdict(report)
     match report.outcome:
         case "Scheduled":
@@ -131,7 +133,8 @@ def tie_break_text(report: Explanation) -> str | None:
     ties = report.ties
     if ties is None:
         return None
-    version, tied_node_count = report.scheduler.version, len(ties.nodes)
+    version = report.scheduler.version
+    tied_node_count = len(ties.nodes)
     if ties.chance is not None:
         rule_text = f"kube-scheduler {version} picks one of the {tied_node_count} at random"
         choice_text = "the first by name" if ties.rule != "random" else "the one chosen by --seed"

@@ -96,7 +96,8 @@ def summary_document(reports: Sequence[Explanation], fixes: Sequence[FixReport] 
     caveat_rows += since_rows(reports)
     if all(map(_starts, reports)):
         steps = [("next step", step) for step in caveat_steps(caveats)]
-        tone, blocks = Tone.YES, list[Block]([_nodes_table(reports), FactList.from_pairs([*steps, *caveat_rows])])
+        tone = Tone.YES
+        blocks = list[Block]([_nodes_table(reports), FactList.from_pairs([*steps, *caveat_rows])])
     else:
         problems = [problem for report in reports for problem in report_problems(report)]
         problems = _rooted(problems, reports)

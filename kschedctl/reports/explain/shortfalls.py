@@ -116,7 +116,8 @@ def _record_text(record: RecordReport) -> str:
 
 def shortfall_document(report: Explanation, shortfall: ShortfallReport, context: DocumentContext) -> ReportDocument:
     """Describe the pods that one workload lacks for one cause."""
-    workload, reason = shortfall.workload, shortfall.blocked_by
+    workload = shortfall.workload
+    reason = shortfall.blocked_by
     title = f"{workload.kind} {workload.namespace}/{workload.name}"
     counts = f" ({shortfall.ready}/{shortfall.desired} ready)" if shortfall.ready < (shortfall.desired or 0) else ""
     facts = shortfall_facts(shortfall)
@@ -187,7 +188,8 @@ def shortfall_advice(
     report: Explanation, shortfall: ShortfallReport, format_change: Callable[[str], str] = str
 ) -> str:
     """Return what to change or where to look if there is no verified fix."""
-    reason, increases = shortfall.blocked_by, shortfall.quota_increases
+    reason = shortfall.blocked_by
+    increases = shortfall.quota_increases
     hint = reason.advice(increases, in_rollout=is_surge(shortfall)) if reason.stage == "create" else ""
     if resource := shortfall.too_large:
         hint = f"Lower the {resource} request. If it is right, the pod needs a larger node and a higher quota"
@@ -196,7 +198,8 @@ def shortfall_advice(
 
 def _inspection_step(report: Explanation, shortfall: ShortfallReport) -> str:
     """Say where to look."""
-    reason, subject = shortfall.blocked_by, report.records[0].object if report.records else shortfall.workload
+    reason = shortfall.blocked_by
+    subject = report.records[0].object if report.records else shortfall.workload
     namespace = f"-n {quote(report.pod.namespace)}"
     if reason.next_step:
         return reason.next_step

@@ -185,7 +185,8 @@ def _fit_counts(requests: Mapping[str, int], free_amounts_of: Callable[[str], li
 
 
 def _unusable_capacity(node_capacities: Sequence[NodeRoom], pending_sizes: Sequence[PodSize]) -> dict[str, int]:
-    unusable_by_resource, free_amounts_of = {}, _free_amount_lookup(node_capacities)
+    unusable_by_resource = {}
+    free_amounts_of = _free_amount_lookup(node_capacities)
     resource_names = dict.fromkeys(
         name for size in pending_sizes for name in size.requests if name not in ("cpu", "memory")
     )

@@ -29,7 +29,8 @@ def nearly_full_nodes(node_capacities: Sequence[NodeRoom]) -> list[NodeRoom]:
 
 def _is_other_resource_exhausted(node: NodeRoom, resource: str) -> bool:
     """Check whether the node has nearly run out of another essential resource."""
-    requested, allocatable = node.after or {}, node.allocatable
+    requested = node.after or {}
+    allocatable = node.allocatable
     for name in _ESSENTIAL_RESOURCES:
         total = allocatable.get(name, 0)
         if name != resource and total > 0 and requested.get(name, 0) / total >= _EXHAUSTED_FRACTION:

@@ -157,7 +157,8 @@ def _failure_commands(scenario: Scenario, result: ExpectationResult) -> list[str
 def _finding_report(
     finding: Violation, result: ExpectationResult, source: SourcePlace, manifest_set: ManifestSet
 ) -> GateFinding:
-    location, facts = _finding_location(finding, manifest_set), _finding_facts(finding)
+    location = _finding_location(finding, manifest_set)
+    facts = _finding_facts(finding)
     is_obvious = finding.change == "new" and not (finding.drained or finding.failed)
     origin_text = "" if finding.change is None or is_obvious else _ORIGIN_TEXTS[finding.change]
     root_cause = finding.task and cause_of_pod(finding.task)

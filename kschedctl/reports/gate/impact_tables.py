@@ -60,7 +60,8 @@ def _columns(resources: Iterable[str], suffix: str) -> list[Column]:
 
 
 def _action(change: ChangedWorkload) -> str:
-    before, after = change.before, change.after
+    before = change.before
+    after = change.after
     if before is None or after is None:
         return "added" if before is None else "deleted"
     if before.pods != after.pods:

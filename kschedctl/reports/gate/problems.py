@@ -44,7 +44,8 @@ def _problems(scenario: ScenarioResult, *, in_repository: bool) -> Iterator[Prob
         yield Problem([outcome_text(scenario)])
     locate = partial(place_text, scenario, in_repository=in_repository)
     for blocker in scenario.blockers:
-        location, kind = locate(blocker.source or scenario.source), capitalized(blocker.summary)
+        location = locate(blocker.source or scenario.source)
+        kind = capitalized(blocker.summary)
         yield Problem(
             [blocker.message], key=blocker.code, kind=kind, label=", ".join(blocker.workloads[:1]), location=location
         )
@@ -67,7 +68,8 @@ def _problems(scenario: ScenarioResult, *, in_repository: bool) -> Iterator[Prob
 
 def _problem(finding: GateFinding, title: str, kind: str, locate: Callable[[SourcePlace], str]) -> Problem:
     # Each PDB is a cause of its own, with its own nodes and fix.
-    cause, is_omission = finding.message if finding.cause in ("", "PDB") else finding.cause, finding.cause == OMITTED
+    cause = finding.message if finding.cause in ("", "PDB") else finding.cause
+    is_omission = finding.cause == OMITTED
     return Problem(
         finding.facts or [finding.summary or finding.message],
         key=(title, cause, finding.change == "existing"),

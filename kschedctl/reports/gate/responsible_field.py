@@ -84,7 +84,8 @@ def _storage_class_field(
     )
     if claim_use is None:
         return None
-    workload, storage_class = tracked_pod.workload, ("spec", "storageClassName")
+    workload = tracked_pod.workload
+    storage_class = ("spec", "storageClassName")
     for manifest_object in manifest_set.objects:
         match manifest_object:
             case PersistentVolumeClaim() if (manifest_object.namespace, manifest_object.name) == claim_use.key:

@@ -93,7 +93,8 @@ def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
     """Return labeled rows: the causes and fixes of what failed, then the pods that were already pending."""
     if scenario.simulation is None:
         return []
-    simulation, findings = scenario.simulation, scenario.findings
+    simulation = scenario.simulation
+    findings = scenario.findings
     failed = [expectation for expectation in scenario.expectations if not expectation.passed]
     about_all_pods = any(expectation_types()[expectation.rule].covers_all_pods for expectation in failed)
     workloads = None if about_all_pods else {finding.workload for finding in findings if finding.workload}
@@ -132,7 +133,8 @@ def _step_rows(
 
 
 def _background_rows(scenario: ScenarioResult, simulation: Simulation) -> Iterator[tuple[str, str]]:
-    findings, cluster = scenario.findings, simulation.cluster
+    findings = scenario.findings
+    cluster = simulation.cluster
     is_only_cause = bool(findings) and not scenario.blockers and all(finding.already_pending for finding in findings)
     for label, text in already_pending_facts(cluster, is_only_cause=is_only_cause):
         yield label, _ignored_pods_text(text, cluster) if scenario.passed else text
@@ -143,7 +145,8 @@ def _background_rows(scenario: ScenarioResult, simulation: Simulation) -> Iterat
 
 def main_rows(rows: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     """Return the rows of `advice_rows` that are about the change."""
-    kept_rows, is_kept = [], True
+    kept_rows = []
+    is_kept = True
     for label, text in rows:
         if is_kept := label not in _BACKGROUND_LABELS if label else is_kept:
             kept_rows.append((label, text))

@@ -38,7 +38,8 @@ def without_workload(key: WorkloadKey, local_queue: str, reason: BlockReason) ->
 
 def kueue_decision(manager: QueueManager, workload: WorkloadInfo, reason: BlockReason | None) -> KueueDecision:
     """Describe a Workload that is admitted, or held for a reason."""
-    source, assigned = workload.source, {pod_set.name: pod_set for pod_set in workload.assigned or ()}
+    source = workload.source
+    assigned = {pod_set.name: pod_set for pod_set in workload.assigned or ()}
     pod_sets = []
     for pod_set in source.spec.pod_sets:
         admitted, flavors = (own.count, own.flavors) if (own := assigned.get(pod_set.name)) else (0, {})

@@ -29,7 +29,8 @@ def with_kueue(
     """Put Kueue's decision before the scheduler's. If the workload is held, only `rows` follow it."""
     if decision is None:
         return document
-    title, verdict = f"{decision.workload.kind} {_name(decision.workload)}", document.verdict
+    title = f"{decision.workload.kind} {_name(decision.workload)}"
+    verdict = document.verdict
     queue = f"LocalQueue {decision.local_queue}"
     queue += f", ClusterQueue {decision.cluster_queue}, priority {decision.priority}" if decision.cluster_queue else ""
     if not decision.admitted:
@@ -51,7 +52,8 @@ def with_kueue(
         text = f"Kueue preempts {plural(len(decision.victims), 'workload')} to admit {title}"
         if verdict.tone is Tone.YES:
             lead_lines = [f"Then: {verdict.text}", *document.lead_lines]
-            document, verdict = replace(document, lead_lines=lead_lines), Headline(Tone.MIXED, text)
+            document = replace(document, lead_lines=lead_lines)
+            verdict = Headline(Tone.MIXED, text)
         else:
             verdict = replace(verdict, text=f"{text}. {verdict.text}", short_text="")
     elif verdict.tone is Tone.NO:

@@ -40,9 +40,11 @@ def plan_report(
     changes: Sequence[str],
 ) -> NodePlan:
     """Build the report. `requirements` holds the fleet's requirements, and `catalog_path` is the catalog file."""
-    simulation, unusable_names = node_plan.simulation, set(node_plan.unusable_nodes)
+    simulation = node_plan.simulation
+    unusable_names = set(node_plan.unusable_nodes)
     unplaceable_names = {pod.name for pod in node_plan.unplaceable_pods}
-    before, after = simulation.utilization_before, simulation.utilization_after
+    before = simulation.utilization_before
+    after = simulation.utilization_after
     node_capacities = node_capacities_before_after(before, after, simulation.session.cluster)
     return NodePlan(
         scheduler=header.scheduler,
@@ -110,7 +112,8 @@ def _without_nodes(usage: Utilization, excluded_nodes: set[str]) -> Utilization:
 def _added_node_reports(node_plan: NodePlanResult, catalog: NodeTypeCatalog) -> list[BoughtNodes]:
     existing_nodes = {node.name for node in node_plan.simulation.utilization_before.nodes}
     after = node_plan.simulation.utilization_after
-    new_nodes, usage_by_node = [node for node in after.nodes if node.name not in existing_nodes], after.by_node()
+    new_nodes = [node for node in after.nodes if node.name not in existing_nodes]
+    usage_by_node = after.by_node()
     added_node_reports = []
     for purchase_option, node_count in zip(node_plan.columns, node_plan.mix, strict=True):
         if not node_count:

@@ -121,7 +121,8 @@ def _build_charts(report: NodePlan) -> list[Chart]:
 
 
 def _verdict_text(report: NodePlan) -> str:
-    added_text, pod_count_text = _added_nodes_text(report), plural(report.pods, "pod")
+    added_text = _added_nodes_text(report)
+    pod_count_text = plural(report.pods, "pod")
     if report.simulated_answer() == "undecided":
         return "Cannot determine which nodes to add: some pods were not evaluated"
     if report.blocker:

@@ -87,7 +87,8 @@ def _status_message(decision: Decision) -> str:
 
 
 def _nominated_node(decision: Decision) -> str | None:
-    preemption, pod_group = decision.preemption, decision.group
+    preemption = decision.preemption
+    pod_group = decision.group
     if pod_group is not None and pod_group.evicts:
         return pod_group.member_node(decision.pod.full_name)
     if preemption is None or preemption.nominated is None:
@@ -103,7 +104,8 @@ def _tied_nodes(decision: Decision) -> list[str]:
 
 
 def _victim_reports(analysis: PreemptionAnalysis, pod_lookup: PodAgeAndOwnerLookup) -> list[EvictedPod]:
-    preemption, records = analysis.decision.preemption, analysis.decision.cluster.pods.records
+    preemption = analysis.decision.preemption
+    records = analysis.decision.cluster.pods.records
     if analysis.is_for_pod_group:
         return [
             victim_report(records[pod], pod_lookup, charges, breaks_budget=any(each.violates_pdb for each in charges))

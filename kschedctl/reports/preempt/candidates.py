@@ -14,7 +14,8 @@ from kschedctl.scheduler.preemption.result import Candidate
 
 def candidate_nodes(decision: Decision) -> list[CandidateNode]:
     """List the nominated node, then those tied with it, then the rest from best to worst."""
-    preemption, node_names = decision.preemption, decision.cluster.nodes.names
+    preemption = decision.preemption
+    node_names = decision.cluster.nodes.names
     if preemption is None or preemption.nominated is None:
         return []
     nodes = {

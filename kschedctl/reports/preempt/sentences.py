@@ -33,7 +33,8 @@ MAX_NAMES: Final = 4
 
 def verdict(report: Preemption) -> str:
     """Return the headline."""
-    pod_title, is_plural = subject_text(report.pod), bool(report.pod.equal_pods)
+    pod_title = subject_text(report.pod)
+    is_plural = bool(report.pod.equal_pods)
     fit_verb = "each fit" if is_plural else "fits"
     match report.outcome:
         case "Scheduled" if report.resize:
@@ -139,7 +140,8 @@ def victims_outcome_text(victims: Sequence[Displaced], max_names: int = MAX_NAME
 
 def outcome_phrase(victims: Sequence[Displaced]) -> str:
     """Describe the victims' shared outcome without naming them."""
-    first_victim, is_single = victims[0], len(victims) == 1
+    first_victim = victims[0]
+    is_single = len(victims) == 1
     other_scheduler = first_victim.other_scheduler
     match first_victim.fate:
         case "Moves":

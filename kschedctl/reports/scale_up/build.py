@@ -26,7 +26,8 @@ def with_scale_up(
     summary: ClusterSummary, scale_up_outcome: ScaleUpOutcome, *, counts_new_nodes: bool
 ) -> ClusterSummary:
     """Add the new nodes to a report. `counts_new_nodes` means that the command's verdict relies on them."""
-    nodes, no_node_groups = (scale_up_outcome.scale_up.nodes, list(_no_node_groups(scale_up_outcome.unscheduled)))
+    nodes = scale_up_outcome.scale_up.nodes
+    no_node_groups = list(_no_node_groups(scale_up_outcome.unscheduled))
     prices = [new_node.price for new_node in nodes if new_node.price is not None]
     counts = {len(nodes), *scale_up_outcome.scale_up.repeated_counts}
     report = ScaleUpReport(

@@ -92,5 +92,6 @@ def _requested_resources(samples: Sequence[AllocationSample], allocatable: dict[
     """Return the resources that the arriving pods request."""
     if not samples:
         return []
-    first, last = samples[0].asked, samples[-1].asked
+    first = samples[0].asked
+    last = samples[-1].asked
     return [name for name in last if allocatable.get(name) and last[name] > first[name] and name != PODS]

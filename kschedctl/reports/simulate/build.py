@@ -101,7 +101,8 @@ def simulation_report(
         unevaluated_pods: Pods that depend on objects that could not be read.
     """
     tracked_pods = simulation_result.pods_in_verdict
-    before, after = simulation_result.utilization_before, simulation_result.utilization_after
+    before = simulation_result.utilization_before
+    after = simulation_result.utilization_after
     node_capacities = node_capacities_before_after(before, after, simulation_result.session.cluster)
     return Simulation(
         scheduler=header.scheduler,
@@ -201,7 +202,8 @@ def with_blockers(workloads: list[WorkloadPlacement], cluster: ClusterSummary) -
     blocker_by_workload = {title: caveat for caveat in blockers for title in caveat.workloads}
 
     def with_earliest_blocker(workload: WorkloadPlacement) -> WorkloadPlacement:
-        caveat, own = blocker_by_workload.get(workload.title), workload.blocked_by
+        caveat = blocker_by_workload.get(workload.title)
+        own = workload.blocked_by
         if caveat is None:
             return workload
         if own and own.code != caveat.code and stage_order.index(own.stage) <= stage_order.index(caveat.stage):

@@ -212,7 +212,8 @@ def _pods_table(pods: Sequence[PodPlacement]) -> Table:
 
 
 def _pod_row(pod: PodPlacement) -> Row:
-    pod_name, node = f"{pod.namespace}/{pod.name}", pod.node or node_placeholder(pod.outcome)
+    pod_name = f"{pod.namespace}/{pod.name}"
+    node = pod.node or node_placeholder(pod.outcome)
     source_lines = [f"  from {pod.came_from}"] if pod.came_from else []
     narrow_lines = [f"{pod_name}: {pod.origin}", *source_lines, f"  to   {node}"]
     return Row([pod_name, pod.origin, pod.came_from or "-", node], told=narrow_lines)

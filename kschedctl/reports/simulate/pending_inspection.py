@@ -77,7 +77,8 @@ class Inspector:
     """Builds inspections. With `keep_node_results`, they keep every node's result. `explain` adds a full report."""
 
     def __init__(self, *, keep_node_results: bool, explain: Callable[[Decision], Explanation] | None = None) -> None:
-        self._keep_node_results, self._explain = keep_node_results, explain
+        self._keep_node_results = keep_node_results
+        self._explain = explain
         self._reasons_cache: WeakKeyDictionary[Evaluation, list[ReasonGroup]] = WeakKeyDictionary()
         """Equivalent pods share an evaluation until the cluster changes."""
         self._symptoms_cache: WeakKeyDictionary[Evaluation, dict[object, BlockCause]] = WeakKeyDictionary()
@@ -85,7 +86,8 @@ class Inspector:
 
     def inspect(self, decision: Decision) -> Inspection:
         """Inspect a decision. Call this before the cluster changes again."""
-        pod, explanation = decision.pod.pod, self._explain(decision) if self._explain else None
+        pod = decision.pod.pod
+        explanation = self._explain(decision) if self._explain else None
         if explanation is not None and explanation.scheduled:
             return Inspection(decision.outcome.value, None, [], explanation=explanation)
         target_node = pinned_node(pod) if is_daemon_set_pod(pod) else ""
@@ -118,7 +120,8 @@ class Inspector:
         return cache.get(key)
 
     def _cached_reasons(self, decision: Decision) -> list[ReasonGroup]:
-        evaluation, node_names = decision.evaluation, decision.node_names
+        evaluation = decision.evaluation
+        node_names = decision.node_names
         cached_reasons = None if evaluation is None else self._reasons_cache.get(evaluation)
         if cached_reasons is not None:
             return cached_reasons

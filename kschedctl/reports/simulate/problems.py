@@ -90,7 +90,8 @@ def rejected_problems(groups: Iterable[RefusedGroup]) -> Iterator[Problem]:
     for group in groups:
         from kschedctl.causes.stages.start import KubeletRejects  # only a failure needs it
 
-        facts, name = sentences.kubelet_rejection_facts(group), group.workload
+        facts = sentences.kubelet_rejection_facts(group)
+        name = group.workload
         yield Problem(facts, name, group.reason, "kubelet", name, group.count, hint=KubeletRejects.usual_hint)
 
 

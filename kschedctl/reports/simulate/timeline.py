@@ -95,7 +95,8 @@ class _EventGrouper:
             victim_names = join_names([victim.pod for victim in victim_events], _MAX_NAMES)
             return _EventGroup((f"preempts {victim_names} on {victim_events[0].node}", event.pod), [event.pod])
         reason = without_post_filter(event.message)
-        previous_reason, self._last_failure_reason[event.pod] = (self._last_failure_reason.get(event.pod), reason)
+        previous_reason = self._last_failure_reason.get(event.pod)
+        self._last_failure_reason[event.pod] = reason
         return _EventGroup(("still" if reason == previous_reason else "failed", reason), [event.pod])
 
 

@@ -75,7 +75,8 @@ def _pod_lane(
     """Build a pod's lane up to `end_time`. `terminated_pods` maps each second to the pods that terminated then."""
     spans: list[TimeSpan] = []
     event_texts: list[tuple[float, str]] = []
-    state, state_start_time = None, 0.0
+    state = None
+    state_start_time = 0.0
     for index, event in enumerate(events):
         next_state = _state_after_event(event, state)
         previous_event = events[index - 1].event if index else None
@@ -85,7 +86,8 @@ def _pod_lane(
             continue
         if state is not None and event.at > state_start_time:
             spans.append(TimeSpan(state_start_time, event.at, state))
-        state, state_start_time = next_state, event.at
+        state = next_state
+        state_start_time = event.at
     if state is not None:
         spans.append(TimeSpan(state_start_time, end_time, state))
     return TimeLane(pod, spans, event_texts)

@@ -32,7 +32,8 @@ def utilization_changes(usage_before: Utilization, usage_after: Utilization) -> 
 
 def unschedulable_node_reports(usage_before: Utilization, usage_after: Utilization) -> list[ClosedNode]:
     """Return the nodes that are cordoned or NotReady before or after, sorted by name."""
-    before, after = usage_before.unschedulable_nodes, usage_after.unschedulable_nodes
+    before = usage_before.unschedulable_nodes
+    after = usage_after.unschedulable_nodes
     return [
         ClosedNode(name=name, before=_reason_value(before.get(name)), after=_reason_value(after.get(name)))
         for name in sorted({*before, *after})

@@ -59,7 +59,8 @@ def utilization_blocks(report: Simulation | Drain | Capacity | NodePlan | Consol
 
 
 def _has_changed(load: ResourceLoad) -> bool:
-    load_before, load_after = load.before, load.after
+    load_before = load.before
+    load_after = load.after
     return load_before is None or load_after is None or load_before.share != load_after.share
 
 

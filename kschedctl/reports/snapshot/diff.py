@@ -117,11 +117,13 @@ def _kind_diffs(
     unstored_types: Collection[type[TopLevel]],
     release: ReleaseNumber | None,
 ) -> Iterator[KindDiff]:
-    old_by_kind, new_by_kind = _index_by_kind(old_objects), _index_by_kind(new_objects)
+    old_by_kind = _index_by_kind(old_objects)
+    new_by_kind = _index_by_kind(new_objects)
     for kind in (kind for kind in STORED_KINDS if kind not in (EVENTS, LEASES)):  # these change all the time
         if kind.type in unstored_types:
             continue
-        old_by_name, new_by_name = old_by_kind.get(kind.type, {}), new_by_kind.get(kind.type, {})
+        old_by_name = old_by_kind.get(kind.type, {})
+        new_by_name = new_by_kind.get(kind.type, {})
         common_names = sorted(old_by_name.keys() & new_by_name.keys())
         object_changes = [
             _object_change(name, old_by_name[name], new_by_name[name], release)
@@ -173,7 +175,8 @@ def _comparable_data(api_object: TopLevel) -> dict[str, Any]:
 
 def _differences(old_value: Any, new_value: Any, field_path: FieldPath) -> Iterator[tuple[FieldPath, Any, Any]]:
     if isinstance(old_value, dict | None) and isinstance(new_value, dict | None) and (old_value or new_value):
-        old_fields, new_fields = old_value or {}, new_value or {}
+        old_fields = old_value or {}
+        new_fields = new_value or {}
         for name in sorted({*old_fields, *new_fields}):
             yield from _differences(old_fields.get(name), new_fields.get(name), (*field_path, name))
     elif isinstance(old_value, list) and isinstance(new_value, list) and len(old_value) == len(new_value):

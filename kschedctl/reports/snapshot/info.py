@@ -161,7 +161,8 @@ def _pod_counts(objects: Sequence[TopLevel]) -> PodCounts:
 
 
 def _resource_totals(objects: Sequence[TopLevel]) -> list[ResourceTotal]:
-    allocatable, requested = allocatable_total(objects), requested_total(objects)
+    allocatable = allocatable_total(objects)
+    requested = requested_total(objects)
     return [
         ResourceTotal(
             resource=name, allocatable=str(allocatable.get(name, ZERO)), requested=str(requested.get(name, ZERO))

@@ -23,7 +23,8 @@ def action_rows(cause: RootCause | None, fixes: Sequence[FixReport], hint: str =
 
     A `hint` replaces the cause's own advice.
     """
-    rows, advice = list(fix_rows(fixes)), hint or (cause.next_step if cause else "")
+    rows = list(fix_rows(fixes))
+    advice = hint or (cause.next_step if cause else "")
     if advice in ("", *(fix.steps[0].text for fix in fixes)):
         return rows
     if not rows:

@@ -222,7 +222,8 @@ def heat_map(report: SweepReport) -> HeatMap | None:
         return None
     row_axis_index, column_axis_index = axis_pair
     metric = report.map.measure
-    row_axis, column_axis = report.axes[row_axis_index], report.axes[column_axis_index]
+    row_axis = report.axes[row_axis_index]
+    column_axis = report.axes[column_axis_index]
     trials_by_cell: dict[tuple[str, str], list[SweepTrial]] = {}
     for trial in report.trials:
         trials_by_cell.setdefault((trial.values[row_axis_index], trial.values[column_axis_index]), []).append(trial)

@@ -64,7 +64,8 @@ def parse_affinity_terms(spec: PodSpec, namespace: str) -> AffinityTerms:
             errors.append(f"{list_name}: {error}")
             return ()
 
-    pod_affinity, anti_affinity = affinity.pod_affinity, affinity.pod_anti_affinity
+    pod_affinity = affinity.pod_affinity
+    anti_affinity = affinity.pod_anti_affinity
     return AffinityTerms(
         required=parse("requiredAffinityTerms", pod_affinity.required if pod_affinity else ()),
         required_anti=parse("requiredAntiAffinityTerms", anti_affinity.required if anti_affinity else ()),
@@ -77,9 +78,11 @@ def parse_affinity_terms(spec: PodSpec, namespace: str) -> AffinityTerms:
 
 def _parse_term(api_term: PodAffinityTerm | WeightedPodAffinityTerm, namespace: str) -> AffinityTerm:
     if isinstance(api_term, WeightedPodAffinityTerm):
-        term, weight = api_term.pod_affinity_term, api_term.weight
+        term = api_term.pod_affinity_term
+        weight = api_term.weight
     else:
-        term, weight = api_term, 0
+        term = api_term
+        weight = 0
     uses_own_namespace = not term.namespaces and term.namespace_selector is None
     return AffinityTerm(
         selector=parse_label_selector(term.label_selector),

@@ -19,10 +19,12 @@ def group_by_values(rows: Ints, columns: Sequence[Column]) -> list[Ints]:
     values = [column_values for column in columns if ((column_values := column[rows]) != column_values[0]).any()]
     if not values:
         return [rows]
-    order, starts_group = np.lexsort(values), np.zeros(len(rows) - 1, bool)
+    order = np.lexsort(values)
+    starts_group = np.zeros(len(rows) - 1, bool)
     for column_values in values:
         sorted_values = column_values[order]
         starts_group |= sorted_values[1:] != sorted_values[:-1]
-    sorted_rows, starts = rows[order], [0, *(np.flatnonzero(starts_group) + 1).tolist()]
+    sorted_rows = rows[order]
+    starts = [0, *(np.flatnonzero(starts_group) + 1).tolist()]
     groups = (sorted_rows[start:end] for start, end in zip(starts, [*starts[1:], len(rows)], strict=True))
     return sorted(groups, key=lambda group: group.item(0))

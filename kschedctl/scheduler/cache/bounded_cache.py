@@ -69,7 +69,9 @@ def array_bytes(*values: Any) -> int:
     An array shared by several cache entries counts toward each of them, so a cache may evict early but never
     late.
     """
-    total_bytes, visited_ids, unvisited_values = 0, set[int](), list(values)
+    total_bytes = 0
+    visited_ids = set[int]()
+    unvisited_values = list(values)
     while unvisited_values:
         value = unvisited_values.pop()
         if id(value) in visited_ids:

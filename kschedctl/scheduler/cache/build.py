@@ -45,7 +45,9 @@ def build_cluster(
         similar_nodes: That cluster's nodes.
     """
     known_records = known_records or {}
-    nodes, pods, other_objects = [], [], []
+    nodes = []
+    pods = []
+    other_objects = []
     for api_object in objects:
         if isinstance(api_object, Pod):
             if not api_object.is_terminal:

@@ -59,7 +59,8 @@ class ChangeLog(Generic[T]):
     def invalidate(self) -> None:
         """Make every reader recompute."""
         self.end += 1
-        self._retained_changes, self._dropped_count = [], self.end
+        self._retained_changes = []
+        self._dropped_count = self.end
 
     def _drop_oldest(self) -> None:
         drop_count = len(self._retained_changes) - self._min_retained

@@ -49,7 +49,8 @@ class ClassRows:
 
     def rows(self, classes: Iterable[int], *, with_terminating: bool) -> list[int]:
         """Return the row of every assigned pod of some classes."""
-        rows, rows_by_key = list[int](), self._rows_by_key
+        rows = list[int]()
+        rows_by_key = self._rows_by_key
         for class_index in classes:
             for key in (2 * class_index, 2 * class_index + 1) if with_terminating else (2 * class_index,):
                 rows += rows_by_key[key] if key in rows_by_key else self._list(key)

@@ -21,7 +21,8 @@ class ClassWeights:
     __slots__ = ("_index_weight_arrays", "amounts", "size")
 
     def __init__(self, amounts: Mapping[int, int], size: int) -> None:
-        self.amounts, self.size = dict(amounts), size
+        self.amounts = dict(amounts)
+        self.size = size
         self._index_weight_arrays: Ints | None = None
 
     @classmethod

@@ -64,7 +64,8 @@ class ImageTable(Mapping[str, ImageSpread]):
         previous_table: ImageTable | None = None,
     ) -> None:
         rows = [row for row in insertion_order if nodes[row].status.images]
-        self._rows_with_images, self._retained_sizes = np.array(rows, np.int64), retained_sizes
+        self._rows_with_images = np.array(rows, np.int64)
+        self._retained_sizes = retained_sizes
         self._image_lists: list[Sequence[ContainerImage]] = [nodes[row].status.images for row in rows]
         self._spread_by_image: dict[str, ImageSpread] = {}
         self._sizes_by_image: dict[str, dict[int, int]] = {}

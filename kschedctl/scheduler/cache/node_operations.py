@@ -56,14 +56,16 @@ class NodeOperations:
         self._set_presence(rows, is_present=True)
 
     def _set_presence(self, rows: Sequence[int], *, is_present: bool) -> None:
-        old_present, old_start = self.present, self.next_start
+        old_present = self.present
+        old_start = self.next_start
         present_mask = old_present.mask.copy()
         present_mask[list(rows)] = is_present
         self.present = PresentNodes.from_mask(present_mask, np.array(self.nodes.insertion_order), self.nodes.zones)
         self.next_start = old_start % max(self.present.count, 1)
 
         def undo() -> None:
-            self.present, self.next_start = old_present, old_start
+            self.present = old_present
+            self.next_start = old_start
 
         self.journal.record(undo)
 
@@ -77,14 +79,17 @@ class NodeOperations:
             reorder: Recompute the snapshot order from the new zones. A running scheduler keeps its order
                 until a node is added or removed.
         """
-        old_table, old_zones, old_present = self.nodes, self.nodes.zones, self.present
+        old_table = self.nodes
+        old_zones = self.nodes.zones
+        old_present = self.present
         self.nodes = old_table.patched({old_table.row_of[node.name]: node for node in nodes})
         if reorder and self.nodes.zones is not old_zones:
             insertion_order = np.array(old_table.insertion_order)
             self.present = PresentNodes.from_mask(old_present.mask, insertion_order, self.nodes.zones)
 
         def undo() -> None:
-            self.nodes, self.present = old_table, old_present
+            self.nodes = old_table
+            self.present = old_present
 
         self.journal.record(undo)
 
@@ -110,8 +115,12 @@ class NodeOperations:
             nodes: Admitted nodes in the order they were added.
             order: Node names in snapshot order, or None to derive the order from `nodes`.
         """
-        old_table, old_usage, old_start, old_present = self.nodes, self.usage, self.next_start, self.present
-        old_pod_rows, old_positions = self.pods.node.copy(), self.pods.place.copy()
+        old_table = self.nodes
+        old_usage = self.usage
+        old_start = self.next_start
+        old_present = self.present
+        old_pod_rows = self.pods.node.copy()
+        old_positions = self.pods.place.copy()
         self.nodes = NodeTable(nodes, self._resources, old_table, order)
         self.changes = new_pod_move_log(self.nodes.count)
         self.present = PresentNodes.all_rows(self.nodes.count)
@@ -123,8 +132,11 @@ class NodeOperations:
 
         def undo() -> None:
             # Start a new log so that caches built in the meantime are not mistaken for current.
-            self.nodes, self.changes, self.present = old_table, new_pod_move_log(old_table.count), old_present
-            self.usage, self.next_start = old_usage, old_start
+            self.nodes = old_table
+            self.changes = new_pod_move_log(old_table.count)
+            self.present = old_present
+            self.usage = old_usage
+            self.next_start = old_start
             self.pods.node[: len(old_pod_rows)] = old_pod_rows
             self.pods.place[: len(old_positions)] = old_positions
 

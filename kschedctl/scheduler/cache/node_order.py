@@ -17,7 +17,8 @@ _REGION_LABELS = (BETA_REGION, REGION)
 
 def zone_key(labels: Mapping[str, str]) -> ZoneKey:
     """Return a node's `(region, zone)`, or None if it has neither. Beta labels take precedence."""
-    zone, region = _first_label_value(labels, _ZONE_LABELS), _first_label_value(labels, _REGION_LABELS)
+    zone = _first_label_value(labels, _ZONE_LABELS)
+    region = _first_label_value(labels, _REGION_LABELS)
     return (region, zone) if zone or region else None
 
 

@@ -23,7 +23,8 @@ class _LazyColumn:
     """`functools.cached_property` without its lock, which in Python 3.11 costs more than selecting a column."""
 
     def __init__(self, compute_column: Callable[[Rows], Ints]) -> None:
-        self._compute_column, self.__doc__ = compute_column, compute_column.__doc__
+        self._compute_column = compute_column
+        self.__doc__ = compute_column.__doc__
 
     def __get__(self, rows: Rows | None, owner: type | None = None) -> Ints:
         if rows is None:
@@ -146,8 +147,11 @@ class SyntheticRows(Rows):
         pod_count: Ints,
     ) -> None:
         super().__init__(cluster, index)
-        self.allowed_pods, self.allocatable = allowed_pods, allocatable
-        self.requested, self.non_zero, self.pod_count = requested, non_zero, pod_count
+        self.allowed_pods = allowed_pods
+        self.allocatable = allocatable
+        self.requested = requested
+        self.non_zero = non_zero
+        self.pod_count = pod_count
 
 
 class HypotheticalRows(Rows):

@@ -217,7 +217,8 @@ class NodeTable:
     def with_image_overrides(self, images: Mapping[str, ImageSpread]) -> NodeTable:
         """Return a table in which `images` overrides what the nodes report."""
         patched_table = copy(self)
-        patched_table._image_overrides, patched_table.generation = images, object()
+        patched_table._image_overrides = images
+        patched_table.generation = object()
         return patched_table
 
     def labels(self, row: int) -> Mapping[str, str]:

@@ -33,7 +33,8 @@ class NodeUsage:
         """Compute usage from the pods that are currently assigned to nodes, in pod id order."""
         self._pod_table = pods
         assigned_pod_ids = np.flatnonzero(pods.node >= 0)
-        row, pod_class = pods.node[assigned_pod_ids], pods.pod_class[assigned_pod_ids]
+        row = pods.node[assigned_pod_ids]
+        pod_class = pods.pod_class[assigned_pod_ids]
         self._requested = np.zeros((node_count, pods.classes.requests.shape[1]), np.int64)
         np.add.at(self._requested, row, pods.classes.requests[pod_class])
         self.non_zero = np.zeros((node_count, 2), np.int64)
@@ -105,7 +106,8 @@ class NodeUsage:
             row: The node.
             first_id: The id of the first copy. The others follow consecutively.
         """
-        node_pods, copy_count = self.pods[row], copies_per_pod * len(pods)
+        node_pods = self.pods[row]
+        copy_count = copies_per_pod * len(pods)
         self._pod_table.place[first_id : first_id + copy_count] = len(node_pods) + np.arange(copy_count)
         node_pods.extend(range(first_id, first_id + copy_count))
         for pod in pods:
@@ -151,11 +153,13 @@ class NodeUsage:
     def _update_totals(self, pod: int, row: int, multiplier: int) -> None:
         """Update a node's totals after its pod list has changed."""
         self._all_pod_ids = None
-        pod_class, classes = self._pod_table.records[pod].pod_class.index, self._pod_table.classes
+        pod_class = self._pod_table.records[pod].pod_class.index
+        classes = self._pod_table.classes
         request_amounts, non_zero_amounts = classes.request_vectors(pod_class)
         if len(request_amounts) > self._requested.shape[1]:
             self._requested = pad_columns(self._requested, len(request_amounts))
-        requested, non_zero = self._requested[row], self.non_zero[row]  # views, updated in place
+        requested = self._requested[row]
+        non_zero = self.non_zero[row]  # both are views, updated in place
         if multiplier == -1:
             requested -= request_amounts
             non_zero -= non_zero_amounts
@@ -168,6 +172,7 @@ class NodeUsage:
 
     def _recount_requests(self, row: int) -> None:
         """Sum a node's pods again, because subtracting from a saturated total gives a wrong result."""
-        classes, class_indexes = self._pod_table.classes, self._pod_table.pod_class[self.pods[row]]
+        classes = self._pod_table.classes
+        class_indexes = self._pod_table.pod_class[self.pods[row]]
         self.requested[row] = saturated_sum(classes.requests[class_indexes])
         self.non_zero[row] = saturated_sum(classes.non_zero[class_indexes])

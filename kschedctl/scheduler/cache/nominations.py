@@ -100,7 +100,8 @@ class Nominations(Mapping[str, list[int]]):
 
     def _remove_nomination(self, pod: PodRecord, node: str) -> int:
         """Remove a pod from a node's list and return its former index."""
-        node_pods, uid_nodes = self._pods_by_node[node], self._nodes_by_uid[pod.pod.uid]
+        node_pods = self._pods_by_node[node]
+        uid_nodes = self._nodes_by_uid[pod.pod.uid]
         position = node_pods.index(pod.id)
         del node_pods[position], self._node_by_pod[pod.id]
         uid_nodes.remove(node)

@@ -42,7 +42,8 @@ class NewObjectAdmitter:
     """
 
     def __init__(self, cluster: ClusterState, loaded: ObjectStore) -> None:
-        self._cluster, self.loaded = cluster, loaded
+        self._cluster = cluster
+        self.loaded = loaded
         self._usage_by_namespace: dict[str, ObjectUsage] = {}
 
     def admit(self, pod: AdmittedPod, quotas: Sequence[ResourceQuota]) -> ObjectRejection | None:
@@ -83,7 +84,8 @@ class NewObjectAdmitter:
         usage.put(kind, name, obj)
 
     def _required_objects(self, pod: AdmittedPod) -> Iterator[TopLevel | None]:
-        find_object, owner = self._cluster.objects.find, pod.metadata.controller
+        find_object = self._cluster.objects.find
+        owner = pod.metadata.controller
         if owner is not None and owner.kind in _INTERMEDIATE_KINDS:
             intermediate_type, creator_kind = _INTERMEDIATE_KINDS[owner.kind]
             workload = find_object(intermediate_type, owner.name, pod.namespace)

@@ -46,7 +46,8 @@ class ObjectStore:
 
     def updated(self, upserted: Sequence[TopLevel], deleted: Sequence[TopLevel]) -> ObjectStore:
         """Return a copy with some objects added or replaced, and others deleted."""
-        updated_store, changed_kinds = ObjectStore(), dict.fromkeys(map(type, (*upserted, *deleted)))
+        updated_store = ObjectStore()
+        changed_kinds = dict.fromkeys(map(type, (*upserted, *deleted)))
         updated_store._objects_by_type = self._objects_by_type | {
             kind: dict(self._objects_by_type.get(kind, {})) for kind in changed_kinds
         }

@@ -96,7 +96,8 @@ class PodClasses:
     def classify(self, pod: AdmittedPod) -> PodClass:
         """Return the pod's class, creating it if needed."""
         # Replicas follow each other, and comparing them is cheaper than building their keys.
-        fields, last_lookup = (_class_metadata(pod.metadata), _class_status(pod.status)), self._last_lookup
+        fields = (_class_metadata(pod.metadata), _class_status(pod.status))
+        last_lookup = self._last_lookup
         if last_lookup is not None and pod.spec is last_lookup[0] and fields == last_lookup[1]:
             return last_lookup[2]
         template_key = (pod.namespace, _SpecIdentity(pod.spec), pod.metadata.controller, _status_key(pod))
@@ -228,7 +229,8 @@ class PodClasses:
                 column = getattr(self, name)
                 setattr(self, name, np.concatenate([column, np.zeros((class_count, *column.shape[1:]), column.dtype)]))
         for pod_class in self.since(self._filled_rows):
-            class_index, demand = pod_class.index, pod_class.demand
+            class_index = pod_class.index
+            demand = pod_class.demand
             if pod_class.terms.has_affinity:
                 self._with_affinity.append(pod_class)
                 self._templates_with_affinity.add(pod_class.template)
@@ -241,8 +243,10 @@ class PodClasses:
                         self._requests = pad_columns(self._requests, resource_column + 1)
                         self._requests[class_index, resource_column] = self.resources.to_stored_amount(amount)
                 self._non_zero[class_index] = [wrap_int64(amount) for amount in demand.non_zero_requests]
-            self._group[class_index], self._template[class_index] = pod_class.group, pod_class.template
-            self._priority[class_index], self._has_ports[class_index] = pod_class.priority, bool(demand.ports)
+            self._group[class_index] = pod_class.group
+            self._template[class_index] = pod_class.template
+            self._priority[class_index] = pod_class.priority
+            self._has_ports[class_index] = bool(demand.ports)
         self._filled_rows = class_count
 
 
@@ -262,7 +266,8 @@ def saturated_sum(amounts: Ints) -> list[int]:
 
 def _status_key(pod: AdmittedPod) -> bytes:
     """Encode the resize and ResourceClaim status fields that affect scheduling. Empty for most pods."""
-    status, resize_status_key = pod.status, resize_key(pod)
+    status = pod.status
+    resize_status_key = resize_key(pod)
     has_claims = bool(pod.spec.resource_claims) or status.extended_resource_claim_status is not None
     if not (resize_status_key or has_claims):
         return b""

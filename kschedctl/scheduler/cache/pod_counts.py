@@ -208,7 +208,8 @@ class PodCountCache:
         cluster = self._cluster
         if not self._moves_by_class.catch_up(cluster.changes):
             self._moves_by_class = MovesByClass(cluster.changes)
-        pod_count, class_count = self._pod_counts.get(cache_key), len(cluster.pods.classes)
+        pod_count = self._pod_counts.get(cache_key)
+        class_count = len(cluster.pods.classes)
         if pod_count is not None and pod_count.weights.size < class_count:
             pod_count.extend(new_weights := weights_from(pod_count.weights.size), class_count)
             if new_weights:

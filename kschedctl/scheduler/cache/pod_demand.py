@@ -90,7 +90,8 @@ class DemandCache:
 
     def for_pod(self, pod: AdmittedPod) -> PodDemand:
         """Return the shared `PodDemand` for a pod."""
-        spec, status = pod.spec, pod.status
+        spec = pod.spec
+        status = pod.status
         if status_matches_spec(spec, status) and RESIZE_PENDING not in [c.type for c in status.conditions]:
             # Container names and images do not matter then, so unrelated workloads can share a demand.
             requests = [container.resources.requests for container in spec.containers]

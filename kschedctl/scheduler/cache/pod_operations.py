@@ -81,7 +81,8 @@ class PodOperations:
         (row,) = {int(self.pods.node[pod]) for pod in pods}
         assert row >= 0, "the pods are not assigned to a node"
         assert len(copies) % len(pods) == 0, "len(copies) must be a multiple of len(pods)"
-        copies_per_pod, first_id = len(copies) // len(pods), len(self.pods)
+        copies_per_pod = len(copies) // len(pods)
+        first_id = len(self.pods)
         classes = [self.pods.records[pod].pod_class for pod in pods] * copies_per_pod
         records = self.pods.add_all(copies, classes)
         self.pods.node[first_id:] = row
@@ -107,7 +108,8 @@ class PodOperations:
 
     def bound_metadata(self, metadata: ObjectMeta, row: int) -> ObjectMeta:
         """Add a node's `copied_labels` to a pod's metadata, as the PodTopologyLabels admission plugin does."""
-        labels, last_bound = self.nodes.labels(row), self._last_bound
+        labels = self.nodes.labels(row)
+        last_bound = self._last_bound
         # Binding follows assuming.
         if last_bound is not None and last_bound[0] is metadata and last_bound[1] is labels:
             return last_bound[2]

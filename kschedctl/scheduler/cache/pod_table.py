@@ -61,7 +61,8 @@ class PodTableCursor:
 
     def read_changes(self) -> tuple[Sequence[PodRecord], Sequence[PodRecord]]:
         """Return the records removed since the last call (newest first) and those added (oldest first)."""
-        records, seen_records = self._pod_table.records, self._seen_records
+        records = self._pod_table.records
+        seen_records = self._seen_records
         removed_records = []
         while seen_records and (
             len(seen_records) > len(records) or records[len(seen_records) - 1] is not seen_records[-1]

@@ -48,7 +48,8 @@ class PodsByTemplate:
         for pod in (*self._changed_pod_ids, *range(self._indexed_count, pod_count)):
             if pod < pod_count:
                 self._unsorted_pods.setdefault(template_by_class.item(pod_class.item(pod)), set()).add(pod)
-        self._indexed_count, self._changed_pod_ids = pod_count, []
+        self._indexed_count = pod_count
+        self._changed_pod_ids = []
         pods: set[int] = set()
         for template_index in templates:
             if template_index < len(self._template_offsets) - 1:

@@ -11,7 +11,9 @@ from kschedctl.objects.pod_requests import is_scalar_resource, to_resource_units
 from kschedctl.objects.quantity import Quantity
 from kschedctl.scheduler.cache.arrays import Ints
 
-CPU, MEMORY, EPHEMERAL_STORAGE = 0, 1, 2
+CPU = 0
+MEMORY = 1
+EPHEMERAL_STORAGE = 2
 _FIXED_COLUMNS = ("cpu", "memory", "ephemeral-storage")
 _MAX_SAFE_AMOUNT = 2**49
 """Below this amount, neither a score nor the sum over 16,000 pods on a node overflows int64."""
@@ -32,7 +34,8 @@ class ResourceIndex:
     __slots__ = ("_column_by_resource", "may_saturate", "names", "saturates")
 
     def __init__(self, *, saturates: bool = False) -> None:
-        self.saturates, self.may_saturate = saturates, False
+        self.saturates = saturates
+        self.may_saturate = False
         self.names: list[str] = list(_FIXED_COLUMNS)
         self._column_by_resource: dict[str, int] = {resource_name: i for i, resource_name in enumerate(_FIXED_COLUMNS)}
 

@@ -137,15 +137,20 @@ class ClusterState(PodOperations, NodeOperations):
         Extensions and pod counts are rebuilt, unless `keep_derived` says that they already reflect the
         change.
         """
-        old_objects, old_extensions, old_listeners = self.objects, self._extensions, self._removal_listeners
+        old_objects = self.objects
+        old_extensions = self._extensions
+        old_listeners = self._removal_listeners
         old_counts = self.counts
         self.objects = objects
         if not keep_derived:
-            self._extensions, self._removal_listeners = {}, []
+            self._extensions = {}
+            self._removal_listeners = []
             self.counts = PodCountCache(self)  # counts may depend on namespace labels
 
         def undo() -> None:
-            self.objects, self._extensions, self._removal_listeners = (old_objects, old_extensions, old_listeners)
+            self.objects = old_objects
+            self._extensions = old_extensions
+            self._removal_listeners = old_listeners
             self.counts = old_counts
 
         self.journal.record(undo)

@@ -14,7 +14,10 @@ from kschedctl.scheduler.cache.state import ClusterState
 _MIN_CLASS_LIMIT: Final = 4096
 _MAX_PRECOMPUTED_DEMANDS: Final = 32
 """Stop precomputing likely row kinds once there are more distinct pod demands than this."""
-_ALLOWED_PODS, _POD_COUNT, _NON_ZERO, _ALLOCATABLE_START = 0, 1, slice(2, 4), 4
+_ALLOWED_PODS = 0
+_POD_COUNT = 1
+_NON_ZERO = slice(2, 4)
+_ALLOCATABLE_START = 4
 """Layout of a content vector: allowed pods, pod count, non-zero requests, then allocatable and requested."""
 
 
@@ -52,19 +55,22 @@ class UsageClasses:
 
     def _restart(self) -> None:
         cluster = self._cluster
-        self._nodes, self._move_cursor = cluster.nodes, cluster.changes.cursor()
+        self._nodes = cluster.nodes
+        self._move_cursor = cluster.changes.cursor()
         self._requested_start = _ALLOCATABLE_START + self._resource_count
         self._demand_vectors: dict[bytes, Ints] = {}
         self._clear_classes()
 
     def _clear_classes(self) -> None:
-        self.generation, self.count = object(), 0
+        self.generation = object()
+        self.count = 0
         self._class_by_row = np.full(self._cluster.nodes.count, -1)
         self._last_added_by_row: dict[int, PodClass] = {}
         """For each unnumbered row whose last change was an added pod, that pod's class."""
         self._class_by_usage: dict[bytes, int] = {}
         vector_width = self._requested_start + self._resource_count
-        self._usage_vectors, self._example_rows = (np.zeros((64, vector_width), np.int64), np.zeros(64, np.int64))
+        self._usage_vectors = np.zeros((64, vector_width), np.int64)
+        self._example_rows = np.zeros(64, np.int64)
 
     def _catch_up(self) -> None:
         cluster = self._cluster
@@ -88,11 +94,15 @@ class UsageClasses:
         """Return the kind numbers of `rows`, int64 (R,), which must not be empty."""
         class_ids = self._class_by_row[rows]
         if class_ids[class_ids.argmin()] < 0:
-            nodes, usage = self._cluster.nodes, self._cluster.usage
-            allocatable, requested = nodes.allocatable, usage.requested
+            nodes = self._cluster.nodes
+            usage = self._cluster.usage
+            allocatable = nodes.allocatable
+            requested = usage.requested
             for position in np.flatnonzero(class_ids < 0).tolist():
-                row, usage_vector = int(rows[position]), np.empty(self._usage_vectors.shape[1], np.int64)
-                usage_vector[_ALLOWED_PODS], usage_vector[_POD_COUNT] = (nodes.allowed_pods[row], usage.pod_count[row])
+                row = int(rows[position])
+                usage_vector = np.empty(self._usage_vectors.shape[1], np.int64)
+                usage_vector[_ALLOWED_PODS] = nodes.allowed_pods[row]
+                usage_vector[_POD_COUNT] = usage.pod_count[row]
                 usage_vector[_NON_ZERO] = usage.non_zero[row]
                 usage_vector[_ALLOCATABLE_START : self._requested_start] = allocatable[row]
                 usage_vector[self._requested_start :] = requested[row]
@@ -123,8 +133,10 @@ class UsageClasses:
 
     def _precompute_likely_classes(self, row: int, usage_vector: Ints, added_pod_class: PodClass) -> None:
         """Add the kinds that would result if a recently seen pod had been placed instead of `added_pod_class`."""
-        classes, added_demand = self._cluster.pods.classes, np.zeros_like(usage_vector)
-        added_demand[_POD_COUNT], added_demand[_NON_ZERO] = 1, classes.non_zero[added_pod_class.index]
+        classes = self._cluster.pods.classes
+        added_demand = np.zeros_like(usage_vector)
+        added_demand[_POD_COUNT] = 1
+        added_demand[_NON_ZERO] = classes.non_zero[added_pod_class.index]
         added_demand[self._requested_start :] = classes.requests[added_pod_class.index]
         if len(self._demand_vectors) <= _MAX_PRECOMPUTED_DEMANDS:
             self._demand_vectors.setdefault(added_demand.tobytes(), added_demand)
@@ -139,6 +151,7 @@ class UsageClasses:
             self._usage_vectors = np.concatenate((self._usage_vectors, np.zeros_like(self._usage_vectors)))
             self._example_rows = np.concatenate((self._example_rows, np.zeros_like(self._example_rows)))
         self._class_by_usage[usage_vector.tobytes()] = class_id
-        self._usage_vectors[class_id], self._example_rows[class_id] = usage_vector, row
+        self._usage_vectors[class_id] = usage_vector
+        self._example_rows[class_id] = row
         self.count += 1
         return class_id

@@ -56,7 +56,8 @@ PluginMethod = Callable[[PodRecord, Any, ClusterState, int], Status | None]
 
 def _plugin_context(decision: Decision) -> tuple[Framework, PreFilterPhase, int]:
     """Return the profile, the PreFilter result and the selected row, which every scheduled decision has."""
-    framework, pre_filter_phase = decision.framework, decision.pre_filter_phase
+    framework = decision.framework
+    pre_filter_phase = decision.pre_filter_phase
     assert decision.selected is not None
     assert framework is not None
     assert pre_filter_phase is not None
@@ -128,7 +129,8 @@ def run_permit_plugins(
 
 def unreserve_and_forget(decision: Decision) -> None:
     """Run Unreserve for a pod that waited at Permit, and remove it from its node. Later changes remain."""
-    cluster, pod = decision.cluster, decision.pod
+    cluster = decision.cluster
+    pod = decision.pod
     framework, pre_filter_phase, row = _plugin_context(decision)
     for plugin in reversed(framework.plugins_at(ExtensionPoint.RESERVE)):
         if plugin.name not in pre_filter_phase.skipped:
@@ -171,7 +173,8 @@ def apply_post_filter_changes(decision: Decision) -> bool:
     Returns:
         Whether anything changed, in which case kube-scheduler retries the pod.
     """
-    framework, pre_filter_phase = decision.framework, decision.pre_filter_phase
+    framework = decision.framework
+    pre_filter_phase = decision.pre_filter_phase
     if decision.outcome is not Outcome.UNSCHEDULABLE or framework is None or pre_filter_phase is None:
         return False
     change_flags = [
@@ -189,7 +192,8 @@ def update_nomination_after_failure(decision: Decision) -> bool:
     Returns:
         Whether a nomination was cleared, which may unblock other pods.
     """
-    cluster, pod = decision.cluster, decision.pod.id
+    cluster = decision.cluster
+    pod = decision.pod.id
     node = cluster.nominated_node(pod)
     if not node or _keeps_nomination_while_gated(decision):
         return False
@@ -213,7 +217,8 @@ def evict_and_retry(scheduler: Scheduler, decision: Decision, scope: Ints | None
     Nominations of lower-priority pods to that node are dropped. The pod is not placed yet. `scope`, int64
     (n,), restricts the rows to consider.
     """
-    cluster, preemption = decision.cluster, decision.preemption
+    cluster = decision.cluster
+    preemption = decision.preemption
     assert preemption is not None
     assert preemption.nominated is not None
     for victim in preemption.candidates[preemption.nominated].unique_victims:

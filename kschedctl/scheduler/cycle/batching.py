@@ -172,7 +172,8 @@ class OpportunisticBatch(Struct):
         chosen_node = decision.selected_node or ""
         scheduler_name = decision.framework.profile.scheduler_name
         batch_state = self._state_by_profile.setdefault(scheduler_name, _ProfileBatchState())
-        batch_state.last_cycle, batch_state.last_chosen_node = cycle, chosen_node
+        batch_state.last_cycle = cycle
+        batch_state.last_chosen_node = chosen_node
         if node_hint and node_hint == chosen_node:
             self.hinted_pod_count += 1
         else:

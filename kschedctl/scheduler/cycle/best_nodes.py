@@ -73,7 +73,9 @@ class BestNodes:
             self._rescan()
         else:
             self._apply_changed_rows(changed_rows)
-        queue, queued_rows, row_by_rank = self._queue, self._queued_rows, self._row_by_rank
+        queue = self._queue
+        queued_rows = self._queued_rows
+        row_by_rank = self._row_by_rank
         while (row := row_by_rank[-queue[-1]]) not in queued_rows:
             queue.pop()
         return row
@@ -97,7 +99,8 @@ class BestNodes:
         self._last_queued_rank = _NO_RANK
         if len(tied_rows) > _MAX_QUEUE_LENGTH:
             lowest_rank_indexes = np.argpartition(tie_break_ranks, _MAX_QUEUE_LENGTH)[:_MAX_QUEUE_LENGTH]
-            tied_rows, tie_break_ranks = tied_rows[lowest_rank_indexes], tie_break_ranks[lowest_rank_indexes]
+            tied_rows = tied_rows[lowest_rank_indexes]
+            tie_break_ranks = tie_break_ranks[lowest_rank_indexes]
             self._last_queued_rank = int(tie_break_ranks.max())
         self._queue = np.sort(-tie_break_ranks).tolist()
         self._queued_rows = set(tied_rows.tolist())
@@ -107,7 +110,8 @@ class BestNodes:
         total_scores = self._row_results.total_by_row
         static_scores = self._static_score_by_row
         tie_break_ranks = self._rank_by_row
-        top_score, queued_rows = self._top_score, self._queued_rows
+        top_score = self._top_score
+        queued_rows = self._queued_rows
         for row in changed_rows:
             total_score = total_scores[row] if static_scores is None else total_scores[row] + static_scores[row]
             if total_score < top_score:
@@ -115,7 +119,9 @@ class BestNodes:
             elif (tie_break_rank := tie_break_ranks[row]) < 0:
                 continue
             elif total_score > top_score:
-                self._top_score, self._last_queued_rank, self._queue = (total_score, _NO_RANK, [-tie_break_rank])
+                self._top_score = total_score
+                self._last_queued_rank = _NO_RANK
+                self._queue = [-tie_break_rank]
                 top_score = total_score
                 queued_rows.clear()
                 queued_rows.add(row)
@@ -166,7 +172,8 @@ class BestNodesCache:
             feasible_set_key: `feasible_mask` as bytes.
         """
         if self._search_order is not order or self._search_start != start:
-            self._search_order, self._search_start = order, start
+            self._search_order = order
+            self._search_start = start
             self._by_feasible_set.clear()
         best_nodes = self._by_feasible_set.get(feasible_set_key)
         if best_nodes is None and feasible_set_key not in self._by_feasible_set:
@@ -177,7 +184,8 @@ class BestNodesCache:
         return best_nodes
 
     def _build(self, search_order: Ints, feasible_mask: Mask) -> BestNodes:
-        feasible_rows, static_scores = search_order[feasible_mask[search_order]], self._static_scores.copy()
+        feasible_rows = search_order[feasible_mask[search_order]]
+        static_scores = self._static_scores.copy()
         for plugin, weight, raw_scores in self._normalizing_plugins:
             static_scores[feasible_rows] += weight * plugin.normalize(None, raw_scores[feasible_rows], feasible_rows)
         return BestNodes(feasible_rows, self._row_results, static_scores)

@@ -146,7 +146,8 @@ class Decision(Struct, frozen=True):
     @property
     def ties(self) -> tuple[int, ...]:
         """The rows tied for the highest total score, sorted by node name."""
-        names, tied_rows = self.node_names, self.tied
+        names = self.node_names
+        tied_rows = self.tied
         if tied_rows is None and self.selected is not None and self.evaluation and self.evaluation.best_nodes:
             self.raise_if_stale()
             tied_rows = self.evaluation.best_nodes.tied
@@ -251,7 +252,8 @@ class Decision(Struct, frozen=True):
     def plugin_tables(self) -> tuple[Background, ...]:
         """Return the data behind the plugins' results, for reports. Empty if filters did not run."""
         self.raise_if_stale()
-        framework, phase = self.framework, self.pre_filter_phase
+        framework = self.framework
+        phase = self.pre_filter_phase
         if self.filters is None or framework is None or phase is None:
             return ()
         scored_rows = None if self.scores is None else self.scores.feasible

@@ -78,7 +78,8 @@ def evaluate_filters(
         pre_filter_phase: The PreFilter result, if it has already run.
     """
     phase = pre_filter_phase or framework.run_pre_filter_plugins(pod, cluster)
-    score, node_count = partial(run_score_plugins, framework), cluster.nodes.count
+    score = partial(run_score_plugins, framework)
+    node_count = cluster.nodes.count
     if scope is not None and nominated_row not in scope:
         nominated_row = None
     if phase.status is not None:

@@ -63,7 +63,8 @@ class _ActivePodPlugins(Struct):
     affinity_template_count: int
 
     def __post_init__(self) -> None:
-        self.filters, self.scores = list(self.filters), list(self.scores)
+        self.filters = list(self.filters)
+        self.scores = list(self.scores)
 
     def run_pre_scores(
         self, pod: PodRecord, cluster: ClusterState, feasible: Ints
@@ -142,7 +143,8 @@ class TemplateEvaluation(Struct):
     @property
     def static_filter_mask(self) -> Mask | bool:
         """Bool (N,) or True for all: the nodes that pass the node-only filters."""
-        node_filter_mask, taint_filter_mask = self.scores.static.passes, self.taint_results.passes
+        node_filter_mask = self.scores.static.passes
+        taint_filter_mask = self.taint_results.passes
         if node_filter_mask is True:
             return taint_filter_mask
         return node_filter_mask if taint_filter_mask is True else node_filter_mask & taint_filter_mask
@@ -175,7 +177,8 @@ class TemplateEvaluation(Struct):
         """Catch up with changed nodes. Return False if the entry must be rebuilt."""
         if self.row_results.cursor.log is not cluster.changes or self.objects is not cluster.objects:
             return False
-        framework, scores = self.framework, self.scores
+        framework = self.framework
+        scores = self.scores
         if self.nodes is not cluster.nodes:
             # Any out-of-tree plugin may read taints.
             if self.nodes.generation is not cluster.nodes.generation or not framework.has_only_in_tree_plugins:
@@ -187,7 +190,8 @@ class TemplateEvaluation(Struct):
         if self.present is not cluster.present:
             if self.depends_on_node_count and not framework.has_only_in_tree_plugins:
                 return False
-            self.present, self.search_order = cluster.present, rows_allowed_by_pre_filter(self.phase, cluster)
+            self.present = cluster.present
+            self.search_order = rows_allowed_by_pre_filter(self.phase, cluster)
             if self.depends_on_node_count:
                 scores.by_node_count = StaticNodeResults.from_score_plugins(
                     scores.node_count_plugins, framework, scores.pod, cluster
@@ -203,7 +207,8 @@ class TemplateEvaluation(Struct):
         """Like `evaluate`, but if no node fits, return the PreFilter result for the full evaluation to use."""
         active_plugins = self._active_plugins(pod, cluster)
         if not active_plugins.filters and not cluster.nominations:
-            phase, feasible = self.phase, self._cached_feasible_nodes(cluster)
+            phase = self.phase
+            feasible = self._cached_feasible_nodes(cluster)
         else:
             filter_result = self._run_pod_filters(active_plugins, pod, cluster)
             if filter_result is None:
@@ -217,7 +222,8 @@ class TemplateEvaluation(Struct):
         return Evaluation(phase, self.search_order, feasible.mask, self.score, best_nodes=best_nodes)
 
     def _active_plugins(self, pod: PodRecord, cluster: ClusterState) -> _ActivePodPlugins:
-        class_index, template_count = pod.pod_class.index, cluster.pods.classes.templates_with_affinity
+        class_index = pod.pod_class.index
+        template_count = cluster.pods.classes.templates_with_affinity
         active_plugins = self._active_plugins_by_class.get(class_index)
         if active_plugins is None or active_plugins.affinity_template_count != template_count:
             active_plugins = _ActivePodPlugins(self.pod_filters, self.pod_scores, template_count)
@@ -241,7 +247,8 @@ class TemplateEvaluation(Struct):
         self, active_plugins: _ActivePodPlugins, pod: PodRecord, cluster: ClusterState
     ) -> tuple[PreFilterPhase, _FeasibleNodes] | None:
         """Run the `Reads.PODS` filters. Return None if one of them ends the cycle."""
-        skipped_plugins, pre_filter_results = self.phase.skipped, []
+        skipped_plugins = self.phase.skipped
+        pre_filter_results = []
         for plugin in tuple(active_plugins.filters):
             plugin_result = plugin.pre_filter(pod, cluster)
             was_skipped = plugin.name in skipped_plugins
@@ -337,7 +344,8 @@ class EvaluationCache:
         pin = split_node_pin(pod.pod.spec.affinity)
         if pin is None or (row := cluster.row_of(pin[0])) is None or not _narrows_to_pinned_node(framework):
             return None
-        spec, owner = replace(pod.pod.spec, affinity=pin[1]), pod.pod.metadata.controller
+        spec = replace(pod.pod.spec, affinity=pin[1])
+        owner = pod.pod.metadata.controller
         if self._unpinned_specs.get(owner) != spec:  # a class knows its spec by identity
             self._unpinned_specs[owner] = spec
         unpinned = replace(pod.pod, spec=self._unpinned_specs[owner])

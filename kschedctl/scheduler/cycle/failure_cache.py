@@ -53,7 +53,8 @@ class FailureCache:
 
     def store(self, framework: Framework, decision: Decision) -> None:
         """Cache a failed decision, unless it preempts pods or cannot be shared."""
-        pod, cluster = decision.pod, decision.cluster
+        pod = decision.pod
+        cluster = decision.cluster
         if decision.outcome is Outcome.SCHEDULED or decision.nominated_by_preemption:
             return
         if not framework.can_reuse_failures or not _is_interchangeable(pod, cluster):

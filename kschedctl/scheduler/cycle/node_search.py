@@ -91,5 +91,6 @@ def find_nodes_that_pass_filters(
             stop_positions = np.flatnonzero(feasible_counts > target_count)
         if len(stop_positions):
             # Upstream drops a surplus node without a status and does not count it as examined.
-            visited_rows, is_feasible = visited_rows[: stop_positions[0]], is_feasible[: stop_positions[0]]
+            visited_rows = visited_rows[: stop_positions[0]]
+            is_feasible = is_feasible[: stop_positions[0]]
     return NodeSearch(visited_rows, visited_rows.compress(is_feasible))

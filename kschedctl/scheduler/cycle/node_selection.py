@@ -162,7 +162,8 @@ class _Cycle(Struct, frozen=True):
         `ExtenderFilterResult` carries any error.
         """
         evaluation = self.evaluation
-        nominated_row, filter_phase = evaluation.nominated, evaluation.filters
+        nominated_row = evaluation.nominated
+        filter_phase = evaluation.filters
         nominated_fits = nominated_row is not None and bool(evaluation.feasible_mask[nominated_row])
         nominated_statuses: Mapping[str, Status] = {}
         if nominated_fits and self.policy.stops_at_nominated_node:
@@ -203,7 +204,8 @@ class _Cycle(Struct, frozen=True):
         return node_search, result
 
     def _prioritize_nodes(self, extender_result: ExtenderFilterResult) -> ScorePhase:
-        feasible_rows, returned_nodes = extender_result.feasible, extender_result.returned_nodes
+        feasible_rows = extender_result.feasible
+        returned_nodes = extender_result.returned_nodes
         if returned_nodes is None:
             scores = self.evaluation.score(self.pod, self.cluster, feasible_rows)
         else:
@@ -215,7 +217,8 @@ class _Cycle(Struct, frozen=True):
         return scores.with_columns(extenders.prioritize(self.pod, nodes))
 
     def _select_host(self, node_search: NodeSearch, extender_result: ExtenderFilterResult) -> Decision:
-        evaluation, feasible_rows = self.evaluation, extender_result.feasible
+        evaluation = self.evaluation
+        feasible_rows = extender_result.feasible
         scores: ScorePhase | None = None
         # Upstream skips scoring if only one node is feasible.
         if len(feasible_rows) > 1 or self.policy.options.score_single:
@@ -277,7 +280,8 @@ class _Cycle(Struct, frozen=True):
                 reported_count += row is None or not examined_mask[row]
                 reason_counts.update(status.reasons)
                 if row is not None:
-                    has_plugin_status[row], status_codes[row] = False, status.code
+                    has_plugin_status[row] = False
+                    status_codes[row] = status.code
             status_codes[has_plugin_status] = filter_phase.codes[has_plugin_status]
             reason_counts.update(filter_phase.reason_counts(has_plugin_status))
         unreported_count = total_node_count - reported_count
@@ -308,7 +312,10 @@ class _Cycle(Struct, frozen=True):
         """Run PostFilter, given each node's status code, uint8 (N,)."""
         if not self.policy.options.preemption or not self.post_filter.enabled:
             return PostFilterResult(keeps_nomination=not self.post_filter.enabled)
-        pod, cluster, framework, pre_filter_phase = (self.pod, self.cluster, self.framework, self.evaluation.phase)
+        pod = self.pod
+        cluster = self.cluster
+        framework = self.framework
+        pre_filter_phase = self.evaluation.phase
         nominated_row = None if self.evaluation.is_batch_hint else self.evaluation.nominated
         nominated_node = "" if nominated_row is None else cluster.nodes.names[nominated_row]
 

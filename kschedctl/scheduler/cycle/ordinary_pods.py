@@ -60,7 +60,9 @@ class _Nodes:
     """What the present nodes offer to the pods with one node selector, node affinity and set of tolerations."""
 
     def __init__(self, entry: TemplateEvaluation, cluster: ClusterState) -> None:
-        self.entry, self.nodes, self.present = entry, cluster.nodes, cluster.present
+        self.entry = entry
+        self.nodes = cluster.nodes
+        self.present = cluster.present
         self.mask: Mask = cluster.present.mask & entry.static_filter_mask
         self.scores = None if isinstance(scores := entry.static_scores, int) else scores
         self.normalized_scores = entry.node_scores
@@ -73,7 +75,9 @@ class _Nodes:
     ) -> _Domains:
         """Return the domains of a key under the node inclusion policies of a constraint."""
         if (domains := self._domains.get((key, affinity_policy, taints_policy))) is None:
-            pod, column, is_counted = self.entry.scores.pod, self.nodes.column(key), self.present.mask
+            pod = self.entry.scores.pod
+            column = self.nodes.column(key)
+            is_counted = self.present.mask
             if affinity_policy != "Ignore":
                 is_counted = is_counted & required_node_mask(pod.pod.spec, cluster)
             if taints_policy == "Honor":
@@ -111,11 +115,15 @@ class OrdinaryPods:
     def __init__(
         self, policy: SchedulingPolicy, framework: Framework, cluster: ClusterState, cache: EvaluationCache
     ) -> None:
-        self._policy, self._framework, self._cluster, self._cache = policy, framework, cluster, cache
+        self._policy = policy
+        self._framework = framework
+        self._cluster = cluster
+        self._cache = cache
         self._book = RuleBook.of(policy.configuration, framework, cluster.pods.classes)
         self._spread_weight = framework.profile.weight("PodTopologySpread")
         self._affinity_weight = framework.profile.weight("InterPodAffinity")
-        self._images, self._image_weight = framework.plugin("ImageLocality"), framework.profile.weight("ImageLocality")
+        self._images = framework.plugin("ImageLocality")
+        self._image_weight = framework.profile.weight("ImageLocality")
         self._score = partial(run_score_plugins, framework)
         self._nodes_by_key: dict[int, _Nodes] = {}
         self._order: tuple[object, int, Ints] = (None, 0, cluster.present.order)
@@ -133,13 +141,17 @@ class OrdinaryPods:
         terms = list(self._book.terms(rules, pod, cluster))
         if not (terms or rules.hard or rules.soft):
             return None  # `BestNodes` places such pods without scanning the nodes
-        nodes, table = self._nodes_for(rules, pod), ResourceTable.for_cluster(cluster)
+        nodes = self._nodes_for(rules, pod)
+        table = ResourceTable.for_cluster(cluster)
         if nodes is None or table is None:
             return None
-        class_rows, classes = ClassRows.for_cluster(cluster), cluster.pods.classes
+        class_rows = ClassRows.for_cluster(cluster)
+        classes = cluster.pods.classes
         has_capacity, resource_scores = table.evaluate(rules.formula)
         mask = has_capacity & nodes.mask
-        fit, counted_pods, rows = Fit(nodes, mask, resource_scores, [], {}), None, list[int]()
+        fit = Fit(nodes, mask, resource_scores, [], {})
+        counted_pods = None
+        rows = list[int]()
         for index, rule in enumerate((*rules.hard, *rules.soft)):
             constraint = rule.constraint
             domains = nodes.domains(
@@ -148,7 +160,8 @@ class OrdinaryPods:
             if rule.is_optional and domains.size == 1:
                 continue
             if rule.pods is not counted_pods:  # the default constraints count the same pods
-                counted_pods, rows = rule.pods, class_rows.rows(rule.pods.among(classes), with_terminating=False)
+                counted_pods = rule.pods
+                rows = class_rows.rows(rule.pods.among(classes), with_terminating=False)
                 rules.is_large |= len(rows) > _MAX_COUNTED_PODS
             if not domains.is_on_every_node:
                 return None
@@ -170,7 +183,8 @@ class OrdinaryPods:
 
     def select(self, pod: PodRecord, fit: Fit) -> Decision | None:
         """Score the feasible nodes and choose one. Return None if there is none."""
-        cluster, order = self._cluster, self._search_order()
+        cluster = self._cluster
+        order = self._search_order()
         feasible = tied = order[fit.mask.take(order)]
         if len(feasible) > 1:
             totals = self._totals(pod, fit, feasible)
@@ -195,7 +209,8 @@ class OrdinaryPods:
 
     def _totals(self, pod: PodRecord, fit: Fit, feasible: Ints) -> Floats:
         """Return the total scores, float64 (F,), without the parts that are equal on all nodes."""
-        cluster, nodes = self._cluster, fit.nodes
+        cluster = self._cluster
+        nodes = fit.nodes
         totals = fit.resource_scores.take(feasible)
         if nodes.scores is not None:
             totals += nodes.scores.take(feasible)
@@ -215,14 +230,16 @@ class OrdinaryPods:
             for key, (rows, weights) in fit.affinity.items():
                 domains = nodes.domains(key, "Ignore", None, cluster)
                 raw += _domain_sums(domains, rows, weights).take(domains.codes.take(feasible))
-            low, high = raw.item(raw.argmin()), raw.item(raw.argmax())
+            low = raw.item(raw.argmin())
+            high = raw.item(raw.argmax())
             if low < high:
                 totals += self._affinity_weight * np.floor((raw - low) / (high - low) * ARRAY_OPS.hundred)
         return totals
 
     def _nodes_for(self, rules: PodRules, pod: PodRecord) -> _Nodes | None:
         """Run the node-only plugins on a pod without images, once for all pods that select nodes alike."""
-        cluster, nodes = self._cluster, self._nodes_by_key.get(rules.node_key)
+        cluster = self._cluster
+        nodes = self._nodes_by_key.get(rules.node_key)
         if nodes and nodes.nodes is cluster.nodes and nodes.present is cluster.present:
             return nodes
         entry = nodes.entry if nodes else None
@@ -235,7 +252,8 @@ class OrdinaryPods:
         return nodes
 
     def _search_order(self) -> Ints:
-        present, start = self._cluster.present, self._cluster.next_start
+        present = self._cluster.present
+        start = self._cluster.next_start
         if self._order[0] is not present or self._order[1] != start:
             self._order = present, start, np.roll(present.order, -start) if start else present.order
         return self._order[2]
@@ -256,7 +274,9 @@ def _spread_scores(fit: Fit, feasible: Ints) -> Ints:
     raw: Floats | None = None
     for rule, domains, rows in fit.spread:
         if rule.constraint.topology_key == HOSTNAME:
-            counts, codes, domain_count = np.bincount(rows, minlength=len(fit.mask)), feasible, len(feasible)
+            counts = np.bincount(rows, minlength=len(fit.mask))
+            codes = feasible
+            domain_count = len(feasible)
         else:
             counts = np.bincount(domains.counted.take(rows), minlength=domains.size)
             codes = domains.codes.take(feasible)

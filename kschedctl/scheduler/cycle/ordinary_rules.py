@@ -122,7 +122,8 @@ class RuleBook:
     """The rules of all pod classes under one profile. Similar clusters share it, as they share their classes."""
 
     def __init__(self, configuration: SchedulerConfiguration, framework: Framework) -> None:
-        self._configuration, self._framework = configuration, framework
+        self._configuration = configuration
+        self._framework = framework
         self._constraints = ConstraintBuilder(framework.plugin(PodTopologySpread.spec.name).context)
         self._hard_weight: int = framework.plugin(InterPodAffinity.spec.name).context.args.hard_pod_affinity_weight
         self._rules_by_class: dict[int, PodRules | Literal[False]] = {}
@@ -133,7 +134,8 @@ class RuleBook:
     @classmethod
     def of(cls, configuration: SchedulerConfiguration, framework: Framework, classes: PodClasses) -> RuleBook:
         """Return the book of a profile for which `is_modeled_profile` holds."""
-        books, name = _BOOKS.setdefault(classes, {}), framework.profile.scheduler_name
+        books = _BOOKS.setdefault(classes, {})
+        name = framework.profile.scheduler_name
         if name not in books or books[name]._configuration is not configuration:
             books[name] = cls(configuration, framework)
         return books[name]
@@ -158,7 +160,8 @@ class RuleBook:
             yield term.topology_key, selected.among(cluster.pods.classes), weight
         existing = ExistingTerms.for_cluster(cluster)
         if rules.term_count < len(existing.terms):
-            labels, namespace_labels = pod.pod.labels, rules.namespace.metadata.labels if rules.namespace else {}
+            labels = pod.pod.labels
+            namespace_labels = rules.namespace.metadata.labels if rules.namespace else {}
             rules.other_terms += [
                 index
                 for index in existing.candidate_terms(labels)
@@ -179,7 +182,9 @@ class RuleBook:
         return term.weight if term_type is TermType.PREFERRED else self._hard_weight
 
     def _new_rules(self, pod: PodRecord, cluster: ClusterState) -> PodRules | None:
-        pod_class, spec, terms = pod.pod_class, pod.pod.spec, pod.pod_class.terms
+        pod_class = pod.pod_class
+        spec = pod.pod.spec
+        terms = pod.pod_class.terms
         own_terms = [
             (term, self._select(term.selector, term.namespaces), self._weight(term_type, term))
             for term_type in (TermType if terms.has_affinity else ())
@@ -223,7 +228,9 @@ class RuleBook:
                 rules.objects = None
                 return False
         if (namespace := cluster.objects.find(Namespace, pod.namespace)) is not rules.namespace:
-            rules.namespace, rules.other_terms, rules.term_count = namespace, [], 0
+            rules.namespace = namespace
+            rules.other_terms = []
+            rules.term_count = 0
         rules.objects = cluster.objects
         return True
 

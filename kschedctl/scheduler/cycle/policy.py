@@ -93,7 +93,8 @@ class SchedulingPolicy(Struct, frozen=True):
             node_names: Node names by row.
         """
         make_rng = partial(seeded_rng, self.options.seed, RandomPurpose.NODE, pod)
-        rule, are_random = self.options.tie_break, self._ties_are_random(pod)
+        rule = self.options.tie_break
+        are_random = self._ties_are_random(pod)
         return int(feasible_rows[break_tie(tied_positions, feasible_rows, node_names, rule, are_random, make_rng)])
 
     def candidate_limits(self, framework: Framework, pod: PodRecord) -> CandidateLimits | None:

@@ -107,7 +107,9 @@ class RowResults(Struct, eq=False):
 
     def catch_up(self, cluster: ClusterState) -> None:
         """Reevaluate the rows whose pods or Node object changed since the last call."""
-        cursor, old_nodes, self.nodes = self.cursor, self.nodes, cluster.nodes
+        cursor = self.cursor
+        old_nodes = self.nodes
+        self.nodes = cluster.nodes
         max_moves = _MAX_SCALAR_UPDATES + len(self.passes) // _NODES_PER_MOVE_FOR_FULL_SCAN
         is_stale = not self.passes_version or cursor.log.end - cursor.position > max_moves
         pod_moves = None if is_stale else cursor.read_new()
@@ -186,7 +188,8 @@ class _ResultsByUsageClass:
 
     def is_worth_trying(self) -> bool:
         if self._miss_count > self._MAX_MISSES:
-            self._miss_count, self._paused_lookups = 0, self._PAUSE_LOOKUPS
+            self._miss_count = 0
+            self._paused_lookups = self._PAUSE_LOOKUPS
         self._paused_lookups -= 1
         return self._paused_lookups < 0
 

@@ -135,7 +135,9 @@ class Scheduler:
     ) -> Decision:
         """Decide for a pod without a nomination, reusing results from equivalent pods if possible."""
         if self._cached_cluster is not cluster:
-            self._cached_cluster, self._evaluation_cache, self._failure_cache = cluster, None, FailureCache()
+            self._cached_cluster = cluster
+            self._evaluation_cache = None
+            self._failure_cache = FailureCache()
             self._ordinary_pods = {}
         is_cacheable = post_filter is RUN_POST_FILTER
         failure = self._failure_cache.find_by_class(framework, pod, cluster) if is_cacheable else None
@@ -180,7 +182,8 @@ class Scheduler:
     def _ordinary(self, framework: Framework, cluster: ClusterState) -> OrdinaryPods | None:
         """Return the shortcut for ordinary pods, unless the options or the profile rule it out."""
         if framework not in self._ordinary_pods:
-            self._ordinary_pods[framework], options = None, self.options
+            self._ordinary_pods[framework] = None
+            options = self.options
             if not (options.every_failure or options.score_single or options.sampling is Sampling.UPSTREAM):
                 from kschedctl.scheduler.cycle.ordinary_pods import OrdinaryPods  # `explain` does not need it
                 from kschedctl.scheduler.cycle.ordinary_rules import is_modeled_profile
@@ -242,6 +245,8 @@ def with_every_failure(decision: Decision) -> Decision:
     is_plain = evaluation.scope is None and decision.group is None and not evaluation.is_batch_hint
     if is_plain and evaluation.filters is not None and evaluation.filters.has_every_failure:
         return decision
-    pod, cluster, nominated = decision.pod, decision.cluster, evaluation.nominated
+    pod = decision.pod
+    cluster = decision.cluster
+    nominated = evaluation.nominated
     evaluation = evaluate_filters(decision.framework, pod, cluster, nominated, run_all=True)
     return decision.updated(evaluation=evaluation)

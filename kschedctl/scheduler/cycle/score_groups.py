@@ -40,13 +40,16 @@ def group_score_plugins(
     framework: Framework, phase: PreFilterPhase, pod: PodRecord, cluster: ClusterState
 ) -> ScoreGroups | None:
     """Group the Score plugins by how they are cached. Return None if one cannot be cached."""
-    score_groups, rows = ScoreGroups(pod), Rows(cluster)
-    pre_scorers, scorers = (framework.plugins_at(ExtensionPoint.PRE_SCORE), framework.plugins_at(ExtensionPoint.SCORE))
+    score_groups = ScoreGroups(pod)
+    rows = Rows(cluster)
+    pre_scorers = framework.plugins_at(ExtensionPoint.PRE_SCORE)
+    scorers = framework.plugins_at(ExtensionPoint.SCORE)
     only_pre_scorers = (plugin for plugin in pre_scorers if plugin not in scorers)
     if any(plugin.pre_score(pod, cluster, rows.index).status is not None for plugin in only_pre_scorers):
         return None
     for plugin in scorers:
-        weight, plugin_reads = framework.profile.weight(plugin.name), plugin.spec.reads
+        weight = framework.profile.weight(plugin.name)
+        plugin_reads = plugin.spec.reads
         if plugin not in pre_scorers and (plugin_reads is Reads.PODS or plugin.score_state_missing is not None):
             return None
         if plugin_reads is Reads.PODS:

@@ -51,7 +51,8 @@ class StaticNodeResults(Struct):
         cls, plugins: Iterable[AnyPlugin], framework: Framework, pod: PodRecord, cluster: ClusterState
     ) -> StaticNodeResults:
         """Run Score plugins whose PreScore never skips or fails."""
-        static_results, rows = cls(), Rows(cluster)
+        static_results = cls()
+        rows = Rows(cluster)
         for plugin in plugins:
             plugin_state = plugin.pre_score(pod, cluster, rows.index).state
             static_results.add_score(plugin, framework.profile.weight(plugin.name), plugin_state, rows)

@@ -38,7 +38,8 @@ class TimedScheduler(Scheduler):
         timed_transport = None if transport is None else TimedTransport(transport, timings)
         super().__init__(timed_configuration, options, timed_transport)
         # Expose the untimed originals, which derived sessions copy and wrap themselves.
-        self.configuration, self.transport = configuration, transport
+        self.configuration = configuration
+        self.transport = transport
         self._timings = timings
         preempt = timings.wrap("PostFilter", PREEMPTION_PLUGIN, self._policy.preempt)
         self._policy = replace(self._policy, preempt=preempt)
@@ -67,7 +68,8 @@ class TimedTransport:
     """A transport wrapper that times each extender by URL."""
 
     def __init__(self, wrapped_transport: Transport, timings: Timings) -> None:
-        self._wrapped_transport, self._timings = wrapped_transport, timings
+        self._wrapped_transport = wrapped_transport
+        self._timings = timings
 
     def send(self, call: ExtenderCall) -> HttpReply:
         """Send a request and record its duration.

@@ -45,7 +45,8 @@ def shortage_reason(
         if _violates_policy(capacity.policy, consumed_amounts[capacity.name], fractional=fractional):
             return f"capacity {capacity.name}: {format_nano(consumed_amounts[capacity.name])} is not a valid amount"
     for capacity in device.capacity:
-        amount, total = consumed_amounts[capacity.name], capacity.value.nano
+        amount = consumed_amounts[capacity.name]
+        total = capacity.value.nano
         already_used = sum(usage.get(capacity.name, 0) for usage in existing_usages)
         if already_used + amount > total:
             free_quantity = format_nano(max(0, total - already_used))
@@ -102,7 +103,8 @@ def _overflow_error(valid_range: CapacityRange | None, requested: int, *, fracti
     """Return an error if rounding a request up to a step overflows int64."""
     if valid_range is None or valid_range.min is None or not valid_range.step or requested < valid_range.min:
         return ""
-    nanos_per_unit, requested_text = _step_unit(valid_range, fractional=fractional), format_nano(requested)
+    nanos_per_unit = _step_unit(valid_range, fractional=fractional)
+    requested_text = format_nano(requested)
     detail = ""
     if nanos_per_unit == _NANOS_PER_MILLI and requested % _NANOS_PER_MILLI:
         detail = f"request {requested_text} is not a representable milli value"
@@ -155,7 +157,8 @@ def _round_up_range(valid_range: CapacityRange, requested: int, nanos_per_unit: 
         return minimum
     if not valid_range.step:
         return requested
-    min_units, step_units = (_ceil_units(minimum, nanos_per_unit), _ceil_units(valid_range.step, nanos_per_unit))
+    min_units = _ceil_units(minimum, nanos_per_unit)
+    step_units = _ceil_units(valid_range.step, nanos_per_unit)
     units_above_min = _ceil_units(requested, nanos_per_unit) - min_units
     step_count = truncating_div(units_above_min, step_units) + (1 if units_above_min % step_units else 0)
     return (min_units + step_units * step_count) * nanos_per_unit

@@ -164,7 +164,8 @@ def _evaluate_program(
     program: _Program, device: DeviceSelectorInput, convert_result: Callable[[Any], _Result | CelProblem]
 ) -> _Result | CelProblem:
     """Evaluate an expression for a device and convert the result with `convert_result`."""
-    variables, expression = _device_variables(device), program.for_device(device)
+    variables = _device_variables(device)
+    expression = program.for_device(device)
     domains = [*program.rewritten.candidate_domains, device.driver]
     while True:
         eval_result = _run_with_budget(program, expression, variables | _domain_lookup_variables(variables, domains))
@@ -251,7 +252,8 @@ def _new_environment() -> Any:
         ) from error
     from kschedctl.cel.library import declarations
 
-    string, map_of = cel.Type.STRING, cel.Type.Map
+    string = cel.Type.STRING
+    map_of = cel.Type.Map
     attributes = map_of(string, map_of(string, cel.Type.DYN))
     capacity = map_of(string, map_of(string, map_of(cel.Type.INT, string)))
     return cel.NewEnv(

@@ -153,7 +153,8 @@ class ClaimTracker:
     def _replace(self, claim_key: ClaimKey, new_claim: ResourceClaim | None) -> Undo:
         old_claim = self._claims.get(claim_key)
         usage_snapshots = []
-        old_results, new_results = _allocation_results(old_claim), _allocation_results(new_claim)
+        old_results = _allocation_results(old_claim)
+        new_results = _allocation_results(new_claim)
         if old_results != new_results:
             usage_snapshots = [self._usage.apply_results(old_results, -1), self._usage.apply_results(new_results, 1)]
         self._store(claim_key, new_claim)

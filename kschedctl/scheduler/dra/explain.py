@@ -110,7 +110,8 @@ def describe_request(
         clauses[0] += f" ({format_devices(request_trace.required)})"
     if request_trace.placed:
         clauses.append(f"can allocate {format_devices(tuple(request_trace.placed))}")
-    unselected, conflicts = request_trace.unselected, request_trace.conflicts
+    unselected = request_trace.unselected
+    conflicts = request_trace.conflicts
     rejections = [rejection for rejection in request_trace.rejections if not unselected.issuperset(rejection.devices)]
     if len(request_trace.placed) >= request.count and conflicts:
         clauses.append(f"but not together: {_describe_rejection(conflicts[0], format_devices, format_users)}")

@@ -151,7 +151,8 @@ class SliceIndex:
         generation = max(entry.generation for entry in relevant_slices)
         node_slices = self._in_search_order(entry for entry in relevant_slices if entry.generation == generation)
         other_slices: list[ParsedSlice] = []
-        actual_count, expected_count = len(node_slices), node_slices[0].count
+        actual_count = len(node_slices)
+        expected_count = node_slices[0].count
         if actual_count != expected_count and self._rules.counts_other_nodes_slices:
             pool_slices = self._slices_by_pool[pool]
             if any(entry.generation > generation for entry in pool_slices):
@@ -163,7 +164,8 @@ class SliceIndex:
                 entry for entry in current_slices if entry not in node_slices and entry in self._input_order
             ]
             actual_count = len(current_slices)
-        incomplete_reason, invalid_reason = "", ""
+        incomplete_reason = ""
+        invalid_reason = ""
         if actual_count != expected_count:
             incomplete_reason = f"{actual_count} of {expected_count} slices of generation {generation}"
         elif self._rules.sorts_slices_by_name:

@@ -26,7 +26,8 @@ from kschedctl.scheduler.dra.version_rules import CapacityRejectionMode
 
 MAX_DEVICES = 32
 """The maximum number of devices per claim."""
-MODE_EXACT_COUNT, MODE_ALL = "ExactCount", "All"
+MODE_EXACT_COUNT = "ExactCount"
+MODE_ALL = "All"
 
 ClassLookup = Callable[[str], DeviceClass | None]
 
@@ -118,7 +119,8 @@ def compile_claims(
 
 
 def _compile_claim(claim: ResourceClaim, compiler: _RequestCompiler) -> ParsedClaim:
-    constraints, features = claim.spec.devices.constraints, compiler.features
+    constraints = claim.spec.devices.constraints
+    features = compiler.features
     unknown_index = next((i for i, spec in enumerate(constraints) if new_constraint(spec, features) is None), None)
     problem = ""
     if unknown_index is not None:

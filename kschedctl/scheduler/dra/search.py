@@ -64,7 +64,8 @@ def equivalence_key(
     Raises:
         UnsupportedError: A selector uses an unsupported CEL feature.
     """
-    device, usage = candidate.device, candidate.usage
+    device = candidate.device
+    usage = candidate.usage
     if device.is_shareable or device.name in usage.consumed or device.name in usage.shared:
         return None
     counters = candidate.pool.counter_pools.get(candidate.slice.name) if device.consumes_counters else None
@@ -287,7 +288,8 @@ class DeviceSearch:
             self._state.record_rejection(request, candidate, SelectorMismatch(describe_mismatch))
 
     def _selector_error(self, selector: RequestSelector, problem: CelProblem, candidate: CandidateDevice) -> str:
-        selector_source, error_text = selector.source, problem.message
+        selector_source = selector.source
+        error_text = problem.message
         if self._rules.selector_errors_name_the_device and problem.kind == "runtime":
             selector_source = f"{selector_source} on device {candidate.id}"
             error_text = with_optional_field_hint(error_text)

@@ -235,7 +235,8 @@ class SearchState:
 
     def _needs_counters(self, candidate: CandidateDevice) -> bool:
         """Return whether the device has yet to consume its shared counters."""
-        device, usage = candidate.device, candidate.usage
+        device = candidate.device
+        usage = candidate.usage
         if not device.consumes_counters:
             return False
         shared_use = self._rules.shared_use

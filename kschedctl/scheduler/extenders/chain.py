@@ -86,10 +86,13 @@ class Extenders:
         """Call `filter` on each extender for the rows that passed the plugins, int64 (F,)."""
         if not self._clients:
             return ExtenderFilterResult(feasible)
-        status_by_node, silently_dropped, unknown_nodes = (dict[str, Status](), dict[str, str](), dict[str, str]())
+        status_by_node = dict[str, Status]()
+        silently_dropped = dict[str, str]()
+        unknown_nodes = dict[str, str]()
         row_of = cluster.nodes.row_of
         nodes = tuple(cluster.nodes.objects[row] for row in feasible.tolist())
-        has_node_objects, was_called = False, False
+        has_node_objects = False
+        was_called = False
         for client in self.interested_clients(pod.pod):
             if not client.supports(ExtenderVerb.FILTER):
                 continue

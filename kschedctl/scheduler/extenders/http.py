@@ -161,7 +161,8 @@ class _ServerNameHttpsConnection(http.client.HTTPSConnection):
         self, host: str, port: int | None, server_name: str, ssl_context: ssl.SSLContext, timeout: float
     ) -> None:
         super().__init__(host, port, context=ssl_context, timeout=timeout)
-        self._server_name, self._ssl_context = server_name or host, ssl_context
+        self._server_name = server_name or host
+        self._ssl_context = ssl_context
 
     def connect(self) -> None:
         """Connect, and verify the certificate against the configured server name."""
@@ -172,7 +173,8 @@ class _ServerNameHttpsConnection(http.client.HTTPSConnection):
 def _tls_context(tls: TlsConfig, *, insecure: bool) -> ssl.SSLContext:
     ssl_context = ssl.create_default_context()
     if insecure:
-        ssl_context.check_hostname, ssl_context.verify_mode = False, ssl.CERT_NONE
+        ssl_context.check_hostname = False
+        ssl_context.verify_mode = ssl.CERT_NONE
     elif tls.ca_data or tls.ca_file:
         ssl_context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         ca_certificates = _decode_base64(tls.ca_data) if tls.ca_data else Path(tls.ca_file).read_bytes()

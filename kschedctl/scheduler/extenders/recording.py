@@ -23,7 +23,8 @@ class RecordingTransport:
     """
 
     def __init__(self, wrapped_transport: Transport, path: Path) -> None:
-        self._wrapped_transport, self._recording_path = wrapped_transport, path
+        self._wrapped_transport = wrapped_transport
+        self._recording_path = path
         self._outcome_by_request: dict[str, CallOutcome] = {}
 
     def send(self, call: ExtenderCall) -> HttpReply:

@@ -57,7 +57,8 @@ def get_field(
     Raises:
         CallError: The value has the wrong type.
     """
-    lower_name, field_value = field_name.lower(), None
+    lower_name = field_name.lower()
+    field_value = None
     for json_key, json_element in json_value.items():
         if json_key.lower() == lower_name and json_element is not None:
             field_value = json_element

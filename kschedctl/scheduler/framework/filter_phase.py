@@ -157,7 +157,8 @@ class FilterPhase:
             if not plugin.spec.details_are_amounts or verdicts.codes is None or plugin.name not in plugin_states:
                 continue
             state = plugin_states[plugin.name]
-            amounts, owners = np.array(plugin.detail_inputs(state, self.rows)), dict[int, list[Detail]]()
+            amounts = np.array(plugin.detail_inputs(state, self.rows))
+            owners = dict[int, list[Detail]]()
             for group, details in zip(groups, details_by_group, strict=True):
                 if len(group) > 1 and verdicts.codes.item(group.item(0)):
                     group_amounts = amounts.take(group, axis=1)
@@ -234,7 +235,8 @@ class FilterPhase:
         """Split `rows` into a mask of those with their own status and a mask into the nominated-pod pass."""
         if self._nominated_rejections is None:
             return rows, np.zeros(0, bool)
-        plain_rows, nominated_rows = (rows.copy(), np.zeros(len(self._nominated_rejections.filters.codes), bool))
+        plain_rows = rows.copy()
+        nominated_rows = np.zeros(len(self._nominated_rejections.filters.codes), bool)
         plain_rows[self._nominated_rejections.rows] = False
         nominated_rows[self._nominated_rejections.positions] = rows[self._nominated_rejections.rows]
         return plain_rows, nominated_rows
@@ -275,7 +277,8 @@ class NominatedPodRejections(Struct, frozen=True, dict=True):
             return ()
         records = self.filters.rows.cluster.pods.records
         pods = [records[pod] for pod in self.nominated_pods[:, position].tolist() if pod >= 0]
-        pod_names_text, pod_noun = " and ".join(pod.full_name for pod in pods), "pods" if pods[1:] else "pod"
+        pod_names_text = " and ".join(pod.full_name for pod in pods)
+        pod_noun = "pods" if pods[1:] else "pod"
         return tuple(
             Detail(detail.plugin, detail.reason, reason_text, reason_text, cause=detail.cause)
             for detail in self.filters.row_details(position, plugin_states)

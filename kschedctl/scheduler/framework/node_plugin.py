@@ -29,7 +29,8 @@ class NodeInfo:
     """A plugin's view of one real or hypothetical node. The `node` attribute is the Node object."""
 
     def __init__(self, rows: Rows, row: int) -> None:
-        self._rows, self._row = rows, row
+        self._rows = rows
+        self._row = row
         self.node: Node = rows.node(row)
 
     @property

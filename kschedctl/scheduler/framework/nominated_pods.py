@@ -40,7 +40,8 @@ def find_nominated_pods(pod: PodRecord, rows: Rows, row_mask: Mask | None = None
     counts_in_full = counts_in_full[is_relevant]
     counts_as_empty = counts_as_empty[is_relevant]
     starts_node = np.diff(nodes, prepend=-1) != 0
-    nominated_nodes, node_position = nodes[starts_node], np.cumsum(starts_node) - 1
+    nominated_nodes = nodes[starts_node]
+    node_position = np.cumsum(starts_node) - 1
     column_by_node = np.full(cluster.nodes.count, -1, np.int64)
     column_by_node[nominated_nodes] = np.arange(len(nominated_nodes))
     row_columns = column_by_node[rows.index]

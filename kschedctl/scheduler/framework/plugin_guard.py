@@ -39,7 +39,8 @@ def _build_guarded_class(plugin: type[AnyPlugin]) -> type[AnyPlugin]:
 
 
 def _guard_method(plugin: type[AnyPlugin], method_name: str) -> Callable[..., Any]:
-    plugin_method, check_result = getattr(plugin, method_name), _RESULT_CHECKS.get(method_name)
+    plugin_method = getattr(plugin, method_name)
+    check_result = _RESULT_CHECKS.get(method_name)
     plugin_name = plugin.spec.name
 
     @functools.wraps(plugin_method)

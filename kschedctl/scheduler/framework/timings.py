@@ -85,7 +85,8 @@ class Timings:
 
         @functools.wraps(plugin_method)
         def timed_call(*args: P.args, **kwargs: P.kwargs) -> R:
-            outer_seconds, self._nested_seconds = self._nested_seconds, 0.0
+            outer_seconds = self._nested_seconds
+            self._nested_seconds = 0.0
             start_time = self._clock()
             try:
                 return plugin_method(*args, **kwargs)
@@ -122,7 +123,8 @@ def timed_registry(registry: Registry, timings: Timings) -> Registry:
 
 
 def _timed_plugin_class(plugin: type[AnyPlugin], timings: Timings) -> type[AnyPlugin]:
-    plugin_name, class_members = plugin.spec.name, dict[str, Any](__module__=plugin.__module__)
+    plugin_name = plugin.spec.name
+    class_members = dict[str, Any](__module__=plugin.__module__)
     for method_name, extension_point in _EXTENSION_POINT_BY_METHOD.items():
         implementation = getattr(plugin, method_name)
         if implementation is not getattr(Plugin, method_name):

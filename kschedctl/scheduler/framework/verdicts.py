@@ -53,7 +53,8 @@ def first_failures(*checks: Verdicts) -> Verdicts:
     failing_verdicts = [check_verdicts for check_verdicts in checks if check_verdicts.codes is not None]
     if len(failing_verdicts) < 2:
         return failing_verdicts[0] if failing_verdicts else PASS
-    codes, reasons = np.asarray(failing_verdicts[0].codes), list(failing_verdicts[0].reasons)
+    codes = np.asarray(failing_verdicts[0].codes)
+    reasons = list(failing_verdicts[0].reasons)
     for check_verdicts in failing_verdicts[1:]:
         still_passing = codes == 0
         codes = codes | np.asarray(check_verdicts.codes) * still_passing

@@ -132,7 +132,8 @@ def _place_within(context: GroupContext, group: QueuedGroup, placement: Placemen
 def _place_children(context: GroupContext, group: QueuedGroup, rows: Ints) -> HierarchyResult:
     hierarchy_result = HierarchyResult(group)
     assert group.children is not None
-    scheduled_count, remaining_count = 0, len(group.children)
+    scheduled_count = 0
+    remaining_count = len(group.children)
     status, can_succeed = check_feasibility(context, group, scheduled_count, remaining_count)
     result = GroupResult(group, status)
     hierarchy_result.results[group] = result

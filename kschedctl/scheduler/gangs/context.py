@@ -101,7 +101,8 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
 
     def pod_group_info(self, group: QueuedGroup) -> PodGroupInfo:
         """Return the view of a group that plugins receive."""
-        records, members = self.cluster.pods.records, GroupMembers.for_cluster(self.cluster)
+        records = self.cluster.pods.records
+        members = GroupMembers.for_cluster(self.cluster)
         scheduled_pods = [records[pod] for leaf in group.leaves() for pod in members.scheduled_pod_ids(leaf.key)]
         claims = group.api_object.spec.resource_claims if isinstance(group.api_object, PodGroup) else ()
         return PodGroupInfo(group.key, group.topology_key, scheduled_pods, group.is_composite, claims)
@@ -118,7 +119,8 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
 
     def hide_affinity_terms(self, pod: PodRecord) -> None:
         """Hide a newly placed member's affinity terms if its node is not in `known_rows`, as 1.36 does."""
-        affinity_terms, unlisted_pods = pod.pod_class.terms, self.cluster.unlisted
+        affinity_terms = pod.pod_class.terms
+        unlisted_pods = self.cluster.unlisted
         row = int(self.cluster.pods.node[pod.id])
         for has_terms, known_rows, hidden_pod_ids in (
             (affinity_terms.has_affinity, self.affinity_rows[0], unlisted_pods.with_affinity),

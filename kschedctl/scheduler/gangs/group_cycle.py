@@ -138,7 +138,9 @@ def _retry_placement(context: GroupContext, root: QueuedGroup) -> tuple[GroupSta
 def _group_verdict(
     context: GroupContext, group_result: GroupResult, original_status: GroupStatus, preemption: GroupPreemption | None
 ) -> GroupVerdict:
-    group, status, placement = group_result.group, group_result.status, group_result.chosen_placement
+    group = group_result.group
+    status = group_result.status
+    placement = group_result.chosen_placement
     members = tuple(
         _member_decision(context, group_result, original_status, preemption, pod, group_result.attempt_at(index))
         for index, pod in enumerate(group.members)
@@ -162,7 +164,8 @@ def _member_decision(
     pod: PodRecord,
     attempt: MemberAttempt | None,
 ) -> MemberDecision:
-    status, parent_text = group_result.status, f'parent pod group "{group_result.group.key[1]}"'
+    status = group_result.status
+    parent_text = f'parent pod group "{group_result.group.key[1]}"'
     names_parent = context.facts.groups.failure_messages_name_parent
     if status.code is Code.ERROR:
         group_message = f"{parent_text} encountered an error" if names_parent else status.message

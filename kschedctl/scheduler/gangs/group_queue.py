@@ -133,7 +133,8 @@ class GroupQueue:
 
     def on_cycle_end(self, *, succeeded: bool) -> None:
         """Requeue the failed members: immediately if the group succeeded, and otherwise with backoff."""
-        finished_entry, self._in_flight_entry = self._in_flight_entry, None
+        finished_entry = self._in_flight_entry
+        self._in_flight_entry = None
         if finished_entry is None or not self._failed_members:
             return
         assert finished_entry.root is not None

@@ -31,11 +31,13 @@ _WAITS_ON_PERMIT = "one or more plugins asked to wait and no plugin rejected pod
 
 def place_members_while_feasible(context: GroupContext, leaf_group: QueuedGroup, scope: Ints | None) -> GroupResult:
     """Evaluate members until minCount is unreachable (1.37). `scope` restricts the rows, unless None."""
-    scheduled_count, remaining_count = context.scheduled_count(leaf_group.key), len(leaf_group.members)
+    scheduled_count = context.scheduled_count(leaf_group.key)
+    remaining_count = len(leaf_group.members)
     status, can_succeed = check_feasibility(context, leaf_group, scheduled_count, remaining_count)
     if not can_succeed:
         return GroupResult(leaf_group, GroupStatus(Code.UNSCHEDULABLE, status.reasons, context.failure_prefix))
-    result, rejected_count = GroupResult(leaf_group, status), 0
+    result = GroupResult(leaf_group, status)
+    rejected_count = 0
     for pod in leaf_group.members:
         attempt = _attempt_member(context, pod, scope, SKIP_POST_FILTER)
         result.attempts.append(attempt)
@@ -79,7 +81,8 @@ def place_all_members(
         result.attempts.append(attempt)
         if attempt.placed_row is None:
             if attempt.code is Code.ERROR:
-                result.status, result.waits_for_preemption = _member_error_status(attempt), False
+                result.status = _member_error_status(attempt)
+                result.waits_for_preemption = False
                 break
             continue
         result.any_placed = True

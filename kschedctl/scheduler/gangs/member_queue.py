@@ -96,7 +96,8 @@ class MemberQueue:
     def requeue_failed(self, pod: PodRecord) -> None:
         """Requeue a failed pod with backoff."""
         queued_member = self._queued_members[pod.id]
-        queued_member.timestamp, queued_member.state = self._tick(), MemberState.BACKING_OFF
+        queued_member.timestamp = self._tick()
+        queued_member.state = MemberState.BACKING_OFF
 
     def activate(self, pods: Iterable[PodRecord]) -> None:
         """Activate gated or backing-off pods that pass PreEnqueue."""

@@ -23,7 +23,8 @@ def validate_pod_group(context: GroupContext, root: QueuedGroup) -> str | None:
     """Return an error if a queued or bound member differs in scheduler, priority or preemption policy."""
     if context.facts.groups.validates_hierarchy:
         return next(_hierarchy_problems(context, root, root, None), None)
-    pod_records, group_members = context.cluster.pods.records, GroupMembers.for_cluster(context.cluster)
+    pod_records = context.cluster.pods.records
+    group_members = GroupMembers.for_cluster(context.cluster)
     queued_pods = list(root.pods())
     running_pods = [pod_records[pod] for leaf in root.leaves() for pod in group_members.scheduled_pod_ids(leaf.key)]
     first_pod = queued_pods[0].pod
@@ -101,7 +102,8 @@ def _priority_problem(pod: PodRecord, root: QueuedGroup) -> str | None:
 
 
 def _policy_problem(pod: PodRecord, group_policy: str | None, first_policy: str) -> str | None:
-    pod_policy, expected_policy = pod.pod.preemption_policy, group_policy or first_policy
+    pod_policy = pod.pod.preemption_policy
+    expected_policy = group_policy or first_policy
     if pod_policy == expected_policy:
         return None
     expectation = "the same preemption policy"

@@ -33,7 +33,8 @@ def default_selector_from_metadata(pod: ObjectMeta, objects: ObjectStore) -> Sel
 
 
 def _build_selector(pod: ObjectMeta, objects: ObjectStore, service_selectors: _ServiceSelectors) -> Selector:
-    labels, namespace = pod.labels, pod.namespace or "default"
+    labels = pod.labels
+    namespace = pod.namespace or "default"
     match_labels: dict[str, str] = {}
     for label in labels.items():
         for selector in service_selectors.by_label.get((namespace, label), ()):

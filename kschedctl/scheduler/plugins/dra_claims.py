@@ -221,7 +221,8 @@ class DeviceClaims:
 
     def unreserve(self, pod: PodRecord, state: DeviceClaimState, cluster: ClusterState) -> None:
         """Unreserve the pod's claims, and deallocate newly allocated ones that have no other consumer."""
-        claim_tracker, newly_allocated = state.ledger, {claim.name for _, claim in state.claims.unallocated}
+        claim_tracker = state.ledger
+        newly_allocated = {claim.name for _, claim in state.claims.unallocated}
         cluster_devices = ClusterDevices.for_cluster(cluster)
         for claim in claim_tracker.claims_for_pod(cluster.pods.records[pod.id].pod):
             cluster_devices.record_undo(claim_tracker.unreserve(claim, pod.pod.uid))
@@ -241,7 +242,8 @@ class DeviceClaims:
 
     def demands_by_row(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> dict[int, PodDemand]:
         """Return the pod's requests on each feasible row on which its devices consume node resources."""
-        state, base_demand = self.pre_filter(pod, cluster).state, pod.pod_class.demand
+        state = self.pre_filter(pod, cluster).state
+        base_demand = pod.pod_class.demand
         if state is None:
             return {}
         demand_by_row: dict[int, PodDemand] = {}
@@ -279,7 +281,8 @@ class DeviceClaims:
         if not isinstance(state, DeviceClaimState):
             return post_filter(None, (), pod.pod)
         if state.post_filter_result is None:
-            result, group = post_filter(state.claims, state.unavailable_claims, pod.pod), state.claims.group
+            result = post_filter(state.claims, state.unavailable_claims, pod.pod)
+            group = state.claims.group
             if not result.has_changes and group is not None and not _has_scheduled_members(group, cluster):
                 result = plan_group_unreserve(group, state.ledger) or result
             state.post_filter_result = result
@@ -291,7 +294,8 @@ class DeviceClaims:
         """Deallocate claims of unschedulable members or, failing that, of the group (1.37)."""
         claim_states = [(pod, state) for pod, state in members if isinstance(state, DeviceClaimState)]
         deallocations = [post_filter(state.claims, state.unavailable_claims, pod.pod) for pod, state in claim_states]
-        status_text, code = GROUP_CLAIMS_FREED, Code.UNSCHEDULABLE
+        status_text = GROUP_CLAIMS_FREED
+        code = Code.UNSCHEDULABLE
         if not all(deallocation.has_changes for deallocation in deallocations):
             group_deallocation = self._group_deallocation([state for _, state in claim_states], cluster)
             if group_deallocation is not None:
@@ -358,7 +362,8 @@ class DeviceClaims:
             node_results.update(dict.fromkeys(row_group.tolist(), node_result))
         table_rows: list[tuple[Cell, ...]] = []
         for row in node_rows.tolist():
-            node, node_result = cluster.nodes.objects[row], node_results[row]
+            node = cluster.nodes.objects[row]
+            node_result = node_results[row]
             if isinstance(node_result, NodeFit):
                 assignments = devices_on_node(state.claims, node, node_result)
                 table_rows += [(node.name, assignment.request, assignment.devices) for assignment in assignments]

@@ -124,7 +124,8 @@ class DeviceClaimState(Struct, dict=True):
         if self.claims.extended_claim is None:
             return self._device_keys_for_allocatable(nodes, {})[node_rows]
         allocatable_groups = self.allocatable_cache.groups_for(nodes, self._extended_resource_names)
-        group_ids, equivalence_keys = (allocatable_groups.group_by_row[node_rows], np.zeros(len(node_rows), np.int64))
+        group_ids = allocatable_groups.group_by_row[node_rows]
+        equivalence_keys = np.zeros(len(node_rows), np.int64)
         for i in np.unique(group_ids).tolist():
             in_group = group_ids == i
             keys = self._device_keys_for_allocatable(nodes, allocatable_groups.allocatable_by_group[i])

@@ -27,7 +27,8 @@ class NodeSelectorCache:
             return node_mask
         rows = changed_rows(cached_nodes, nodes)
         if rows is None:
-            rows, node_mask = list(range(len(nodes))), np.zeros(len(nodes), bool)
+            rows = list(range(len(nodes)))
+            node_mask = np.zeros(len(nodes), bool)
         else:
             node_mask = node_mask.copy()
         node_mask[rows] = [matches_any_term(terms, nodes[row]) for row in rows]

@@ -211,7 +211,8 @@ class MatchingExistingTerms:
         """Subtract the `overlooked_pods` pods from a count."""
         if not overlooked_pods:
             return pod_counts
-        pod_table, counts_by_node = self._cluster.pods, pod_counts.by_node.copy()
+        pod_table = self._cluster.pods
+        counts_by_node = pod_counts.by_node.copy()
         for pod in overlooked_pods:
             counts_by_node[pod_table.node[pod]] -= pod_counts.weights.amounts.get(pod_table.pod_class[pod], 0)
         return PodCount(pod_counts.weights, counts_by_node, pod_counts.cursor)

@@ -35,9 +35,12 @@ class ImageLocality(Plugin[None, Ints]):
     def pre_score(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> PreScoreResult[Ints]:
         """Compute scores of all nodes, int64 (N,)."""
         spec = pod.pod.spec
-        nodes, present_nodes, volume_mode = cluster.nodes, cluster.present, self.context.facts.image_volumes
+        nodes = cluster.nodes
+        present_nodes = cluster.present
+        volume_mode = self.context.facts.image_volumes
         spreads = [spread for name in pod_image_names(spec, volume_mode) if (spread := nodes.images.get(name))]
-        size_sums, has_any_image = np.zeros(nodes.count, np.int64), bool(spreads)
+        size_sums = np.zeros(nodes.count, np.int64)
+        has_any_image = bool(spreads)
         is_exact = all(spread.snapshot_node_counts is None for spread in spreads)
         total_size = sum(abs(spread.size) * len(spread.rows) for spread in spreads)
         if is_exact and total_size < _MIN_THRESHOLD * present_nodes.count:

@@ -63,7 +63,8 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[AffinityFilterState]:
         """Compute the counters. Skip if nothing could reject a node."""
-        terms, keeps_ns_selector = pod.pod_class.terms, self.context.facts.terms_keep_their_namespace_selector
+        terms = pod.pod_class.terms
+        keeps_ns_selector = self.context.facts.terms_keep_their_namespace_selector
         if terms.errors:
             error_text = terms.errors[0] if len(terms.errors) == 1 else f"[{', '.join(terms.errors)}]"
             return PreFilterResult(status=Status(Code.UNRESOLVABLE, (f"parsing pod: {error_text}",)))
@@ -238,7 +239,8 @@ def _count_matching_pods(terms: tuple[AffinityTerm, ...], cluster: ClusterState,
     """Count the pods on each node that match all `terms`."""
 
     def class_weights(first_class: int) -> dict[int, int]:
-        namespaces_for, classes = (TermNamespaces.for_cluster(cluster).effective_namespaces, cluster.pods.classes)
+        namespaces_for = TermNamespaces.for_cluster(cluster).effective_namespaces
+        classes = cluster.pods.classes
         first_term_classes, *other_term_classes = [
             classes.matching_indexes(
                 term.selector, namespaces_for(term, keeps_selector=keeps_ns_selector), first_class

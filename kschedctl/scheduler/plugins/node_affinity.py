@@ -103,7 +103,8 @@ class NodeAffinity(Plugin[_PreFilterState, Ints]):
 
     def filter(self, state: _PreFilterState, rows: Rows) -> Verdicts:
         """Check the profile's added affinity first, then the pod's."""
-        matches_enforced, matches_pod_affinity = rows.column(state.enforced), rows.column(state.matching)
+        matches_enforced = rows.column(state.enforced)
+        matches_pod_affinity = rows.column(state.matching)
         if matches_enforced.all() and matches_pod_affinity.all():
             return PASS
         return first_failures(
@@ -144,7 +145,8 @@ class NodeAffinity(Plugin[_PreFilterState, Ints]):
 
     def details(self, state: _PreFilterState, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Name the node labels that fail the selector or each term."""
-        labels, node_name = rows.node(row).metadata.labels, rows.node(row).name
+        labels = rows.node(row).metadata.labels
+        node_name = rows.node(row).name
         if not state.enforced[rows.index[row]]:
             assert self._added_required is not None
             subject, text = added_affinity_mismatch(self._added_required, labels, node_name)

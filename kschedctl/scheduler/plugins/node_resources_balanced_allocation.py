@@ -117,7 +117,9 @@ def _standard_deviation(used_fractions: Floats, has_resource_masks: Sequence[Mas
     resource_count = sum(has_resource, np.zeros(shape, np.int64))
     divisor = np.maximum(resource_count, 1)
     mean = sum(used_fractions, np.zeros(shape)) / divisor
-    squared_deviations, difference, included_so_far = (np.zeros(shape), np.zeros(shape), np.zeros(shape, np.int64))
+    squared_deviations = np.zeros(shape)
+    difference = np.zeros(shape)
+    included_so_far = np.zeros(shape, np.int64)
     for fraction, is_included in zip(used_fractions, has_resource, strict=True):
         squared_deviations += np.where(is_included, (fraction - mean) * (fraction - mean), 0.0)
         difference += np.where(is_included, np.where(included_so_far == 0, fraction, -fraction), 0.0)

@@ -34,7 +34,8 @@ if TYPE_CHECKING:
     from kschedctl.scheduler.framework.configuration.plugin_args import ResourceSpec
 
 TOO_MANY_PODS = "Too many pods"
-_UNSCHEDULABLE, _UNRESOLVABLE = np.uint8(Code.UNSCHEDULABLE), np.uint8(Code.UNRESOLVABLE)
+_UNSCHEDULABLE = np.uint8(Code.UNSCHEDULABLE)
+_UNRESOLVABLE = np.uint8(Code.UNRESOLVABLE)
 
 
 _STRATEGY_DESCRIPTIONS = {"LeastAllocated": "prefers emptier nodes", "MostAllocated": "prefers fuller nodes"}
@@ -87,7 +88,8 @@ class _ResourceRequest(Struct, frozen=True):
         used_amounts = rows.requested[:, self.column]
         if not self.resizing_uid:
             return used_amounts
-        used_amounts, pod_records = used_amounts.copy(), rows.cluster.pods.records
+        used_amounts = used_amounts.copy()
+        pod_records = rows.cluster.pods.records
         for row in np.flatnonzero(rows.index == self.current_node_row).tolist():
             used_amounts[row] -= self.amount
             for other_pod in (pod_records[pod] for pod in rows.pods(row)):
@@ -178,7 +180,8 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         """Reject rows that are at their pod limit or short of any resource."""
         at_pod_limit = _is_at_pod_limit(state, rows)
         reasons: list[tuple[Mask, str]] = [(at_pod_limit, TOO_MANY_PODS)] if np.count_nonzero(at_pod_limit) else []
-        failed_rows, unresolvable_masks = at_pod_limit, []
+        failed_rows = at_pod_limit
+        unresolvable_masks = []
         allocatable = rows.allocatable
         for request in state:
             allocatable_amount = allocatable[:, request.column]
@@ -251,11 +254,13 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
 
     def _reported_amounts(self, state: tuple[_ResourceRequest, ...], rows: Rows, index: Ints | slice) -> Ints:
         """Return the triples of `_insufficiency_details`, with zeros for what suffices, int64 (3 * triples, k)."""
-        allowed_pods, pod_counts = rows.allowed_pods[index], rows.pod_count[index]
+        allowed_pods = rows.allowed_pods[index]
+        pod_counts = rows.pod_count[index]
         columns = [_is_at_pod_limit(state, rows)[index], allowed_pods - pod_counts, allowed_pods]
         allocatable = rows.allocatable
         for request in state:
-            total, requested = allocatable[index, request.column], request.used_by_others(rows)[index]
+            total = allocatable[index, request.column]
+            requested = request.used_by_others(rows)[index]
             is_insufficient = self._is_insufficient(request, total, requested, rows.cluster, rows.index[index])
             columns += [is_insufficient, total - requested, total]
         is_reported = np.repeat(np.array(columns[::3], bool), 3, axis=0)

@@ -153,7 +153,8 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
         attachments = AttachmentOverlay(attached_volumes, rows.index)
         if rows.hypothetical:
             for row in range(len(rows)):
-                row_pods, real_pods = (Counter(rows.pods(row)), Counter(rows.cluster.usage.pods[rows.index[row]]))
+                row_pods = Counter(rows.pods(row))
+                real_pods = Counter(rows.cluster.usage.pods[rows.index[row]])
                 for pod in row_pods - real_pods:
                     attachments.apply_pod(row, pod, 1)
                 for pod in real_pods - row_pods:

@@ -130,7 +130,8 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
             return PreScoreResult(skip=True, for_good=True)
         normalizing_weights = topology.topology_normalizing_weights(feasible)
         per_constraint = zip(topology.constraints, normalizing_weights, topology.counted_nodes, strict=True)
-        soft_counts, selector = [], None
+        soft_counts = []
+        selector = None
         for constraint, weight, counted_nodes in per_constraint:
             if constraint.selector is not selector:  # the default constraints share one
                 selector = constraint.selector
@@ -220,7 +221,9 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
 def _count_hard_constraint(
     topology: FilterTopology, index: int, pod: PodRecord, cluster: ClusterState
 ) -> HardConstraintCounts:
-    constraint, eligible, domains = topology.constraints[index], topology.eligible[index], topology.domains[index]
+    constraint = topology.constraints[index]
+    eligible = topology.eligible[index]
+    domains = topology.domains[index]
     pods = constraint.pods(pod, cluster)
     counts_nothing = constraint.counts_nothing
     return HardConstraintCounts(

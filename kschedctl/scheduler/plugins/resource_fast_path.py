@@ -28,7 +28,8 @@ _MAX_EXACT: Final = 2**46
 """Below this amount (64Ti), a percentage in float64 rounds down to the same integer as in int64."""
 _MAX_SINGLE_UPDATES: Final = 12
 _MAX_SINGLE_EVALUATIONS: Final = 4
-_FREE_PODS, _FREE_RESOURCES_START = 7, 8
+_FREE_PODS = 7
+_FREE_RESOURCES_START = 8
 """Positions in the result of `_node_terms`."""
 _scored_terms: Final = itemgetter(*range(_FREE_PODS))
 
@@ -53,13 +54,17 @@ ARRAY_OPS: Final = Arithmetic(np.minimum, np.floor, np.array(0.5), np.array(1.0)
 
 def _balance_score(cpu: Any, memory: Any, arithmetic: Arithmetic) -> Any:
     """Score two utilization fractions. The order of the operations is upstream's, and decides the last bit."""
-    minimum, unity = arithmetic.minimum, arithmetic.unity
+    minimum = arithmetic.minimum
+    unity = arithmetic.unity
     difference = abs(minimum(cpu, unity) - minimum(memory, unity))
     return arithmetic.floor((unity - difference * arithmetic.half) * arithmetic.hundred)
 
 
 def _node_terms(allocatable: Any, requested: Any, non_zero: Any, free_pods: Any, arithmetic: Arithmetic) -> list[Any]:
-    cpu, memory, used_cpu, used_memory = (allocatable[CPU], allocatable[MEMORY], requested[CPU], requested[MEMORY])
+    cpu = allocatable[CPU]
+    memory = allocatable[MEMORY]
+    used_cpu = requested[CPU]
+    used_memory = requested[MEMORY]
     balance_score = _balance_score(used_cpu / cpu, used_memory / memory, arithmetic)
     free_amounts = map(sub, allocatable, requested)
     return [cpu, memory, used_cpu, used_memory, *non_zero, balance_score - 150, free_pods, *free_amounts]
@@ -109,10 +114,15 @@ class ResourceTable:
         return self._last_result[1:]
 
     def _rebuild(self, cluster: ClusterState) -> None:
-        nodes, usage = cluster.nodes, cluster.usage
-        self._last_result, self._changed_terms = None, {}
-        requested, allocatable, non_zero = usage.requested, nodes.allocatable, usage.non_zero
-        self._generation, self._resource_count = nodes.generation, len(cluster.resources.names)
+        nodes = cluster.nodes
+        usage = cluster.usage
+        self._last_result = None
+        self._changed_terms = {}
+        requested = usage.requested
+        allocatable = nodes.allocatable
+        non_zero = usage.non_zero
+        self._generation = nodes.generation
+        self._resource_count = len(cluster.resources.names)
         self._move_cursor = cluster.changes.cursor()
         self.is_exact = bool(nodes.count and allocatable[:, : MEMORY + 1].all()) and all(
             amounts.view(np.uint64).max() < _MAX_EXACT for amounts in (allocatable, requested, non_zero)
@@ -124,13 +134,17 @@ class ResourceTable:
             self.columns = list(self.terms)
 
     def _apply_pod_moves(self, cluster: ClusterState) -> None:
-        pod_moves, nodes, usage = self._move_cursor.read_new(), cluster.nodes, cluster.usage
-        rows, requests = {move.row for move in pod_moves or ()}, usage.requested
+        pod_moves = self._move_cursor.read_new()
+        nodes = cluster.nodes
+        usage = cluster.usage
+        rows = {move.row for move in pod_moves or ()}
+        requests = usage.requested
         if not 0 < len(rows) <= _MAX_SINGLE_UPDATES or requests.shape[1] != self._resource_count:
             self._rebuild(cluster)
             return
         for row in rows:
-            requested, non_zero = requests[row].tolist(), usage.non_zero[row].tolist()
+            requested = requests[row].tolist()
+            non_zero = usage.non_zero[row].tolist()
             if min(resource_amounts := requested + non_zero) < 0 or max(resource_amounts) >= _MAX_EXACT:
                 self.is_exact = False
                 return
@@ -138,7 +152,8 @@ class ResourceTable:
             terms = _node_terms(nodes.allocatable[row].tolist(), requested, non_zero, free_pods, SCALAR_OPS)
             self.terms[:, row] = self._changed_terms[row] = terms
         if len(self._changed_terms) > _MAX_SINGLE_EVALUATIONS:
-            self._last_result, self._changed_terms = None, {}
+            self._last_result = None
+            self._changed_terms = {}
 
 
 class ResourceFormula(Struct, frozen=True, dict=True):
@@ -204,11 +219,13 @@ class ResourceFormula(Struct, frozen=True, dict=True):
         for position, amount in requests:
             has_capacity &= terms[position] >= amount
         cpu, memory, used_cpu, used_memory, scored_cpu, scored_memory, balance_offset = _scored_terms(terms)
-        (weight, added_cpu, added_memory), floor = fit_scoring, arithmetic.floor
+        weight, added_cpu, added_memory = fit_scoring
+        floor = arithmetic.floor
         cpu_numerator = arithmetic.minimum(scored_cpu + added_cpu, cpu)
         memory_numerator = arithmetic.minimum(scored_memory + added_memory, memory)
         if not self.is_most_allocated:
-            cpu_numerator, memory_numerator = cpu - cpu_numerator, memory - memory_numerator
+            cpu_numerator = cpu - cpu_numerator
+            memory_numerator = memory - memory_numerator
         cpu_score = floor(cpu_numerator * arithmetic.hundred / cpu)
         memory_score = floor(memory_numerator * arithmetic.hundred / memory)
         total_score = floor((cpu_score + memory_score) * arithmetic.half)

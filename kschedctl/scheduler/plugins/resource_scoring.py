@@ -53,7 +53,8 @@ class ScoredResource(Struct, frozen=True):
 
         `usage`, int64 (R, columns), is the usage table that the calling plugin scores by.
         """
-        allocatable_amounts, used_amounts = rows.allocatable[:, self.column], usage[:, self.column]
+        allocatable_amounts = rows.allocatable[:, self.column]
+        used_amounts = usage[:, self.column]
         if self.pod_request_by_node is not None and self.column > EPHEMERAL_STORAGE:
             allocatable_amounts = np.where(self.pod_request_by_node[rows.index] == 0, 0, allocatable_amounts)
         if self.devices is None:

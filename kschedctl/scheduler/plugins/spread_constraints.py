@@ -68,7 +68,8 @@ class SpreadConstraint(Struct, frozen=True):
 
     def pods(self, pod: PodRecord, cluster: ClusterState) -> PodCount:
         """Return the pods of the candidate's namespace that the selector matches and that are not terminating."""
-        namespace, selector = pod.namespace, self.selector
+        namespace = pod.namespace
+        selector = self.selector
 
         def class_weights(first_class: int) -> dict[int, int]:
             return dict.fromkeys(cluster.pods.classes.matching_indexes(selector, (namespace,), first_class), 1)
@@ -196,7 +197,8 @@ class _ConstraintCache:
     def refresh(self, nodes: NodeTable) -> _ConstraintCache:
         """Return this cache, cleared if node labels have changed."""
         if nodes.label_columns is not self._label_columns:
-            self._label_columns, self.by_class = nodes.label_columns, {}
+            self._label_columns = nodes.label_columns
+            self.by_class = {}
             self.topologies.clear()
         return self
 
@@ -302,7 +304,9 @@ class ConstraintBuilder:
         if not constraints:
             return _ResolvedConstraints((), (), None)
         intern_mask = cluster.extension(_ConstraintCache, _ConstraintCache).intern
-        built_constraints, topology, any_honors_taints = [], [], False
+        built_constraints = []
+        topology = []
+        any_honors_taints = False
         mask_by_policies: dict[tuple[bool, bool], tuple[bytes, Mask]] = {}
         for constraint, selector in zip(constraints, selectors, strict=True):
             honors_affinity = constraint.node_affinity_policy != "Ignore"

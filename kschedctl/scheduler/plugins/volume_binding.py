@@ -196,13 +196,15 @@ class VolumeBinding(VolumePlugin[_BindingState, _BindingState]):
         """Name the PVC, PV, StorageClass or capacity that blocks the node."""
         from kschedctl.scheduler.volumes.messages import capacity_shortfall, conflict_group_key, describe_conflict
 
-        node, binder = int(rows.index[row]), state.storage.binder
+        node = int(rows.index[row])
+        binder = state.storage.binder
         details = []
         for conflict in (conflict for conflict in state.binding_result.conflicts if conflict.mask[node]):
             requested, free_capacity = capacity_shortfall(conflict, binder, node) or (None, None)
             subject = conflict_group_key(conflict, binder, node)
             text = describe_conflict(conflict, binder, node)
-            claim, reason = conflict.claim, _REASON_BY_OBSTACLE[conflict.reason]
+            claim = conflict.claim
+            reason = _REASON_BY_OBSTACLE[conflict.reason]
             cause = Cause.of_pvc(
                 _CAUSE_BY_OBSTACLE[conflict.reason], claim.namespace, claim.name, claim_class_name(claim)
             )

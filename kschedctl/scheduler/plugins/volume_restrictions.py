@@ -136,7 +136,8 @@ class VolumeRestrictions(VolumePlugin[_PreFilterState, None]):
 
 
 def _claim_detail(claim_key: ClaimKey, cluster: ClusterState, pods: list[int]) -> Detail:
-    records, node_names = cluster.pods.records, cluster.nodes.names
+    records = cluster.pods.records
+    node_names = cluster.nodes.names
     pod_names = [f"{records[pod].full_name} on {node_names[cluster.pods.node[pod]]}" for pod in pods]
     subject = f"PVC {claim_key.name} is in use"
     text = f"PVC {claim_key.name} is ReadWriteOncePod and in use by {', '.join(pod_names)}"

@@ -71,7 +71,8 @@ def _passes_node_filters(
     framework: Framework, phase: PreFilterPhase, pod: PodRecord, cluster: ClusterState, potential_rows: Ints
 ) -> Mask:
     """Return the nodes that pass the node-only filters, bool (R,). Only their results are cached."""
-    rows, passing_mask = Rows(cluster, potential_rows), np.ones(len(potential_rows), bool)
+    rows = Rows(cluster, potential_rows)
+    passing_mask = np.ones(len(potential_rows), bool)
     for plugin in framework.plugins_at(ExtensionPoint.FILTER):
         if plugin.name in phase.skipped or plugin.spec.reads is not Reads.NODES:
             continue
@@ -153,7 +154,9 @@ class _CachedDryRuns(Struct):
 
     def _invalidate_changed_rows(self, cluster: ClusterState) -> None:
         """Invalidate the rows that changed since the last call."""
-        pod_moves, nominations, pods = (self.move_cursor.read_new(), self.nomination_cursor.read_new(), cluster.pods)
+        pod_moves = self.move_cursor.read_new()
+        nominations = self.nomination_cursor.read_new()
+        pods = cluster.pods
         if pod_moves is None or nominations is None:
             self.is_cached[:] = False
         else:

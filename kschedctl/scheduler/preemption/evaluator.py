@@ -78,7 +78,8 @@ def preempt(
         message = _no_candidates_message(cluster, [(NO_VICTIMS, len(potential_rows))] if len(potential_rows) else [])
         return PreemptionResult(eligible=True, failed=SameStatus(potential_rows, NO_VICTIMS), message=message)
     dry_run_result = dry_run_preemption(framework, phase, pod, cluster, potential_rows)
-    candidates, failed = dry_run_result.candidates, dry_run_result.failed
+    candidates = dry_run_result.candidates
+    failed = dry_run_result.failed
     if candidate_limits is not None:
         candidates = _limit_candidates(candidates, len(potential_rows), candidate_limits)
     victimless_rows: list[int] = []

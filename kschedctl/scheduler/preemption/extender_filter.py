@@ -55,7 +55,8 @@ def call_extenders(
 
 
 def _victims_by_node(cluster: ClusterState, candidates: Candidates) -> dict[str, tuple[list[AdmittedPod], int]]:
-    node_names, pod_records = cluster.nodes.names, cluster.pods.records
+    node_names = cluster.nodes.names
+    pod_records = cluster.pods.records
     return {
         node_names[row]: ([pod_records[pod].pod for pod in candidate.victims], candidate.num_pdb_violations)
         for row, candidate in candidates.items()

@@ -50,7 +50,8 @@ class PdbIndex:
 
     def _index_new_groups(self) -> None:
         """Index the label groups added since the last call."""
-        first_new_group, group_count = len(self._pdbs_by_group), len(self._label_groups)
+        first_new_group = len(self._pdbs_by_group)
+        group_count = len(self._label_groups)
         if first_new_group == group_count:
             return
         self._pdbs_by_group += [[] for _ in range(first_new_group, group_count)]

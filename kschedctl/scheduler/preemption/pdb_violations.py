@@ -53,13 +53,15 @@ def count_pdb_disruptions(cluster: ClusterState, victims: PotentialVictims, fact
     """
     index = PdbIndex.for_cluster(cluster, empty_matches=facts.empty_budget_selector_matches)
     pdbs_by_group, pdb, victim = _pdb_victim_pairs(cluster, victims, index)
-    row, disruptions_allowed = victims.rows[victim], index.disruptions_allowed[pdb]
+    row = victims.rows[victim]
+    disruptions_allowed = index.disruptions_allowed[pdb]
     is_counted = ~_already_disrupted(cluster.pods, index, pdb, victims.pods[victim])
     round_by_pdb = np.zeros(len(index.pdbs), np.int64)
     if not facts.every_budget_is_charged:
         round_by_pdb = _pdb_rounds(pdbs_by_group, len(index.pdbs))
     has_violated = np.zeros(len(victims.pods), bool)
-    disruptions_used, is_violation = np.zeros(len(pdb), np.int64), np.zeros(len(pdb), bool)
+    disruptions_used = np.zeros(len(pdb), np.int64)
+    is_violation = np.zeros(len(pdb), bool)
     for round_number in range(int(round_by_pdb.max(initial=0)) + 1):
         pairs = np.flatnonzero(round_by_pdb[pdb] == round_number)
         is_charged = is_counted[pairs] & ~has_violated[victim[pairs]]

@@ -38,7 +38,8 @@ def _priority_sum_score(cluster: ClusterState, candidates: Candidates) -> Ints:
 
 def _earliest_start_time(cluster: ClusterState, candidates: Candidates) -> Ints:
     """Return the earliest start among the highest-priority victims. A missing start time counts as now."""
-    priorities, first_victims = _victim_priorities(cluster, candidates), candidates.victim_offsets[:-1]
+    priorities = _victim_priorities(cluster, candidates)
+    first_victims = candidates.victim_offsets[:-1]
     highest_priorities = np.repeat(priorities[first_victims], np.diff(candidates.victim_offsets))
     victim_start_times = start_times(cluster, candidates.victims)
     highest_start_times = np.where(priorities == highest_priorities, victim_start_times, NO_START_TIME)

@@ -79,7 +79,8 @@ class Candidates(Mapping[int, Candidate]):
     def first(self, count: int) -> Candidates:
         """Return the first `count` candidates."""
         victim_end = int(self.victim_offsets[min(count, len(self))])
-        rows, offsets = self.rows[:count], self.victim_offsets[: count + 1]
+        rows = self.rows[:count]
+        offsets = self.victim_offsets[: count + 1]
         pdb_violations = None if self.extender_violations is None else self.extender_violations[:count]
         return Candidates(rows, offsets, self.victims[:victim_end], self.violates_pdb[:victim_end], pdb_violations)
 
@@ -137,7 +138,8 @@ class SameStatus(Mapping[int, Status]):
     """One status for many rows, int64 (k,). They are indexed only if a report reads them."""
 
     def __init__(self, rows: Ints, status: Status) -> None:
-        self._rows, self._status = rows, status
+        self._rows = rows
+        self._status = status
 
     @cached_property
     def _by_row(self) -> dict[int, Status]:

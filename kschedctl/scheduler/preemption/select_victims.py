@@ -119,7 +119,8 @@ def _reprieve_pods(
     violating_mask = pdb_violating_victims(trial_rows.cluster, ranked, facts)
     sort_order = np.lexsort((ranked.ranks, ~violating_mask, ranked.rows))
     reprieve_order = PotentialVictims(ranked.pods[sort_order], ranked.rows, ranked.ranks)
-    node_rows, row_count = trial_rows.index, len(trial_rows)
+    node_rows = trial_rows.index
+    row_count = len(trial_rows)
     evicted_mask = np.zeros(len(reprieve_order.pods), bool)
     position_by_rank = np.full((int(reprieve_order.ranks.max(initial=-1)) + 1, row_count), -1, np.int64)
     position_by_rank[reprieve_order.ranks, reprieve_order.rows] = np.arange(len(reprieve_order.pods))
@@ -153,7 +154,8 @@ def _ordered_victims(
 ) -> Ints:
     """Return the victims by row, int64 (E,), re-sorting rows that had both PDB-violating and other pods."""
     rows = reprieve_order.rows
-    victim_count_by_row, violating_count = np.bincount(rows), np.bincount(rows, violating_mask)
+    victim_count_by_row = np.bincount(rows)
+    violating_count = np.bincount(rows, violating_mask)
     is_on_mixed_node = ((violating_count > 0) & (violating_count < victim_count_by_row))[rows[evicted_mask]]
     victim_ids = reprieve_order.pods[evicted_mask]
     mixed_victims = ranked_victims(victim_ids[is_on_mixed_node], rows[evicted_mask][is_on_mixed_node])

@@ -52,7 +52,8 @@ def sort_by_importance(cluster: ClusterState, victims: PotentialVictims, facts: 
     For up to 12 pods per row, kube-scheduler uses an insertion sort, which is otherwise stable. Longer rows
     with ties replay Go's sort, once for all rows with the same pattern.
     """
-    pods, rows = victims.pods, victims.rows
+    pods = victims.pods
+    rows = victims.rows
     priority = cluster.pods.classes.priority[cluster.pods.pod_class[pods]]
     pod_start_times = start_times(cluster, pods)
     if facts.victims_tie_by_uid:

@@ -65,7 +65,8 @@ def _build_unit(
     group_lineage = [] if group_key is None else group_and_ancestors(cluster, group_key)[: None if by_root else 1]
     disrupted_together = [group for group in group_lineage if group.spec.disrupted_together]
     keeps_pod_priority = facts.groups.victims_keep_pod_priority
-    pods, unit_rank = [pod.id], 1 if group_key is None or keeps_pod_priority else 2
+    pods = [pod.id]
+    unit_rank = 1 if group_key is None or keeps_pod_priority else 2
     if disrupted_together:
         pods = _scheduled_group_pods(cluster, disrupted_together[-1])
         unit_rank = 3 if isinstance(disrupted_together[-1], CompositePodGroup) else 2
@@ -82,7 +83,8 @@ def _build_unit(
 
 def _scheduled_group_pods(cluster: ClusterState, group: AnyGroup) -> list[int]:
     """Return the pods of a group, and of all groups below it, that are on a node, in node order."""
-    node, position = cluster.pods.node, cluster.pods.place
+    node = cluster.pods.node
+    position = cluster.pods.place
     members = GroupMembers.for_cluster(cluster)
     pods = (pod for leaf_key in _leaf_group_keys(cluster, group) for pod in members.scheduled_pod_ids(leaf_key))
     return sorted((pod for pod in pods if node[pod] >= 0), key=lambda pod: (int(node[pod]), int(position[pod])))

@@ -74,7 +74,8 @@ class AttemptRunner:
         self._event_log = event_log
         self._on_decision = on_decision
         self._groups = groups
-        configuration, gates = scheduler.configuration, scheduler.configuration.gates
+        configuration = scheduler.configuration
+        gates = scheduler.configuration.gates
         is_batching = gates.enabled("OpportunisticBatching") and not configuration.extenders
         self._batching = OpportunisticBatch(configuration.version.facts, is_batching)
         self._cycle_count = 0
@@ -112,7 +113,8 @@ class AttemptRunner:
         """Decide where a pod goes, using a batching hint from an earlier cycle if there is one."""
         self._cycle_count += 1
         self._cache.update_snapshot()
-        cluster, nominated_node = self._cache.cluster, pod.pod.nominated_node_name
+        cluster = self._cache.cluster
+        nominated_node = pod.pod.nominated_node_name
         framework = self._scheduler.frameworks.get(pod.pod.spec.scheduler_name)
         signature = None if framework is None else self._batching.sign_pod(framework, pod, cluster)
         if framework is None or signature is None:
@@ -208,7 +210,8 @@ class AttemptRunner:
                 self._clear_lower_nominations(cluster.nodes.names[attempt.placed_row], member.pod.priority)
         skips_terminating = self._scheduler.configuration.version.facts.terminating_victims_are_left_alone
         for victim in decision.victims:
-            pod_record, row = cluster.pods.records[victim], int(cluster.pods.node[victim])
+            pod_record = cluster.pods.records[victim]
+            row = int(cluster.pods.node[victim])
             if row < 0 or (skips_terminating and pod_record.pod.is_terminating):
                 continue
             preemptor = f"group {decision.root.full_name}"
@@ -232,7 +235,8 @@ class AttemptRunner:
             if not pod_record.pod.node_name:  # assumed outside this run
                 node = cluster.nodes.names[cluster.pods.node[pod_record.id]]
                 pod_record = PodRecord(pod_record.id, replace(pod_record.pod, node_name=node), pod_record.pod_class)
-            self._api.pods[pod_key], self._cache.records[pod_key] = pod_record.pod, pod_record
+            self._api.pods[pod_key] = pod_record.pod
+            self._cache.records[pod_key] = pod_record
 
     # Binding
 
@@ -278,7 +282,8 @@ class AttemptRunner:
         `undo_mark` marks the state before Reserve. It is None for a pod that waited in Permit, because later
         changes must not be undone.
         """
-        cluster, node = self._cache.cluster, decision.selected_node
+        cluster = self._cache.cluster
+        node = decision.selected_node
         assert node is not None
         claims = changed_claims(pod.record, cluster, self._api)
         if self._nominates_before_binding and _has_work_before_binding(decision):
@@ -350,7 +355,8 @@ class AttemptRunner:
 
     def _preempt(self, decision: Decision) -> None:
         """Evict the victims, and clear lower-priority nominations on the node."""
-        preemption, cluster = decision.preemption, self._cache.cluster
+        preemption = decision.preemption
+        cluster = self._cache.cluster
         assert preemption is not None
         assert preemption.nominated is not None
         node = cluster.nodes.names[preemption.nominated]
@@ -396,7 +402,8 @@ class AttemptRunner:
 
 def _has_work_before_binding(decision: Decision) -> bool:
     """Return whether a PreBind plugin has work to do."""
-    framework, phase = decision.framework, decision.pre_filter_phase
+    framework = decision.framework
+    phase = decision.pre_filter_phase
     assert framework is not None
     assert phase is not None
     return any(

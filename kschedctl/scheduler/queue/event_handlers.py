@@ -49,7 +49,8 @@ def _condition_statuses(node: Node) -> dict[str, str]:
 
 def pod_scheduling_properties_change(old_record: PodRecord, new_record: PodRecord) -> list[Action]:
     """Return the actions of a pod update in delivery order, or a generic update if none applies."""
-    old_pod, new_pod = old_record.pod, new_record.pod
+    old_pod = old_record.pod
+    new_pod = new_record.pod
     was_ungated = bool(old_pod.spec.scheduling_gates) and not new_pod.spec.scheduling_gates
     change_checks = [
         (Action.UPDATE_POD_LABEL, old_pod.labels != new_pod.labels),

@@ -192,7 +192,8 @@ class SchedulerRun:
         """Queue an unbound pod of the cache, or start it on the node in its `spec.nodeName`."""
         self.clock.tick()
         pod_key = pod_record.full_name
-        self.api.pods[pod_key], self.cache.records[pod_key] = pod_record.pod, pod_record
+        self.api.pods[pod_key] = pod_record.pod
+        self.cache.records[pod_key] = pod_record
         if pod_record.pod.node_name:
             self._event_handlers.start(pod_record)
             return

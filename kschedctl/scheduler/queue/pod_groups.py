@@ -57,7 +57,8 @@ class PodGroupTracker:
         group_key = pod_group_key(pod)
         if group_key is None:
             return
-        members, pod_records = GroupMembers.for_cluster(self._cluster), self._cluster.pods.records
+        members = GroupMembers.for_cluster(self._cluster)
+        pod_records = self._cluster.pods.records
         for leaf in self._leaf_group_keys(group_key):
             for member in members.known_pod_ids(leaf):
                 if member != pod.id:

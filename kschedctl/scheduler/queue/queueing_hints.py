@@ -42,7 +42,8 @@ class PluginQueueingHints:
     ) -> None:
         self._skips_futile_retries = skips_futile_retries
         self._cluster = cluster
-        self._frameworks, self._node_add_implies_taint_event = frameworks, node_add_implies_taint_event
+        self._frameworks = frameworks
+        self._node_add_implies_taint_event = node_add_implies_taint_event
         self._plugins_by_event: dict[tuple[Resource, Action], tuple[str, ...]] = {}
         self._hints_by_event: dict[tuple[Resource, Action], _Hints] = {}
         self._last_lookup: tuple[Resource | None, Action | None, _Hints] = (None, None, {})
@@ -87,7 +88,8 @@ class PluginQueueingHints:
 
         It is not if the pod can preempt: the departure may have lifted a later filter's rejection elsewhere.
         """
-        pod_record, pod_table = pod.record, self._cluster.pods
+        pod_record = pod.record
+        pod_table = self._cluster.pods
         if not (self._skips_futile_retries and self._only_in_tree_plugins and plugin.spec.reads is Reads.USAGE):
             return False
         if NodeUnschedulable.spec.name not in pod.unschedulable_plugins or pod_record.pod.spec.pod_group:
@@ -153,8 +155,10 @@ class PluginQueueingHints:
         if event.resource is not Resource.ASSIGNED_POD or not self._only_in_tree_plugins:
             return None
         if self._objects is not self._cluster.objects:
-            self._objects, self._hint_caches = self._cluster.objects, {}
-        old_pod, new_pod = event.old, event.new
+            self._objects = self._cluster.objects
+            self._hint_caches = {}
+        old_pod = event.old
+        new_pod = event.new
         classes = [None if pod is None else pod.pod_class.index for pod in (old_pod, new_pod)]
         event_pod = (new_pod or old_pod).pod
         node = self._has_resizes and (event_pod.node_name or event_pod.nominated_node_name)

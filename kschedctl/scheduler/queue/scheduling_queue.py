@@ -242,7 +242,8 @@ class SchedulingQueue:
             rejecting_plugins: The plugins that rejected it. Empty after an error.
             event_name: The event name for the failure.
         """
-        pod.record, pod.unschedulable_plugins = pod_record, rejecting_plugins
+        pod.record = pod_record
+        pod.unschedulable_plugins = rejecting_plugins
         self._record_failure(pod, is_error=not rejecting_plugins)
         self._pods[pod.key] = pod
         if not rejecting_plugins or any(
@@ -259,7 +260,8 @@ class SchedulingQueue:
         if is_error:
             pod.consecutive_errors_count += 1
         else:
-            pod.unschedulable_count, pod.consecutive_errors_count = pod.unschedulable_count + 1, 0
+            pod.unschedulable_count = pod.unschedulable_count + 1
+            pod.consecutive_errors_count = 0
 
     def requeue_group_member(
         self, pod: QueuedPod, pod_record: PodRecord, event_name: str, *, skip_backoff: bool, error: bool

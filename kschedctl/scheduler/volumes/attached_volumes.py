@@ -87,7 +87,8 @@ class AttachedVolumes:
         return self._cached_attachments(self._cluster.pods.records[pod], row)
 
     def _cached_attachments(self, pod_record: PodRecord, row: int) -> PodAttachments:
-        pod_class, counted_plugins = pod_record.pod_class, self._counted_plugins[row]
+        pod_class = pod_record.pod_class
+        counted_plugins = self._counted_plugins[row]
         attachments = self._attachments_by_class.get((pod_class.index, counted_plugins))
         if attachments is None:
             attachments = _pod_attachments(pod_record, self._catalog, counted_plugins)

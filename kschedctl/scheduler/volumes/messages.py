@@ -58,7 +58,8 @@ def _describe_requirement(requirement: Requirement) -> str:
 
 def conflict_group_key(conflict: ClaimConflict, binder: VolumeBinder, row: int) -> str:
     """Return the grouping key for a finding, which is the same on all nodes with that problem."""
-    claim, class_name = conflict.claim, claim_class_name(conflict.claim)
+    claim = conflict.claim
+    class_name = claim_class_name(conflict.claim)
     volume_name = claim.spec.volume_name
     match conflict.reason:
         case ConflictReason.VOLUME_MISSING:
@@ -87,7 +88,8 @@ def capacity_shortfall(conflict: ClaimConflict, binder: VolumeBinder, row: int) 
 
 def describe_conflict(conflict: ClaimConflict, binder: VolumeBinder, row: int) -> str:
     """Explain why a PVC cannot be used on one node."""
-    claim, claim_label = conflict.claim, f"PVC {conflict.claim.name}"
+    claim = conflict.claim
+    claim_label = f"PVC {conflict.claim.name}"
     match conflict.reason:
         case ConflictReason.VOLUME_MISSING:
             return f"{claim_label} is bound to PV {claim.spec.volume_name}, which does not exist"

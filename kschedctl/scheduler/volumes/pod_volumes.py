@@ -72,7 +72,8 @@ def classify_claims(pod: PodWithVolumes, catalog: StorageCatalog) -> PodVolumes 
             return UnusableClaim(volume_claim_problem, claim_use, claim)
         assert claim is not None
         usable_claims.append((claim_use, claim))
-    bound_claims, delayed_claims = [], []
+    bound_claims = []
+    delayed_claims = []
     for claim_use, claim in usable_claims:
         if is_fully_bound(claim):
             bound_claims.append(claim)

@@ -56,7 +56,8 @@ class Reservations:
 
     def reserved_for(self, claim: PersistentVolumeClaim) -> list[int]:
         """Return the indices of the PVs reserved for this PVC, sorted by name."""
-        key, uid = claim_key(claim), claim_uid(claim)
+        key = claim_key(claim)
+        uid = claim_uid(claim)
         references = ((i, self._current_refs[i]) for i in self._indexes_by_claim.get(key, ()))
         matching_indexes = [i for i, reference in references if reference is not None and reference.matches(key, uid)]
         return sorted(matching_indexes, key=lambda i: self._volumes[i].name)
@@ -201,7 +202,8 @@ class VolumePool:
         positions, rows = self._volume_node_pairs(volume_indexes[rank_in_affinity <= len(already_matched)])
         for earlier_matches in already_matched:
             is_unmatched = earlier_matches[rows] != positions
-            positions, rows = positions[is_unmatched], rows[is_unmatched]
+            positions = positions[is_unmatched]
+            rows = rows[is_unmatched]
         best_volume_by_node = np.full(self._topology.count, len(self.volumes))
         np.minimum.at(best_volume_by_node, rows, positions)
         best_volume_by_node[best_volume_by_node == len(self.volumes)] = NO_VOLUME
@@ -210,7 +212,8 @@ class VolumePool:
     def _volume_node_pairs(self, volume_indexes: Ints) -> tuple[Ints, Ints]:
         """Return every (PV index, reachable row) pair for `volume_indexes`, as two int64 arrays."""
         affinity_ids = self._affinity_id_by_volume[volume_indexes]
-        affinity_starts, node_counts = (self._affinity_offsets[affinity_ids], self._affinity_node_counts[affinity_ids])
+        affinity_starts = self._affinity_offsets[affinity_ids]
+        node_counts = self._affinity_node_counts[affinity_ids]
         offsets = np.arange(node_counts.sum()) - np.repeat(np.cumsum(node_counts) - node_counts, node_counts)
         rows = self._affinity_rows[np.repeat(affinity_starts, node_counts) + offsets]
         return np.repeat(volume_indexes, node_counts), rows

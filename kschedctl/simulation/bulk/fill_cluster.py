@@ -116,7 +116,10 @@ class FillResult(Struct):
 
     def clear_blocker(self) -> None:
         """Forget the pod that was unschedulable."""
-        self.blocking_supply, self.outcome, self.message, self.inspected = None, None, "", None
+        self.blocking_supply = None
+        self.outcome = None
+        self.message = ""
+        self.inspected = None
 
 
 def fill_cluster(
@@ -137,7 +140,8 @@ def fill_cluster(
         for supply_index, supply in enumerate(supplies)
         for _ in range(supply.pods_per_set)
     ]
-    new_pods, undone_set = NewPods(session, max_sets), list[tuple[int, AdmittedPod]]()
+    new_pods = NewPods(session, max_sets)
+    undone_set = list[tuple[int, AdmittedPod]]()
     has_hooks = any(map(new_pods.selects, template_pods))
     # A hook may change what a pod requests, so quota is then charged pod by pod.
     allowed_sets = max_sets if has_hooks else session.quotas.max_sets([pod for _, pod in pods], max_sets)
@@ -227,14 +231,17 @@ def _fill_existing_nodes(
     )
     if are_pods_equivalent and len(supply_indexes) == 1:
         _fill_all_nodes_at_once(session, supplies[0], max_sets, fill_result)
-    last_node, same_node_streak, next_bulk_streak = "", 0, _BULK_STREAK
+    last_node = ""
+    same_node_streak = 0
+    next_bulk_streak = _BULK_STREAK
     while fill_result.sets < max_sets:
         pods = [(supply_index, session.cluster.add_pod(pod)) for supply_index, pod in undone_set] or [
             (supply_index, pod_record)
             for supply_index in supply_indexes
             if (pod_record := supplies[supply_index].next_pod(session)) is not None
         ]
-        fill_result.exhausted, undo_mark = len(pods) < len(supply_indexes), session.cluster.mark()
+        fill_result.exhausted = len(pods) < len(supply_indexes)
+        undo_mark = session.cluster.mark()
         if undone_set:
             for _, pod_record in pods:
                 session.quotas.charge(pod_record.pod)
@@ -253,7 +260,9 @@ def _fill_existing_nodes(
             new_pods.bind(pod_record, node)
         set_count = 1
         if nodes.count(last_node) < len(nodes):
-            last_node, same_node_streak, next_bulk_streak = nodes[0], 0, _BULK_STREAK
+            last_node = nodes[0]
+            same_node_streak = 0
+            next_bulk_streak = _BULK_STREAK
         elif are_pods_equivalent and (same_node_streak := same_node_streak + len(nodes)) >= next_bulk_streak:
             set_count += _repeat_set(session, supplies, pods, max_sets - fill_result.sets - 1)
             same_node_streak += (set_count - 1) * len(nodes)
@@ -285,7 +294,8 @@ def _create_set(
 
 def _repeat_set(session: Session, supplies: Sequence[PodSupply], pods: _PodSet, max_sets: int) -> int:
     """Place more sets in bulk on the one node that `pods` were just scheduled on, and return their number."""
-    cluster, total_sets = session.cluster, 0
+    cluster = session.cluster
+    total_sets = 0
     placed_by_supply = {
         supply_index: cluster.pods.records[pod_record.id] for supply_index, pod_record in reversed(pods)
     }
@@ -347,7 +357,8 @@ def _record_blocking_pod(
     fill_result: FillResult, supply_index: int, decision: Decision, inspect_decision: DecisionInspector | None
 ) -> None:
     """Record the first unschedulable pod."""
-    fill_result.blocking_supply, fill_result.outcome = supply_index, decision.outcome
+    fill_result.blocking_supply = supply_index
+    fill_result.outcome = decision.outcome
     fill_result.message = decision.event or decision.message
     fill_result.inspected = inspect_decision(decision) if inspect_decision else None
 
@@ -383,7 +394,8 @@ def max_copies_per_node(session: Session, pod: PodRecord, max_pods: int) -> Ints
         pod: An unbound pod.
         max_pods: Stop counting once the total exceeds this.
     """
-    framework, cluster = session.scheduler.framework(pod.pod.spec.scheduler_name), session.cluster
+    framework = session.scheduler.framework(pod.pod.spec.scheduler_name)
+    cluster = session.cluster
     if framework is None or framework.pre_enqueue(pod, cluster) is not None or not cluster.nodes.count:
         return None
     if session.scheduler.extenders.interested_clients(pod.pod):

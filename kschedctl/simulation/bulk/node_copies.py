@@ -140,7 +140,8 @@ class _RepeatedCycle(Struct, frozen=True):
     @classmethod
     def for_pod(cls, session: Session, pod: PodRecord, node_row: int) -> _RepeatedCycle | None:
         """Return the state, or None if the pod goes to another node or depends on more than this node's pods."""
-        cluster, scheduler = session.cluster, session.scheduler
+        cluster = session.cluster
+        scheduler = session.scheduler
         framework = scheduler.framework(pod.pod.spec.scheduler_name)
         if (
             framework is None
@@ -211,7 +212,8 @@ def _node_local_scorers(
     options = session.scheduler.options
     if options.sampling is not Sampling.OFF or options.tie_break is TieBreak.RANDOM:
         return None
-    scorers, pre_score_plugins = [], framework.plugins_at(ExtensionPoint.PRE_SCORE)
+    scorers = []
+    pre_score_plugins = framework.plugins_at(ExtensionPoint.PRE_SCORE)
     for plugin in framework.plugins_at(ExtensionPoint.SCORE):
         pre_score_result = plugin.pre_score(pod, session.cluster, feasible_rows)
         if pre_score_result.skip and plugin in pre_score_plugins:

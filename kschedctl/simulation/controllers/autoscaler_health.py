@@ -143,7 +143,8 @@ def reconfigure_autoscaler(api_state: ApiState, updates: list[TopLevel]) -> list
     """Put updates into effect, and return those that must wait because none of their new pods has a node."""
     waiting = []
     for update in updates:
-        key, loaded = workload_key(update), api_state.autoscaling.loaded
+        key = workload_key(update)
+        loaded = api_state.autoscaling.loaded
         new_pods = [pod for pod in api_state.tracked_pods if pod.workload == key and not pod.was_pending]
         if new_pods and not any(pod.placed for pod in new_pods):
             waiting.append(update)
@@ -233,7 +234,8 @@ def was_refused(api_state: ApiState, pod: Pod) -> bool:
 def is_recorded_empty(api_state: ApiState, pool: NodePool) -> bool:
     """Return whether Karpenter found no instance type for a NodePool whose template and node class are unchanged."""
     original = api_state.original
-    loaded_pool, class_name = original.find(NodePool, pool.name), pool.spec.template.spec.node_class_ref.name
+    loaded_pool = original.find(NodePool, pool.name)
+    class_name = pool.spec.template.spec.node_class_ref.name
     if (
         not api_state.autoscaling.obeys_records
         or loaded_pool is None
@@ -277,7 +279,8 @@ def _is_changed(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod) -> bo
     """Return whether anything has changed that could matter to a pod's scale-up. Every kind counts by default."""
     from kschedctl.simulation.records import pvc_names
 
-    original, kinds = api_state.original, KIND_BY_TYPE.keys() - _POD_KINDS
+    original = api_state.original
+    kinds = KIND_BY_TYPE.keys() - _POD_KINDS
     claims = (original.find(PersistentVolumeClaim, name, pod.namespace) for name in pvc_names(pod))
     objects = [*(obj for kind in kinds for obj in original.all(kind)), *filter(None, claims)]
     return (

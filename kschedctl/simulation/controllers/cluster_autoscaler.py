@@ -24,7 +24,8 @@ def scale_up(api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> ScaleUp
     """Run one round for unschedulable pods, without changing the world."""
     pods = [tracked_pod.record for tracked_pod in pending_pods if tracked_pod.record is not None]
     rank = partial(api_state.order.rank, len(api_state.scale_up.nodes))  # each round draws again
-    autoscaler, snapshot = discover_autoscaler(api_state), trial_cluster(api_state)
+    autoscaler = discover_autoscaler(api_state)
+    snapshot = trial_cluster(api_state)
     max_booting_nodes = 0 if boot_order(api_state) is BootOrder.INSTANT else MAX_NEW_NODES
     return run_scale_up(autoscaler, api_state.autoscaling, snapshot, pods, rank, max_booting_nodes=max_booting_nodes)
 
@@ -39,7 +40,9 @@ def trial_cluster(api_state: ApiState) -> ClusterSnapshot:
     """Return the autoscaler's view of a world. It filters every pod with the default scheduler profile."""
     assert api_state.session is not None
     configuration = api_state.session.scheduler.configuration
-    version, gates, registry = configuration.version, configuration.gates, configuration.registry
+    version = configuration.version
+    gates = configuration.gates
+    registry = configuration.registry
     (profile,) = load_configuration(None, version, gates, registry).profiles
     framework = Framework(profile, registry, version, gates)
     return ClusterSnapshot(api_state.session.cluster, framework, partial(_launch_trial_nodes, api_state))

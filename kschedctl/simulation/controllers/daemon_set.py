@@ -35,7 +35,8 @@ class DaemonSetController(Controller):
 
     def reconcile(self, api_state: ApiState) -> None:
         """Delete the pods that changed nodes no longer allow, and create those that they now need."""
-        old_nodes, api_state.changed_nodes = api_state.changed_nodes, {}
+        old_nodes = api_state.changed_nodes
+        api_state.changed_nodes = {}
         nodes = {
             node_name: node for node_name in sorted(old_nodes) if (node := api_state.find(Node, node_name)) is not None
         }
@@ -43,7 +44,8 @@ class DaemonSetController(Controller):
             return
         vacated_nodes_by_set: dict[WorkloadKey, list[str]] = defaultdict(list)
         for pod in daemon_pods(api_state, nodes.keys()):
-            spec, node_name = _daemon_pod_spec(api_state, pod), pod.spec.node_name or pinned_node(pod)
+            spec = _daemon_pod_spec(api_state, pod)
+            node_name = pod.spec.node_name or pinned_node(pod)
             if not should_continue_running(spec, nodes[node_name]) and should_continue_running(
                 spec, old_nodes[node_name]
             ):
@@ -82,7 +84,8 @@ def delete_excess_pods(api_state: ApiState, daemon_set: DaemonSet, old_pods: Seq
     A node keeps its oldest pod, preferably a scheduled one. With `maxSurge`, it keeps one old and one new pod.
     """
     allows_surge = not uses_on_delete_strategy(daemon_set) and update_limits(daemon_set, 1).surge
-    old_names, kept_names = {pod.name for pod in old_pods}, dict[tuple[str, bool], str]()
+    old_names = {pod.name for pod in old_pods}
+    kept_names = dict[tuple[str, bool], str]()
     pods = (pod for pod in api_state.pods_of(daemon_set) if not pod.is_terminating and pinned_node(pod))
     for pod in sorted(pods, key=lambda p: (not p.spec.node_name, p.metadata.creation_timestamp or "", p.name)):
         slot = pinned_node(pod), bool(allows_surge) and pod.name in old_names
@@ -104,7 +107,8 @@ class DaemonSetRollout(WorkloadRollout):
         self._target_nodes = {*self._new_pod_by_node, *map(pinned_node, updated_pods)}
         self._update_limits = update_limits(workload, len(new_pods) + len(updated_pods))
         self._is_on_delete = uses_on_delete_strategy(workload)
-        self._pod_spec, self._has_started = daemon_pod_spec(workload), False
+        self._pod_spec = daemon_pod_spec(workload)
+        self._has_started = False
         if not self._is_on_delete:
             api_state.outdated_pods.update(map(pod_key, self._old_pods()))
 

@@ -36,7 +36,8 @@ class DeploymentRollout(WorkloadRollout):
         previous: Deployment | None = None,
     ) -> None:
         super().__init__(api_state, workload, new_pods, updated_pods)
-        self._deployment, self._is_complete = workload, False
+        self._deployment = workload
+        self._is_complete = False
         self._scaled_from = previous if previous and is_scaling_event(workload, previous) else None
         self._has_claims = any(v.persistent_volume_claim for v in workload.spec.template.spec.volumes)
 
@@ -100,7 +101,8 @@ class DeploymentRollout(WorkloadRollout):
         ]
         self._old_pod_keys |= {tracked_pod.pod.name: tracked_pod.key for tracked_pod in added_old_pods}
         missing_count = max(sizes[-1] - len(replica_sets[-1]), 0)
-        new_pods, self._pods_to_create = self._pods_to_create[:missing_count], self._pods_to_create[missing_count:]
+        new_pods = self._pods_to_create[:missing_count]
+        self._pods_to_create = self._pods_to_create[missing_count:]
         self._create_pods(new_pods)
         for tracked_pod in added_old_pods:  # causes and fixes concern a workload's first pod, which must be a new one
             self._api_state.tracked_pods[tracked_pod] = self._api_state.tracked_pods.pop(tracked_pod)

@@ -32,7 +32,8 @@ class HorizontalAutoscaler(Controller):
 
     def reconcile(self, api_state: ApiState) -> None:
         """Check every workload at the start, and later only those that changed or whose autoscaler changed."""
-        replica_mode, api_state.replica_mode = api_state.replica_mode, ReplicaMode.CURRENT
+        replica_mode = api_state.replica_mode
+        api_state.replica_mode = ReplicaMode.CURRENT
         scale_to_bound = replica_mode is not ReplicaMode.CURRENT
         updated_autoscalers = {
             key for key in api_state.watch.objects if key[0] in (HorizontalPodAutoscaler, ScaledObject)
@@ -82,7 +83,8 @@ class HorizontalAutoscaler(Controller):
 
     def on_idle(self, api_state: ApiState) -> bool:
         """Start the rollouts that waited for their old revision to reach its peak, and react to those that ended."""
-        deferred_workloads, self._deferred_workloads = self._deferred_workloads, {}
+        deferred_workloads = self._deferred_workloads
+        self._deferred_workloads = {}
         api_state.deployed.update(deferred_workloads)
         scaled_count = sum(self._scale_after_rollout(api_state, key) for key in list(self._awaited_workloads))
         return bool(deferred_workloads or scaled_count)
@@ -105,8 +107,10 @@ class HorizontalAutoscaler(Controller):
     def _scale_within_bounds(
         self, api_state: ApiState, workload: Workload, replica_bounds: ReplicaBounds, replica_mode: ReplicaMode
     ) -> None:
-        key, replicas = workload_key(workload), replica_count(workload) or 0
-        applied_workload, desired_replicas = api_state.deployed.get(key), replica_bounds.clamp(replicas)
+        key = workload_key(workload)
+        replicas = replica_count(workload) or 0
+        applied_workload = api_state.deployed.get(key)
+        desired_replicas = replica_bounds.clamp(replicas)
         if replica_mode is not ReplicaMode.CURRENT and replica_bounds.is_active(replicas):
             desired_replicas = replica_bounds.at_load(replicas, is_peak=replica_mode is ReplicaMode.MAX)
         elif key in api_state.scaled_workloads or (applied_workload and applied_workload.scaled):

@@ -61,7 +61,8 @@ class KarpenterInputs:
     """
 
     def __init__(self, api_state: ApiState) -> None:
-        self._api_state, self.nodes = api_state, _state_nodes_with_usage(api_state)
+        self._api_state = api_state
+        self.nodes = _state_nodes_with_usage(api_state)
         self.unusable_pools: list[NoScaleUpReason] = []
         self.types_by_pool: dict[str, NodeClassTypes] = {}
         self._usable_pools = []
@@ -93,11 +94,13 @@ class KarpenterInputs:
 
 class _KarpenterPass:
     def __init__(self, api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> None:
-        self._api_state, self._scale_up = api_state, ScaleUp(unmodeled=list(cluster_caveats(api_state)))
+        self._api_state = api_state
+        self._scale_up = ScaleUp(unmodeled=list(cluster_caveats(api_state)))
         pods = {t.key: Pod(metadata=t.record.pod.metadata, spec=t.record.pod.spec) for t in pending_pods if t.record}
         self._pod_key_by_name = {pod.full_name: key for key, pod in pods.items()}
         inputs = KarpenterInputs(api_state)
-        self._unusable_pools, self._types_by_pool = inputs.unusable_pools, inputs.types_by_pool
+        self._unusable_pools = inputs.unusable_pools
+        self._types_by_pool = inputs.types_by_pool
         self._provisioner = inputs.provisioner(pods.values(), inputs.nodes)
 
     def run(self) -> ScaleUp:
@@ -140,7 +143,8 @@ class _KarpenterPass:
         node_by_launch_key: dict[Hashable, NewNode] = {}
         node_count_by_pool: Counter[str] = Counter()
         for claim in self._provisioner.new_claims:
-            pool, pod_keys = claim.template.pool, self._pending_keys(claim.pods)
+            pool = claim.template.pool
+            pod_keys = self._pending_keys(claim.pods)
             if not pod_keys:
                 continue
             # A pass can plan more nodes than `limits.nodes`. Whether those launch is a race, so do not count on it.
@@ -153,7 +157,8 @@ class _KarpenterPass:
                 self._scale_up.add_assumptions(
                     [f"NodePool {pool.name} is not Ready; assuming that the change repairs it"]
                 )
-            instance_types, launch_key = self._types_by_pool[pool.name], (claim.labels, claim.options)
+            instance_types = self._types_by_pool[pool.name]
+            launch_key = (claim.labels, claim.options)
             if (new_node := node_by_launch_key.get(launch_key)) is None:
                 order = self._api_state.order
                 rank = partial(order.rank, len(node_by_launch_key)) if order.seed else None
@@ -216,7 +221,8 @@ def _stuck_claim_reason(api_state: ApiState, state_node: StateNode) -> NoScaleUp
     """Quote the condition of a NodeClaim that is overdue. Karpenter still counts on it, and launches no other."""
     from kschedctl.simulation.records import Records
 
-    claim, loaded = state_node.claim, api_state.autoscaling.loaded
+    claim = state_node.claim
+    loaded = api_state.autoscaling.loaded
     if claim is None or state_node.is_initialized:
         return None
     failed = {each.type: each for each in claim.status.conditions if each.status != "True"}
@@ -282,7 +288,8 @@ def _state_nodes_with_usage(api_state: ApiState) -> list[StateNode]:
         _launching_claims, lambda: _launching_claims(api_state.original)
     )
     unit_by_resource = {name: scheduler_unit(name) for name in cluster.resources.names}
-    requests_by_row, pod_counts = cluster.usage.requested.tolist(), cluster.usage.pod_count.tolist()
+    requests_by_row = cluster.usage.requested.tolist()
+    pod_counts = cluster.usage.pod_count.tolist()
     nodes = []
     for state_node in state_nodes(api_state.all(Node), api_state.all(NodeClaim)):
         if state_node.node is not None:

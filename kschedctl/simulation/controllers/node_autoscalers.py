@@ -155,7 +155,8 @@ class NodeAutoscalers(Controller):
 
     def _count_futile_pass(self, api_state: ApiState) -> None:
         """Stop adding nodes for pods that the scheduler keeps rejecting on them."""
-        nodes, self._last_added_nodes = self._last_added_nodes, []
+        nodes = self._last_added_nodes
+        self._last_added_nodes = []
         new_node_names = {new_node.node.name for new_node in nodes}
         if not new_node_names or any(
             tracked_pod.node in new_node_names and not is_daemon_set_pod(tracked_pod.pod)
@@ -285,7 +286,8 @@ def _overdue_pods(api_state: ApiState, nodes: Sequence[NewNode]) -> Iterator[str
     assert api_state.session is not None
     if (now := api_state.session.cluster.looked_at) is None or not api_state.autoscaling.obeys_records:
         return
-    original_store, overdue_cutoff = api_state.original, now - _MAX_PROVISION_MINUTES * 60 * 10**9
+    original_store = api_state.original
+    overdue_cutoff = now - _MAX_PROVISION_MINUTES * 60 * 10**9
     overdue_pod_names = [
         pod.full_name
         for new_node in nodes

@@ -125,7 +125,8 @@ class NodeDrainer(Controller):
             for pod in api_state.pods_on([node], finished=True)
             if options.pod_selector.matches(pod.metadata.labels) and not drain_controller(pod.metadata.labels)
         ]
-        self.waves, self._drain_options = waves, options
+        self.waves = waves
+        self._drain_options = options
         requests = DrainRequests(api_state, disable_eviction=options.disable_eviction)
         for drained_pod in self.pods:  # admission comes before the PDBs, and kubectl does not retry after a refusal
             if drained_pod.action is not DrainAction.REFUSE:
@@ -145,8 +146,10 @@ class NodeDrainer(Controller):
     def on_idle(self, api_state: ApiState) -> bool:
         """Evict every remaining pod that its PDB allows."""
         self._pdbs.refresh()
-        has_evicted, used_up_pdbs = False, set[PdbState]()
-        due_positions, self._due_positions = self._due_positions, set()
+        has_evicted = False
+        used_up_pdbs = set[PdbState]()
+        due_positions = self._due_positions
+        self._due_positions = set()
         for pdb in self._pdbs.changed():
             due_positions.update(self._positions_by_blocker.pop(pdb, ()))
         for position in sorted(due_positions):
@@ -168,7 +171,8 @@ class NodeDrainer(Controller):
                     self._only_blocker[position] = refusing_pdbs[0]
                     used_up_pdbs.add(refusing_pdbs[0])
             else:
-                drained_pod.wave, has_evicted = self.waves + 1, True
+                drained_pod.wave = self.waves + 1
+                has_evicted = True
                 drained_pod.deletion = api_state.evict_pod(
                     pod, shutdown_mode(api_state, pod), grace_period=self._drain_options.grace_period
                 )

@@ -173,7 +173,8 @@ class ReleaseController(Controller):
             self._start(api_state, api_state.release_steps.pop(0))
 
     def _start(self, api_state: ApiState, step: ReleaseStep) -> None:
-        self._step, self._last_progress = step, ()
+        self._step = step
+        self._last_progress = ()
         keys = {id(obj): user_facing_key(obj) for obj in step.objects}
         for obj in step.objects:
             key = workload_key(obj)

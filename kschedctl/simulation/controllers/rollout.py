@@ -53,10 +53,12 @@ class WorkloadRollout(Controller):
         self, api_state: ApiState, workload: Workload, new_pods: Sequence[Pod], updated_pods: Sequence[Pod] = ()
     ) -> None:
         self._updated_pod_names = {pod.name for pod in updated_pods}
-        self._api_state, self._pods_to_create = api_state, list(new_pods)
+        self._api_state = api_state
+        self._pods_to_create = list(new_pods)
         self._stuck_pods: list[Pod] = []
         self._created_pods: dict[TrackedPod, None] = {}
-        self.key, self._step_count = workload_key(workload), 0
+        self.key = workload_key(workload)
+        self._step_count = 0
         self._has_waited = False
         pods = replica_deletion_order(api_state.pods_of(workload))
         self._delete_pods([pod for pod in pods if pod.is_terminating])
@@ -197,7 +199,9 @@ class RecreateRollout(WorkloadRollout):
         if self._stuck_pods or self._is_scaled:
             return False
         # The new ReplicaSet keeps the pods that it got before the strategy changed.
-        self._is_scaled, updated_pods, size = True, self._updated_pods(), len(self._pods_to_create)
+        self._is_scaled = True
+        updated_pods = self._updated_pods()
+        size = len(self._pods_to_create)
         self._delete_pods(get_pods_to_delete(self._api_state, updated_pods, size, updated_pods))
         self._create_pods(self._pods_to_create[len(updated_pods) :])
         return size != len(updated_pods)

@@ -31,7 +31,8 @@ _HASH_LABEL: Final = "rollouts-pod-template-hash"
 
 def apply_staged_workload(api_state: ApiState, workload: ReplicaSet, strategy: StagedStrategy) -> None:
     """Store the ReplicaSet that stands for a Rollout, without touching the pods that the Rollout has."""
-    key, pods = user_facing_key(workload), _active_pods(api_state, workload)
+    key = user_facing_key(workload)
+    pods = _active_pods(api_state, workload)
     replica_sets = pods_by_replica_set(api_state, pods)
     if pods and not strategy.has_replicas:  # an autoscaler owns the field
         workload = replace(workload, spec=replace(workload.spec, replicas=max(map(len, replica_sets))))
@@ -98,7 +99,8 @@ class StagedRollout(DeploymentRollout):
         replica_sets: Sequence[Sequence[Pod]],
         current_set: ReplicaSet | None,
     ) -> None:
-        replicas, pods = replica_count(workload) or 0, [pod for pods in replica_sets for pod in pods]
+        replicas = replica_count(workload) or 0
+        pods = [pod for pods in replica_sets for pod in pods]
         updated_pods = api_state.pods_of(current_set) if current_set else []
         limits = DeploymentStrategy(rolling_update=strategy.limits)
         deployment = Deployment(
@@ -117,14 +119,16 @@ class StagedRollout(DeploymentRollout):
         used_names = api_state.pod_names_in(workload.namespace)
         new_pods = expand_replicas(workload, max(new_size for new_size, _ in self._sizes), used_names).pods
         super().__init__(api_state, deployment, new_pods, updated_pods)
-        self.key, self._replica_set = user_facing_key(workload), workload
+        self.key = user_facing_key(workload)
+        self._replica_set = workload
         self._old_pod_keys = {pod.name: pod_key(pod) for pod in pods}
 
     def step(self) -> bool:
         """Resize the ReplicaSets toward the first step that they have not reached."""
         while self._sizes:
             replica_sets = [*pods_by_replica_set(self._api_state, self._old_pods()), self._updated_pods()]
-            old_count, new_count = sum(map(len, replica_sets[:-1])), len(replica_sets[-1])
+            old_count = sum(map(len, replica_sets[:-1]))
+            new_count = len(replica_sets[-1])
             available = len(self._split_by_readiness(replica_sets[-1])[1]) - len(self._attach_conflicts())
             new_size, old_size = self._sizes[0] if old_count else (self._sizes[-1][0], 0)
             if (new_count, old_count) == (new_size, old_size):
@@ -169,7 +173,8 @@ def _new_replica_set(workload: ReplicaSet, strategy: StagedStrategy, stable_pod:
 
 def _step_sizes(strategy: StagedStrategy, replicas: int, max_surge: int) -> Iterator[tuple[int, int]]:
     """Yield the sizes of the new and the stable ReplicaSet, in order."""
-    max_weight, stable_size = strategy.max_weight, replicas
+    max_weight = strategy.max_weight
+    stable_size = replicas
 
     def share(weight: int) -> int:
         count = -(-weight * replicas // max_weight)
@@ -191,7 +196,8 @@ def _approximate_weighted_counts(replicas: int, weight: int, max_weight: int, ma
     """Return the sizes closest to a weight, as approximateWeightedCanaryStableReplicaCounts does."""
     if not replicas:
         return 0, 0
-    floor, ceiling = replicas * weight // max_weight, -(-replicas * weight // max_weight)
+    floor = replicas * weight // max_weight
+    ceiling = -(-replicas * weight // max_weight)
     allows_zero = weight in (0, max_weight) or (replicas == 1 and not max_surge)
     options = []
     for total in (replicas, replicas + 1) if max_surge else (replicas,):
@@ -207,7 +213,9 @@ def _within_limits(
     sizes: tuple[int, int], desired_sizes: tuple[int, int], available: int, max_pods: int, min_available: int
 ) -> tuple[int, int]:
     """Return the next sizes of the new and the stable ReplicaSet, as CalculateReplicaCountsForBasicCanary does."""
-    (new_count, old_count), (new_size, old_size) = sizes, desired_sizes
-    surge, spare = max(max_pods - new_count - old_count, 0), max(available + old_count - min_available, 0)
+    new_count, old_count = sizes
+    new_size, old_size = desired_sizes
+    surge = max(max_pods - new_count - old_count, 0)
+    spare = max(available + old_count - min_available, 0)
     old_size = min(old_size, old_count + surge) if old_size > old_count else max(old_size, old_count - spare)
     return min(new_size, new_count + surge - max(old_size - old_count, 0)), old_size

@@ -98,13 +98,15 @@ class StatefulSetRollout(WorkloadRollout):
         self, api_state: ApiState, workload: StatefulSet, new_pods: Sequence[Pod], updated_pods: Sequence[Pod] = ()
     ) -> None:
         super().__init__(api_state, workload, new_pods, updated_pods)
-        self._workload, self._desired_ordinals = workload, desired_ordinals(workload)
+        self._workload = workload
+        self._desired_ordinals = desired_ordinals(workload)
         self._new_pod_by_ordinal = {pod_ordinal(pod.name): pod for pod in new_pods}
         api_state.outdated_pods.update(map(pod_key, self._outdated_pods(self._old_pods())))
 
     def step(self) -> bool:
         """Follow upstream updateStatefulSet."""
-        workload, old_pods = self._workload, self._old_pods()
+        workload = self._workload
+        old_pods = self._old_pods()
         outdated_pods = {pod_ordinal(pod.name): pod for pod in self._outdated_pods(old_pods)}
         if outdated_pods and workload.spec.update_strategy and workload.spec.update_strategy.type == "Recreate":
             self._delete_pods(outdated_pods.values())

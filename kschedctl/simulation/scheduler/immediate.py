@@ -17,7 +17,8 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 
 def record_cycle(api_state: ApiState, tracked_pod: TrackedPod, cycle_result: CycleResult) -> None:
     """Write the evictions and the binding of an immediate cycle to the API objects."""
-    cluster, preemption_candidate = cycle_result.decision.cluster, cycle_result.preempted
+    cluster = cycle_result.decision.cluster
+    preemption_candidate = cycle_result.preempted
     if preemption_candidate is not None:
         node = cluster.nodes.names[preemption_candidate.row]
         for victim in preemption_candidate.unique_victims:
@@ -45,7 +46,8 @@ class ImmediateLoop(SchedulerLoop):
         """Schedule until a pass changes nothing."""
         api_state = self._api_state
         while api_state.watch.terminating:
-            terminating_pods, api_state.watch.terminating = api_state.watch.terminating, {}
+            terminating_pods = api_state.watch.terminating
+            api_state.watch.terminating = {}
             for pod in filter(None, map(api_state.pod, terminating_pods)):
                 api_state.evict_pod(pod)
         self._sync()
@@ -53,7 +55,8 @@ class ImmediateLoop(SchedulerLoop):
         while self._queue or self._unschedulable_pods:
             for tracked_pod in self._unschedulable_pods:
                 self._push_to_queue(tracked_pod)
-            self._unschedulable_pods, made_progress = [], False
+            self._unschedulable_pods = []
+            made_progress = False
             self.passes += 1
             while self._queue:
                 if self._is_pending(tracked_pod := heappop(self._queue)[2]):

@@ -47,7 +47,8 @@ class InFlightLoop(SchedulerLoop):
     def __init__(self, informer: Informer, reporting_options: ReportingOptions, epoch: datetime | None = None) -> None:
         super().__init__(informer, reporting_options)
         informer.sync()  # cheaper before there is a queue to notify
-        cluster, scheduler = self._session.cluster, self._session.scheduler
+        cluster = self._session.cluster
+        scheduler = self._session.scheduler
         terminating_ids = np.flatnonzero(cluster.pods.terminating)
         bound_ids = terminating_ids[cluster.pods.node[terminating_ids] >= 0]
         terminating_pods = [cluster.pods.records[i] for i in bound_ids.tolist()]
@@ -94,7 +95,8 @@ class InFlightLoop(SchedulerLoop):
         scheduler_run.run(until=self._end_seconds)
         if self._pods_that_saw_no_nodes and self._api_state.scale_up.nodes:
             # No plugin rejected these pods, so a new node does not requeue them. They wait out a backoff.
-            pods_to_activate, self._pods_that_saw_no_nodes = self._pods_that_saw_no_nodes, {}
+            pods_to_activate = self._pods_that_saw_no_nodes
+            self._pods_that_saw_no_nodes = {}
             for pod_name in pods_to_activate:
                 scheduler_run.queue.activate(pod_name)
             scheduler_run.run(until=self._end_seconds)
@@ -106,7 +108,8 @@ class InFlightLoop(SchedulerLoop):
         """Wait for upstream flushUnschedulablePodsLeftover, if it helps a pod that the queueing hints have missed."""
         if not self.skips_futile_retries:  # a replay has its own end
             return False
-        scheduler, cluster = self._session.scheduler, self._session.cluster
+        scheduler = self._session.scheduler
+        cluster = self._session.cluster
         fits_by_class: dict[tuple[int, int], bool] = {}
         names = []
         for pod in self._run.queue.leftover_pods():
@@ -142,7 +145,8 @@ class InFlightLoop(SchedulerLoop):
         if is_group_member and tracked_pod not in self._individually_failed_pods:
             solo_outcome = self._session.scheduler.decide(tracked_pod.record, self._session.cluster).outcome
             if tracked_pod.outcome is None and solo_outcome is Outcome.SCHEDULED:
-                tracked_pod.outcome, tracked_pod.message = Outcome.GATED, GROUP_GATED_MESSAGE
+                tracked_pod.outcome = Outcome.GATED
+                tracked_pod.message = GROUP_GATED_MESSAGE
             if solo_outcome is not Outcome.GATED and tracked_pod.outcome is not None:
                 return
         super().explain(tracked_pod)
@@ -155,9 +159,11 @@ class InFlightLoop(SchedulerLoop):
         return classes.has_priority_below(pod_record.priority) or bool(pod_record.pod.spec.pod_group)
 
     def _sync(self) -> None:
-        api_state, informer = self._api_state, self._informer
+        api_state = self._api_state
+        informer = self._informer
         while api_state.watch.terminating:
-            terminating_pods, api_state.watch.terminating = api_state.watch.terminating, {}
+            terminating_pods = api_state.watch.terminating
+            api_state.watch.terminating = {}
             for pod, grace_seconds in terminating_pods.values():
                 if (pod_record := informer.find_record(pod)) is not None:
                     self._run.track_running_pod(pod_record)
@@ -236,7 +242,8 @@ class InFlightLoop(SchedulerLoop):
             if event.member_reasons is not None:
                 tracked_pod.event_reasons = event.member_reasons
             if event.message == ERR_NO_NODES_AVAILABLE:
-                tracked_pod.outcome, self._pods_that_saw_no_nodes[event.pod] = Outcome.UNSCHEDULABLE, None
+                tracked_pod.outcome = Outcome.UNSCHEDULABLE
+                self._pods_that_saw_no_nodes[event.pod] = None
             if event.plugins and GANG_PLUGIN not in event.plugins:
                 self._individually_failed_pods.add(tracked_pod)
             else:

@@ -50,8 +50,10 @@ class SchedulerLoop(ABC):
     """
 
     def __init__(self, informer: Informer, reporting_options: ReportingOptions) -> None:
-        self._informer, self._reporting_options = informer, reporting_options
-        self._api_state, self._session = informer.api_state, informer.session
+        self._informer = informer
+        self._reporting_options = reporting_options
+        self._api_state = informer.api_state
+        self._session = informer.session
         self.passes = self.hints_taken = self._cycle_count = 0
         self.seconds = 0.0
         self.events: Sequence[RunEvent] = ()
@@ -97,7 +99,8 @@ class SchedulerLoop(ABC):
 
     def _new_pods(self) -> Iterator[tuple[TrackedPod, PodRecord]]:
         """Take the pods that were created since the last call and still need a node."""
-        tracked_pods, self._informer.pod_creation.schedulable = self._informer.pod_creation.schedulable, []
+        tracked_pods = self._informer.pod_creation.schedulable
+        self._informer.pod_creation.schedulable = []
         for tracked_pod in dict.fromkeys(self._informer.in_order_of_arrival(tracked_pods)):
             if tracked_pod.record is not None and self._is_pending(tracked_pod):
                 yield tracked_pod, tracked_pod.record

@@ -131,7 +131,8 @@ class ReplayLoop(InFlightLoop):
     def __init__(
         self, replay_settings: ReplaySettings, informer: Informer, reporting_options: ReportingOptions
     ) -> None:
-        api_state, cluster = informer.api_state, informer.session.cluster
+        api_state = informer.api_state
+        cluster = informer.session.cluster
         self._times_by_pod: dict[TrackedPod, _PodTimes] = {}
         self._duration_by_pod: dict[TrackedPod, float] = {}
         self._queue_lengths: list[QueueLength] = []
@@ -145,7 +146,8 @@ class ReplayLoop(InFlightLoop):
         delayed_pods = [tracked_pod for tracked_pod in api_state.watch.created if not tracked_pod.withdrawn]
         api_state.watch.created = []
         super().__init__(informer, reporting_options, datetime.fromtimestamp(int(self._start_time), UTC))
-        self._end_seconds, informer.bind = replay_settings.until, self._bind_pod
+        self._end_seconds = replay_settings.until
+        informer.bind = self._bind_pod
         for pod_record in cluster.pods.records:  # an arrival may refer to any pod
             if pod_record.pod.node_name:
                 self._run.track_running_pod(pod_record)
@@ -181,7 +183,8 @@ class ReplayLoop(InFlightLoop):
         super()._sync()
 
     def _on_arrival(self, arrival: Arrival) -> None:
-        api_state, pod = self._api_state, arrival.pod
+        api_state = self._api_state
+        pod = arrival.pod
         if pod is None:
             self._apply_action(arrival.action)
         elif api_state.pod(pod_key(pod)) is not None:
@@ -200,7 +203,8 @@ class ReplayLoop(InFlightLoop):
 
     def _apply_action(self, action: Mapping[str, Any]) -> None:
         """Apply a create, update, patch or delete entry. Everything except a pod goes through the world."""
-        api, api_state = self._run.api, self._api_state
+        api = self._run.api
+        api_state = self._api_state
         apply_entry(action, api, self._session.admission)
         for watch_event in list(api.watch_events):
             match watch_event.old, watch_event.new:
@@ -230,7 +234,8 @@ class ReplayLoop(InFlightLoop):
 
     def _end_pod(self, tracked_pod: TrackedPod, key: Key) -> None:
         """Complete a running pod, or delete one that is still pending. Its task stays in the report."""
-        api_state, pod = self._api_state, self._api_state.pod(key)
+        api_state = self._api_state
+        pod = self._api_state.pod(key)
         if pod is None or api_state.tracked_by_key.get(key) is not tracked_pod:
             return
         if not tracked_pod.placed:
@@ -244,14 +249,16 @@ class ReplayLoop(InFlightLoop):
         super()._on_event(event)
 
     def _bind_pod(self, tracked_pod: TrackedPod, pod_record: PodRecord, node: str) -> None:
-        now, pod_times = self._run.clock.seconds, self._times_by_pod.get(tracked_pod) or _PodTimes(0)
+        now = self._run.clock.seconds
+        pod_times = self._times_by_pod.get(tracked_pod) or _PodTimes(0)
         pod_times.scheduled = now if pod_times.scheduled is None else pod_times.scheduled
         if (duration := self._duration_by_pod.get(tracked_pod)) is not None:
             self._schedule_at(now + duration, partial(self._end_pod, tracked_pod, tracked_pod.key))
         self._api_state.bind(tracked_pod, pod_record, node)
 
     def _on_rest(self) -> None:
-        queue, gated_count = self._run.queue, self._run.gated_count
+        queue = self._run.queue
+        gated_count = self._run.gated_count
         now = self._run.clock.seconds
         queue_length = QueueLength(now, queue.backoff_count, queue.unschedulable_count - gated_count, gated_count)
         previous_length = self._queue_lengths[-1] if self._queue_lengths else None

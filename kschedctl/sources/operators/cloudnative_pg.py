@@ -25,7 +25,8 @@ _ROLE: Final = "cnpg.io/instanceRole"
 
 def postgres_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield one template per instance. Its PVCs have their real names, so existing volumes are reused."""
-    cluster_name, spec = resource_name(resource), resource["spec"]
+    cluster_name = resource_name(resource)
+    spec = resource["spec"]
     labels = {"cnpg.io/cluster": cluster_name, "cnpg.io/podRole": "instance"}
     pod = {
         **spec.pick("priorityClassName", "schedulerName", "topologySpreadConstraints"),
@@ -71,7 +72,8 @@ def postgres_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
 
 def _budgets(cluster_name: str, spec: CustomField) -> dict[str, dict[str, Any]]:
     """Follow reconcilePodDisruptionBudget."""
-    instances, window = spec["instances"].group_count(), spec["nodeMaintenanceWindow"]
+    instances = spec["instances"].group_count()
+    window = spec["nodeMaintenanceWindow"]
     is_in_maintenance = window["inProgress"].flag() and window["reusePVC"].flag(default=True)
     minimums = {
         (f"{cluster_name}-primary", "primary"): int(instances > 1 or not is_in_maintenance),

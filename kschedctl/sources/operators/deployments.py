@@ -16,7 +16,8 @@ from kschedctl.sources.operators.templates import template_at
 def rollout(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield a Rollout's template, or a placeholder for the one that its `workloadRef` names."""
     spec = resource["spec"]
-    workload_ref, replicas = spec["workloadRef"], spec["replicas"].count()
+    workload_ref = spec["workloadRef"]
+    replicas = spec["replicas"].count()
     if workload_ref:
         referenced_workload = f"{workload_ref['kind'].text()}/{workload_ref['name'].text()}"
         pod_template = EmbeddedTemplate(
@@ -26,7 +27,8 @@ def rollout(resource: CustomField) -> Iterator[EmbeddedTemplate]:
             pod_template = replace(pod_template, unmodeled=workload_ref.paths_in_use("scaleDown"))
     else:
         pod_template = template_at(spec["template"], replicas)
-    canary, blue_green = spec["strategy"]["canary"], spec["strategy"]["blueGreen"]
+    canary = spec["strategy"]["canary"]
+    blue_green = spec["strategy"]["blueGreen"]
     settings = blue_green or canary
     if not settings:
         yield pod_template
@@ -47,7 +49,9 @@ def _canary_strategy(canary: CustomField) -> StagedStrategy:
     """Read the steps as GetCanaryReplicasOrWeight does. `setCanaryScale` needs traffic routing, and lasts."""
     routing = canary["trafficRouting"]
     max_weight = routing["maxTrafficWeight"].count(100) or 100
-    weight, scale, steps = 0, CustomField(None), []
+    weight = 0
+    scale = CustomField(None)
+    steps = []
     for step in canary["steps"].entries():
         weight = min(step["setWeight"].count(weight), max_weight)
         if routing and (new_scale := step["setCanaryScale"]):
@@ -55,7 +59,8 @@ def _canary_strategy(canary: CustomField) -> StagedStrategy:
         fixed_size = scale["replicas"].count() if scale["replicas"] else None
         steps.append((min(scale["weight"].count(weight), max_weight) if fixed_size is None else 0, fixed_size))
     if routing:
-        shrinks_stable, min_pods = canary["dynamicStableScale"].flag(), canary["minPodsPerReplicaSet"].count(0)
+        shrinks_stable = canary["dynamicStableScale"].flag()
+        min_pods = canary["minPodsPerReplicaSet"].count(0)
         return StagedStrategy(tuple(steps), max_weight, None, shrinks_stable, min_pods)
     limits = RollingUpdateDeployment(
         max_unavailable=_limit(canary["maxUnavailable"]), max_surge=_limit(canary["maxSurge"])

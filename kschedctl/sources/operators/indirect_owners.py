@@ -18,7 +18,8 @@ _GENERATED_RAY_CLUSTER: Final = re.compile(r"(.+)-[a-z0-9]{5}")
 
 def indirect_owners(pod: Pod) -> Iterator[tuple[str, str]]:
     """Yield the kind and name of each custom resource that may have created a pod."""
-    labels, owner = pod.metadata.labels, pod.metadata.controller
+    labels = pod.metadata.labels
+    owner = pod.metadata.controller
     yield from ((kind, labels[label_key]) for kind, label_key in _NAME_LABELS.items() if label_key in labels)
     if owner and owner.kind == "RayCluster" and (cluster_name_match := _GENERATED_RAY_CLUSTER.fullmatch(owner.name)):
         for owner_name in (cluster_name_match[1], cluster_name_match[1].removesuffix("-raycluster")):

@@ -25,10 +25,13 @@ _BY_NODE_SELECTOR: Final = f"alpha.{_PREFIX}/node-selector"
 
 def job_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield a template per replicated Job, or per Job if each gets its own topology domain."""
-    job_set_name, annotations = resource_name(resource), resource["metadata"]["annotations"]
+    job_set_name = resource_name(resource)
+    annotations = resource["metadata"]["annotations"]
     for replicated_job in resource["spec"]["replicatedJobs"].entries():
-        job, job_name = replicated_job["template"], replicated_job["name"].text()
-        job_annotations, parallelism = job["metadata"]["annotations"], job["spec"]["parallelism"].count()
+        job = replicated_job["template"]
+        job_name = replicated_job["name"].text()
+        job_annotations = job["metadata"]["annotations"]
+        parallelism = job["spec"]["parallelism"].count()
         pods_per_job = min(parallelism, job["spec"]["completions"].count(parallelism))
         pod_template = _with_claims(template_at(job["spec"]["template"], pods_per_job, job_name), resource)
         labels = {f"{_PREFIX}/jobset-name": job_set_name, f"{_PREFIX}/replicatedjob-name": job_name}

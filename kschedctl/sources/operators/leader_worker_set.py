@@ -16,8 +16,11 @@ _PREFIX: Final = "leaderworkerset.sigs.k8s.io"
 
 def leader_worker_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield the leaders, then the workers. `size` includes the leader."""
-    name, spec, annotations = resource_name(resource), resource["spec"], resource["metadata"]["annotations"]
-    group_template, group_count = spec["leaderWorkerTemplate"], spec["replicas"].group_count()
+    name = resource_name(resource)
+    spec = resource["spec"]
+    annotations = resource["metadata"]["annotations"]
+    group_template = spec["leaderWorkerTemplate"]
+    group_count = spec["replicas"].group_count()
     topology_key = annotations[f"{_PREFIX}/exclusive-topology"].text()
     claim_templates = [
         claim_template.mapping() | {"spec": claim_template["spec"].claim_spec()}

@@ -19,7 +19,8 @@ _SHARD: Final = "operator.prometheus.io/shard"
 
 def prometheus(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield one StatefulSet per shard."""
-    name, spec = resource_name(resource), resource["spec"]
+    name = resource_name(resource)
+    spec = resource["spec"]
     containers = [container("prometheus", spec["resources"].resources(), spec["image"].text())]
     if spec["thanos"]:
         containers.append(container("thanos-sidecar", spec["thanos"]["resources"].resources()))
@@ -36,7 +37,9 @@ def alertmanager(resource: CustomField) -> Iterator[EmbeddedTemplate]:
 
 
 def _stateful_set(resource: CustomField, containers: list[dict[str, Any]], labels: dict[str, str]) -> EmbeddedTemplate:
-    app_name, name, spec = resource["kind"].text().lower(), resource_name(resource), resource["spec"]
+    app_name = resource["kind"].text().lower()
+    name = resource_name(resource)
+    spec = resource["spec"]
     labels = labels | {
         app_name: name,
         "app.kubernetes.io/name": app_name,
@@ -59,7 +62,9 @@ def _stateful_set(resource: CustomField, containers: list[dict[str, Any]], label
         full_name=f"{app_name}-{name}",
         unmodeled=spec.paths_in_use("hostNetwork", "shardingStrategy", "paused"),
     )
-    storage, volume, claim_templates = spec["storage"], f"{app_name}-{name}-db", []
+    storage = spec["storage"]
+    volume = f"{app_name}-{name}-db"
+    claim_templates = []
     if storage["ephemeral"] and not storage["emptyDir"]:
         pod_template = with_spec(pod_template, volumes=[{"name": volume, "ephemeral": storage["ephemeral"].mapping()}])
     elif (template := storage["volumeClaimTemplate"]) and not storage["emptyDir"]:

@@ -21,7 +21,8 @@ from kschedctl.sources.operators.templates import deep_merge, resource_name, wit
 _MEMORY: Final = re.compile(r"([0-9]{1,15})\s*([kmgt]?)(b?)", re.IGNORECASE | re.ASCII)
 _MEBIBYTES: Final = {"b": 1 / 1024**2, "k": 1 / 1024, "m": 1, "g": 1024, "t": 1024**2}
 _MIN_OVERHEAD: Final = 384
-_JVM_FACTOR, _NON_JVM_FACTOR = 0.1, 0.4
+_JVM_FACTOR = 0.1
+_NON_JVM_FACTOR = 0.4
 _UNMODELED_CONF: Final = ("podTemplateFile", ".volumes.persistentVolumeClaim.", ".resource.", ".pod.featureSteps")
 
 
@@ -61,7 +62,8 @@ def _is_dynamic(spec: CustomField) -> bool:
 
 def _initial_executor_number(spec: CustomField) -> int:
     """Follow GetInitialExecutorNumber, after the operator's defaults."""
-    spark_conf, dynamic_allocation = spec["sparkConf"], spec["dynamicAllocation"]
+    spark_conf = spec["sparkConf"]
+    dynamic_allocation = spec["dynamicAllocation"]
     executor_instances = spec["executor"]["instances"] or spark_conf["spark.executor.instances"]
     if not _is_dynamic(spec):
         return executor_instances.count()
@@ -74,7 +76,8 @@ def _initial_executor_number(spec: CustomField) -> int:
 
 
 def _role_pod_template(spec: CustomField, spark_role: str, replica_count: int) -> EmbeddedTemplate:
-    role_spec, spark_conf = spec[spark_role], spec["sparkConf"]
+    role_spec = spec[spark_role]
+    spark_conf = spec["sparkConf"]
     base_template = role_spec["template"]
     first_container, *other_containers = base_template["spec"]["containers"].entries() or [CustomField(None)]
     image = (role_spec["image"] or spec["image"]).text("spark")
@@ -122,7 +125,8 @@ def _conf_with_prefix(conf: CustomField, name: str) -> dict[str, str]:
 
 
 def _role_resources(spec: CustomField, spark_role: str) -> dict[str, Any]:
-    role_spec, spark_conf = spec[spark_role], spec["sparkConf"]
+    role_spec = spec[spark_role]
+    spark_conf = spec["sparkConf"]
     cores = (
         role_spec["coreRequest"]
         or spark_conf[f"spark.kubernetes.{spark_role}.request.cores"]
@@ -140,7 +144,8 @@ def _role_resources(spec: CustomField, spark_role: str) -> dict[str, Any]:
 
 def _memory_mebibytes(spec: CustomField, spark_role: str) -> int:
     """Return the heap plus overhead in MiB, and for an executor also its off-heap and PySpark memory."""
-    role_spec, spark_conf = spec[spark_role], spec["sparkConf"]
+    role_spec = spec[spark_role]
+    spark_conf = spec["sparkConf"]
     heap_mib = _mebibytes(role_spec["memory"] or spark_conf[f"spark.{spark_role}.memory"], 1024)
     min_overhead_mib = _mebibytes(spark_conf[f"spark.{spark_role}.minMemoryOverhead"], _MIN_OVERHEAD)
     overhead = max(math.floor(heap_mib * _overhead_factor(spec, spark_role)), min_overhead_mib)

@@ -96,7 +96,8 @@ def _find_literals(expression: str) -> Iterator[tuple[int, str]]:
 
 def _is_map(token_texts: list[str], start: int) -> bool:
     """Return whether the searched value is a map of domains or attributes rather than a list."""
-    end, bracket_depth = start, 0
+    end = start
+    bracket_depth = 0
     while end < len(token_texts) and not (bracket_depth == 0 and token_texts[end] in _OPERAND_TERMINATORS):
         bracket_depth += (token_texts[end] in ("[", "(")) - (token_texts[end] in ("]", ")"))
         end += 1

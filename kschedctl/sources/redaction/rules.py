@@ -59,7 +59,8 @@ _TIME: Final = re.compile(r"[0-9TZ:.+-]*")
 def rewrite_object(obj: m.TopLevel, redaction_scope: RedactionScope) -> m.TopLevel:
     """Return an object with all names in it replaced."""
     obj = rewrite(obj, redaction_scope, RULES)
-    metadata, kind = obj.metadata, KIND_BY_TYPE[type(obj)]
+    metadata = obj.metadata
+    kind = KIND_BY_TYPE[type(obj)]
     namespace = redaction_scope.names.namespace(metadata.namespace) if metadata.namespace else ""
     name = object_name(kind, metadata.name, redaction_scope)
     metadata = replace(metadata, name=name, namespace=namespace, uid=uid(metadata.uid, redaction_scope))

@@ -44,8 +44,11 @@ class ClusterGrowth:
         headroom: Sequence[Headroom],
         target_sets: int | None,
     ) -> None:
-        self._scale_up, self._session, self._pod_supplies = api_state.scale_up, session, pod_supplies
-        self._headroom, self._target_sets = headroom, target_sets
+        self._scale_up = api_state.scale_up
+        self._session = session
+        self._pod_supplies = pod_supplies
+        self._headroom = headroom
+        self._target_sets = target_sets
         self._pods_per_set = sum(supply.pods_per_set for supply in pod_supplies)
         self._set_count_history: list[int] = []
         self.pods_without_new_node: list[TrackedPod] = []
@@ -80,7 +83,8 @@ class ClusterGrowth:
 
     def _launch_nodes_for_sets(self, set_count: int, fill_result: FillResult) -> list[NewNode]:
         """Return the nodes that are launched if this many more sets are pending. The cluster is left unchanged."""
-        session, pod_supplies = self._session, [copy(supply) for supply in self._pod_supplies]
+        session = self._session
+        pod_supplies = [copy(supply) for supply in self._pod_supplies]
         with session.cluster.fork():
             next_pods = [
                 supply.next_pod(session)

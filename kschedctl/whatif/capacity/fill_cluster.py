@@ -153,7 +153,8 @@ class CapacityCounter:
         """
         batch_size = min(_INITIAL_BATCH_SIZE, fill_request.max_sets)
         while (capacity_result := self._fill(fill_request, batch_size, on_settled)).fill_result.exhausted:
-            batch_size, on_settled = min(batch_size * 4, fill_request.max_sets), None
+            batch_size = min(batch_size * 4, fill_request.max_sets)
+            on_settled = None
         return capacity_result
 
     def find_missing_nodes(
@@ -169,7 +170,8 @@ class CapacityCounter:
         The node types in `node_types` are added in rotation. `current_sets` is the number of sets that fit without new
         nodes.
         """
-        trial_count, last_result = 0, None
+        trial_count = 0
+        last_result = None
 
         def count_sets_with(added_node_count: int) -> int:
             nonlocal trial_count, last_result

@@ -38,7 +38,9 @@ def fewest_nodes(
         current_sets: The number that fit without added nodes.
         node_type_count: The number of node types. Beyond 8 nodes per type, a trial that gains nothing ends the search.
     """
-    low, sets_at_low, high = 0, current_sets, 1  # `low` added nodes are known to be too few
+    low = 0  # `low` added nodes are known to be too few
+    sets_at_low = current_sets
+    high = 1
 
     def estimate(fallback: int) -> int:
         if sets_at_low <= current_sets:
@@ -48,9 +50,11 @@ def fewest_nodes(
     while (fitting_sets := count_sets_with(high)) < target_sets:
         if high >= SUPPORTED_NODES or (fitting_sets <= sets_at_low and high > 8 * node_type_count):
             return NodeCountResult(None, high)
-        low, sets_at_low = high, fitting_sets
+        low = high
+        sets_at_low = fitting_sets
         high = min(estimate(fallback=2 * low), _MAX_GROWTH_FACTOR * low, SUPPORTED_NODES)
-    max_tried, should_bisect = high, False
+    max_tried = high
+    should_bisect = False
     while high - low > 1:
         node_count = (low + high) // 2 if should_bisect else min(estimate(fallback=high), high - 1)
         should_bisect = not should_bisect
@@ -58,7 +62,8 @@ def fewest_nodes(
         if fitting_sets >= target_sets:
             high = node_count
         else:
-            low, sets_at_low = node_count, fitting_sets
+            low = node_count
+            sets_at_low = fitting_sets
     return NodeCountResult(high, max_tried)
 
 

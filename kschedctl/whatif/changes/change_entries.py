@@ -60,7 +60,9 @@ def parse_entry(kind: str, argument: Any, context: ChangeContext) -> list[Change
         raise UsageError(f"{kind}: {error}") from error
     match kind:
         case "add-node":
-            like, count, name = argument.get("like", ""), argument.get("count", 1), argument.get("name", "")
+            like = argument.get("like", "")
+            count = argument.get("count", 1)
+            name = argument.get("name", "")
             labels = argument.get("labels", {}) | ({ZONE: argument["zone"]} if "zone" in argument else {})
             template = None if like else decode_node(argument["template"])
             return [AddNode(count, like, template, name, labels, first=argument.get("first", False))]

@@ -138,7 +138,8 @@ def parse_taint(argument_text: str, change_context: ChangeContext) -> list[Chang
     should_remove = taint_text.endswith("-")
     key_and_value, colon, effect = taint_text.removesuffix("-").rpartition(":")
     if not colon and should_remove:
-        key_and_value, effect = effect, ""
+        key_and_value = effect
+        effect = ""
     elif not colon:
         raise MalformedChangeError(f"taint {taint_text!r} is missing an effect")
     if effect not in (*_TAINT_EFFECTS, "") or (not effect and not should_remove):

@@ -195,9 +195,11 @@ class AddNode(Change):
         base_node = like or self.template
         if base_node is None:
             raise UsageError("AddNode requires `like` or `template`")
-        labels, zone = base_node.metadata.labels, self.labels.get(ZONE, "")
+        labels = base_node.metadata.labels
+        zone = self.labels.get(ZONE, "")
         if like is None:
-            labels, zone = cluster.with_kubelet_labels(labels), zone or labels.get(ZONE, "")
+            zone = zone or labels.get(ZONE, "")
+            labels = cluster.with_kubelet_labels(labels)
             if self.name:
                 labels = {**labels, HOSTNAME: self.name}
         labels = {**cluster.labels_in_zone(labels, zone), **self.labels}

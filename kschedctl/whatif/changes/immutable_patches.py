@@ -17,7 +17,8 @@ def is_recreated_by(change: Change) -> bool:
     """Return whether a change is a patch of an immutable field, for which its object must be recreated."""
     if not isinstance(change, JsonPatch):
         return False
-    kind, paths = reference_key(change.reference).kind, [each["path"] for each in change.operations]
+    kind = reference_key(change.reference).kind
+    paths = [each["path"] for each in change.operations]
     if kind == "PersistentVolume":
         return any(path.startswith("/spec/nodeAffinity") for path in paths)
     return kind in _IMMUTABLE_KINDS and not all(path.startswith("/metadata/") for path in paths)

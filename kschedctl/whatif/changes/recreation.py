@@ -55,7 +55,8 @@ def delete_before_apply(api_state: ApiState, manifests: Sequence[TopLevel], chan
 
     An object that only the manifests have cannot be deleted first, so its deletion is among the other changes.
     """
-    manifest_by_change, other_changes = deleted_manifests(manifests, changes), []
+    manifest_by_change = deleted_manifests(manifests, changes)
+    other_changes = []
     for change in changes:
         if not isinstance(change, Delete) or (manifest := manifest_by_change.get(change)) is None:
             other_changes.append(change)

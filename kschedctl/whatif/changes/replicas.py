@@ -80,7 +80,8 @@ def _expand_source(api_state: ApiState, pod_or_workload: Pod | Workload, replica
         case ReplicaSet() | ReplicationController():
             return expand_replicas(pod_or_workload, replica_count, used_names)
         case StatefulSet():
-            name, ordinals = pod_or_workload.name, desired_ordinals(pod_or_workload)
+            name = pod_or_workload.name
+            ordinals = desired_ordinals(pod_or_workload)
             next_ordinal = ordinals.stop if f"{name}-{ordinals.start}" in used_names else 0
             free_ordinals = (i for i in count(next_ordinal or ordinals.start) if f"{name}-{i}" not in used_names)
             return expand_stateful_set(pod_or_workload, islice(free_ordinals, replica_count))

@@ -74,7 +74,8 @@ class ResourceUsage(Struct, frozen=True):
 
     def shortfall_text(self, resource: str, percent: float) -> str:
         """Say how much to free or to add so that a percentage is free."""
-        usable_fraction, format_amount = (1 - Fraction(str(percent)) / 100, partial(format_resource_amount, resource))
+        usable_fraction = 1 - Fraction(str(percent)) / 100
+        format_amount = partial(format_resource_amount, resource)
         excess_requests = self.requested - usable_fraction * self.allocatable
         add_nodes_text = (
             f", or add nodes with {format_amount(ceil(excess_requests / usable_fraction))}" if usable_fraction else ""
@@ -143,7 +144,8 @@ class Utilization(Struct, frozen=True):
 
     def by_node(self) -> Mapping[str, Mapping[str, ResourceUsage]]:
         """Return the usage of each node."""
-        requested, allocatable = self.requested.tolist(), self.allocatable.tolist()
+        requested = self.requested.tolist()
+        allocatable = self.allocatable.tolist()
         return {
             node.name: {
                 name: ResourceUsage(requested[row][i], allocatable[row][i]) for i, name in enumerate(self.resources)
@@ -171,7 +173,8 @@ class Utilization(Struct, frozen=True):
 
 def _requests_per_node(cluster: ClusterState) -> npt.NDArray[np.int64]:
     """Sum the requests on each node, int64 (N, R), saturating at 64 bits."""
-    pod_table, int64_sums = cluster.pods, cluster.usage.requested
+    pod_table = cluster.pods
+    int64_sums = cluster.usage.requested
     requests = pod_table.classes.requests
     if not _may_overflow(requests, len(pod_table.node)):
         return int64_sums

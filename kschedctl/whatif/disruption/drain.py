@@ -77,7 +77,8 @@ class DrainSimulation(SimulationResult):
         one_by_one: bool = False,
     ) -> None:
         self._begin(simulator, options)
-        self.nodes, start_seconds = tuple(nodes), simulator.loop.seconds
+        self.nodes = tuple(nodes)
+        start_seconds = simulator.loop.seconds
         self._cordon(nodes)
         for node_batch in [[node_name] for node_name in nodes] if one_by_one else [nodes]:
             self._evict(node_batch)
@@ -87,9 +88,14 @@ class DrainSimulation(SimulationResult):
 
     def _begin(self, simulator: Simulator, options: DrainOptions) -> None:
         simulator.settle()
-        self.simulator, self.api_state, self.drain_options = simulator, simulator.api_state, options
-        self.tasks, self.evictions = simulator.tasks, simulator.api_state.evictions
-        self.pods, self.waves, self.unscheduled_per_batch = (list[PodOnDrainedNode](), 0, list[list[TrackedPod]]())
+        self.simulator = simulator
+        self.api_state = simulator.api_state
+        self.drain_options = options
+        self.tasks = simulator.tasks
+        self.evictions = simulator.api_state.evictions
+        self.pods = list[PodOnDrainedNode]()
+        self.waves = 0
+        self.unscheduled_per_batch = list[list[TrackedPod]]()
         self._already_pending_pods = {pod for pod in self.tasks if pod.was_pending and not pod.placed}
         self.refusals: list[DrainRefusal] = []
         self.waiting_for_node: list[TrackedPod] = []
@@ -104,7 +110,8 @@ class DrainSimulation(SimulationResult):
         self.simulator.settle(drainer)
         self.pods += drainer.pods
         self.refusals += (pod.refusal for pod in drainer.pods if pod.refusal)
-        self.waves, self.tasks = drainer.waves, self.simulator.tasks
+        self.waves = drainer.waves
+        self.tasks = self.simulator.tasks
         self.waiting_for_node += [
             pod for pod in self.unscheduled if runs_on_each_control_plane_node(pod, self.api_state)
         ]
@@ -257,7 +264,8 @@ def drain(
 
 def return_setting(tracked_pod: TrackedPod) -> str:
     """Name the setting that lets a replacement pod onto a cordoned node."""
-    spec, cordon = tracked_pod.pod.spec, Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
+    spec = tracked_pod.pod.spec
+    cordon = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
     toleration = next((each for each in spec.tolerations if tolerates(each, cordon)), None)
     if spec.node_name or toleration is None:
         return "spec.nodeName"

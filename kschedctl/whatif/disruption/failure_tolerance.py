@@ -139,7 +139,8 @@ class FailureTolerance(Struct, frozen=True):
         cluster = simulator.session.cluster
         label_counts = Counter(label for node in simulator.api_state.nodes for label in node.metadata.labels.items())
         for failure_unit, count in ((FailureUnit.ZONES, self.zones), (FailureUnit.NODES, self.nodes)):
-            nodes_by_domain, tried = failure_domains(simulator, failure_unit), set[object]()
+            nodes_by_domain = failure_domains(simulator, failure_unit)
+            tried = set[object]()
             for failed in combinations(sorted(nodes_by_domain), count) if count else ():
                 nodes = tuple(node for domain in failed for node in nodes_by_domain[domain])
                 rows = [cluster.nodes.row_of[node] for node in nodes]
@@ -203,10 +204,8 @@ class FailureTolerance(Struct, frozen=True):
             )
         if workers.forks and not simulator.session.is_self_contained:
             workers = Workers(workers.jobs or 1, folder=workers.folder)
-        failures, spare_nodes = (
-            list(combinations(sorted(nodes_by_domain), simultaneous_failures)),
-            SpareNodes(simulator),
-        )
+        failures = list(combinations(sorted(nodes_by_domain), simultaneous_failures))
+        spare_nodes = SpareNodes(simulator)
         # Proofs share what they learn about each workload, so each process would repeat that work.
         for failed in () if workers.is_this_process else failures:
             spare_nodes.covers_failure(tuple(node for domain in failed for node in nodes_by_domain[domain]))
@@ -287,7 +286,8 @@ def _may_depend_on_mode(simulator: Simulator, pod: PodRecord, lost_domains: Cont
 
     `lost_domains` are the label keys of which the failed nodes have a value that no other node has.
     """
-    spec, controller = pod.pod_class.spec, pod.pod_class.controller
+    spec = pod.pod_class.spec
+    controller = pod.pod_class.controller
     if controller is None or controller.kind in ("DaemonSet", "Node"):
         return False
     affinities = (spec.affinity.pod_affinity, spec.affinity.pod_anti_affinity) if spec.affinity else ()
@@ -314,7 +314,8 @@ def _simulate_failure(
     zones = failed_domains if failure_unit is FailureUnit.ZONES else ()
     nodes = tuple(node for domain_name in failed_domains for node in nodes_by_domain[domain_name])
     unscheduled_pods: tuple[TrackedPod, ...] = ()
-    slack, course = inf, None
+    slack = inf
+    course = None
     if not spare_nodes.covers_failure(nodes, fail_mode):
         with simulator.fork() as forked_simulator:
             if measures_slack:

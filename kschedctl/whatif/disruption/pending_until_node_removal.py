@@ -43,10 +43,12 @@ def find_pending_until_node_removal(drain_result: DrainSimulation) -> list[Pendi
     if not pending_pods:
         return []
     with drain_result.simulator.fork() as forked_simulator:
-        api_state, drained_nodes = forked_simulator.api_state, set(drain_result.nodes)
+        api_state = forked_simulator.api_state
+        drained_nodes = set(drain_result.nodes)
         tracked_by_key = api_state.tracked_by_key
         forked_pods = {pod.key: tracked_by_key[pod.key] for pod in pending_pods if pod.key in tracked_by_key}
-        api_state.watch.created, forked_simulator.make_loop = list(forked_pods.values()), SinglePassLoop
+        api_state.watch.created = list(forked_pods.values())
+        forked_simulator.make_loop = SinglePassLoop
         for pod in api_state.pods_on(drain_result.nodes):
             api_state.delete_pod(pod)
         remove_nodes(api_state, [node for node in api_state.nodes if node.name in drained_nodes])

@@ -119,7 +119,8 @@ class SpareNodes:
 
         A PDB that allows each eviction now allows it again in a later wave, once the replacement pods are ready.
         """
-        displaced_pods, api_state = self._displaced_pods(nodes), self._simulator.api_state
+        displaced_pods = self._displaced_pods(nodes)
+        api_state = self._simulator.api_state
         if displaced_pods is None or any(map(self._requests.first_refusal, nodes)):
             return False
         return all(
@@ -240,7 +241,8 @@ class SpareNodes:
     def _replaced_pods(self, pods: Sequence[Pod], failed_nodes: int) -> list[tuple[Pod, _Replacement]] | None:
         if (lost_nodes := self._needed_nodes(failed_nodes + len(pods))) is None:
             return None
-        cluster, nodes = self._simulator.session.cluster, {pod.spec.node_name for pod in pods}
+        cluster = self._simulator.session.cluster
+        nodes = {pod.spec.node_name for pod in pods}
         pod_ids = (pod_id for node in nodes for pod_id in cluster.usage.pods[cluster.nodes.row_of[node]])
         records = map(cluster.pods.records.__getitem__, pod_ids)
         class_by_pod = {(record.namespace, record.name): record.pod_class.index for record in records}
@@ -302,7 +304,8 @@ class SpareNodes:
     def _pending_priorities(self) -> list[int] | None:
         """The priority of each pending pod, or None if a trial can do more than schedule those and replacements."""
         simulator = self._simulator
-        api_state, session = simulator.api_state, simulator.session
+        api_state = simulator.api_state
+        session = simulator.session
         if (
             simulator.make_loop is not InFlightLoop
             or session.scheduler.configuration.extenders
@@ -339,7 +342,8 @@ class SpareNodes:
                 record = new_pod.record if new_pod and new_pod in pod_creation.schedulable else None
                 if record is not None and not pod_creation.hooks.selects(record.pod):
                     created_pods[kind] = record.pod
-        api_state, session = self._simulator.api_state, self._simulator.session
+        api_state = self._simulator.api_state
+        session = self._simulator.session
         for kind, pod in created_pods.items():
             framework = session.scheduler.framework(pod.spec.scheduler_name)
             if pod.source is not None and list(claim_uses(pod)) != list(claim_uses(pod_by_kind[kind])):
@@ -365,7 +369,8 @@ class SpareNodes:
 
     def _can_be_scored(self, framework: Framework, pod: PodRecord) -> bool:
         """Rule out a scoring error, which comes from the profile or from the pod's preferences for nodes."""
-        spec, cluster = pod.pod.spec, self._simulator.session.cluster
+        spec = pod.pod.spec
+        cluster = self._simulator.session.cluster
         has_preferences = (spec.affinity and spec.affinity.node_affinity) or any(
             constraint.when_unsatisfiable != DO_NOT_SCHEDULE for constraint in spec.topology_spread_constraints
         )

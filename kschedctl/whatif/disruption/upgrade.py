@@ -79,10 +79,13 @@ class UpgradeSimulation(DrainSimulation):
         is_forced = options.force or all(pool.strategy.forces_drain for pool in pools)
         self._begin(simulator, replace(options, force=is_forced))
         self.waited_for_node: set[WorkloadKey] = set()
-        self.nodes, self.pools, self._observer = (), pools, observer
+        self.nodes = ()
+        self.pools = pools
+        self._observer = observer
         self.karpenter_obstacles: dict[str, bool] = {}
         self.steps: list[UpgradeStep] = []
-        self.step_count, self.recovers_after_step = sum(pool.step_count for pool in pools), False
+        self.step_count = sum(pool.step_count for pool in pools)
+        self.recovers_after_step = False
         self.exhausted_pdbs = [] if options.disable_eviction else _exhausted_pdbs(self.api_state, pools)
         self._already_pending_workloads = {tracked_pod.workload for tracked_pod in self._already_pending_pods}
         for pool in pools:
@@ -146,10 +149,8 @@ class UpgradeSimulation(DrainSimulation):
                 self._cordon(map(_node_name, pool.nodes))
             self._drain(pool, added_nodes, node_batch, removes_surge=False)
             if strategy.in_place:
-                take_nodes_down, finish_replacement = (
-                    partial(_shut_down, node_batch),
-                    partial(_reimage, self.steps[-1]),
-                )
+                take_nodes_down = partial(_shut_down, node_batch)
+                finish_replacement = partial(_reimage, self.steps[-1])
             else:
                 take_nodes_down = partial(_replace_nodes, node_batch, ())
                 finish_replacement = partial(_replace_nodes, node_batch, node_batch[early_replacements:])
@@ -167,10 +168,12 @@ class UpgradeSimulation(DrainSimulation):
         self, pool: UpgradePool, surge_nodes: Sequence[Node], nodes: Sequence[Node], *, removes_surge: bool
     ) -> None:
         self._observer.progress("drains", len(self.steps), self.step_count)
-        simulator, api_state = self.simulator, self.api_state
+        simulator = self.simulator
+        api_state = self.api_state
         simulator.settle()
         self._cordon(map(_node_name, nodes))
-        self.nodes, start_seconds = tuple(node.name for node in nodes), simulator.loop.seconds
+        self.nodes = tuple(node.name for node in nodes)
+        start_seconds = simulator.loop.seconds
         pods = self._evict(self.nodes)
         if NODE_POOL in nodes[0].metadata.labels:
             self._outlast_pdbs(nodes)
@@ -188,7 +191,8 @@ class UpgradeSimulation(DrainSimulation):
             return
         self.waves += 1
         for drained_pod in expiring_pods:
-            drained_pod.wave, drained_pod.deletion = self.waves, self.api_state.evict_pod(drained_pod.pod)
+            drained_pod.wave = self.waves
+            drained_pod.deletion = self.api_state.evict_pod(drained_pod.pod)
             pdb_names = " and ".join(pdb.name for pdb in drained_pod.blocking_pdbs)
             obstacle_text = (
                 f"PDB {pdb_names} blocks evictions until the terminationGracePeriod of "
@@ -202,7 +206,8 @@ class UpgradeSimulation(DrainSimulation):
         self, take_nodes_down: Callable[[ApiState], None], finish_replacement: Callable[[ApiState], None]
     ) -> bool:
         """If the drain completed and all pods have a node after `take_nodes_down`, finish and return True."""
-        upgrade_step, returning_pods = self.steps[-1], self.returning_pods
+        upgrade_step = self.steps[-1]
+        returning_pods = self.returning_pods
         strategy = upgrade_step.pool.strategy  # in place, a returning pod would be down for as long as its node
         if (
             self.pdb_blocked_pods
@@ -221,7 +226,8 @@ class UpgradeSimulation(DrainSimulation):
         self.waiting_for_node = []  # now they must get their node
         finish_replacement(self.api_state)
         self.simulator.settle()
-        self.nodes, self.tasks = (), self.simulator.tasks
+        self.nodes = ()
+        self.tasks = self.simulator.tasks
         for drained_pod in upgrade_step.pods:  # a task follows its pod through later evictions
             if drained_pod.deletion is not None:
                 drained_pod.deletion = replace(drained_pod.deletion, replacement=copy(drained_pod.task))

@@ -72,7 +72,8 @@ def termination_grace_periods(api_state: ApiState, nodes: Sequence[Node]) -> dic
 def drift_obstacles(api_state: ApiState, nodes: Sequence[Node]) -> Iterator[tuple[str, bool]]:
     """Yield what keeps Karpenter from replacing nodes of one NodePool, and whether it lasts until a user acts."""
     assert api_state.session is not None
-    now, node_names = api_state.session.cluster.looked_at, [node.name for node in nodes]
+    now = api_state.session.cluster.looked_at
+    node_names = [node.name for node in nodes]
     if outage := autoscaler_outage(api_state, AutoscalerName.KARPENTER):
         yield f"Karpenter is stopped: {outage.text}", True
     node_pool = api_state.find(NodePool, nodes[0].metadata.labels[NODE_POOL]) or NodePool()

@@ -274,7 +274,8 @@ def api_version_errors(manifest_set: ManifestSet) -> list[KschedError]:
             current_version = removed_api.current_version
             removal_note = f" Kubernetes {removed_api.removed_in} removed {skipped_object.api_version}."
         elif kind is not None and is_upstream_group(skipped_object.api_version):
-            current_version, removal_note = kind.api_versions[0], ""
+            current_version = kind.api_versions[0]
+            removal_note = ""
         else:
             continue
         version_errors.append(

@@ -108,7 +108,8 @@ def analyze_preemption(session: Session, decision: Decision) -> PreemptionAnalys
 
 def pdb_charges_on_node(decision: Decision, node_row: int) -> dict[int, tuple[PdbCharge, ...]]:
     """Return the PDB charges for each potential victim on a node. Upstream also charges reprieved pods."""
-    cluster, framework = decision.cluster, decision.framework
+    cluster = decision.cluster
+    framework = decision.framework
     assert framework is not None
     version_facts = framework.version.facts
     victims = lower_priority_pods(cluster, decision.pod, np.array([node_row]))
@@ -119,7 +120,9 @@ def _pdb_charges_for_group(decision: Decision, group: GroupSummary) -> dict[int,
     """Return the PDB charges for a group's victims on all nodes."""
     if decision.framework is None or not group.victims:
         return {}
-    victim_names, cluster, version_facts = (set(group.victims), decision.cluster, decision.framework.version.facts)
+    victim_names = set(group.victims)
+    cluster = decision.cluster
+    version_facts = decision.framework.version.facts
     pods = [pod.id for pod in cluster.pods.records if pod.full_name in victim_names and cluster.pods.node[pod.id] >= 0]
     victims = sort_by_importance(cluster, ranked_victims(np.array(pods), np.zeros(len(pods), np.int64)), version_facts)
     pdb_charges = _pdb_charges(cluster, victims, version_facts)
@@ -140,7 +143,8 @@ def _pdb_charges(
 
 def non_candidate_nodes(decision: Decision) -> tuple[NonCandidateNode, ...]:
     """Explain each node that is not a preemption candidate."""
-    preemption, nodes = decision.preemption, decision.cluster.nodes
+    preemption = decision.preemption
+    nodes = decision.cluster.nodes
     assert preemption is not None
     unfit_by_row = {node.row: node for node in _unfit_without_victims(decision, preemption.failed)}
     non_candidates = []
@@ -160,7 +164,9 @@ def non_candidate_nodes(decision: Decision) -> tuple[NonCandidateNode, ...]:
 
 def _unfit_without_victims(decision: Decision, status_by_row: Mapping[int, Status]) -> Iterator[NonCandidateNode]:
     """Explain the nodes that a plugin rejected in the dry run, by filtering them without lower-priority pods."""
-    framework, pre_filter_phase, cluster = decision.framework, decision.pre_filter_phase, decision.cluster
+    framework = decision.framework
+    pre_filter_phase = decision.pre_filter_phase
+    cluster = decision.cluster
     row_indexes = np.array(sorted(node_row for node_row, status in status_by_row.items() if status.plugin), np.int64)
     if not len(row_indexes) or framework is None or pre_filter_phase is None:
         return
@@ -179,7 +185,9 @@ def _unfit_without_victims(decision: Decision, status_by_row: Mapping[int, Statu
     filters_without_victims = framework.run_filter_plugins(decision.pod, pre_filter_phase, rows_without_victims)
     lower_priority_counts = np.bincount(victims.rows, minlength=len(row_indexes)).tolist()
     for row_position, node_row in enumerate(row_indexes.tolist()):
-        status, reason, failure_details = (status_by_row[node_row], NonCandidateReason.STILL_UNFIT, list[Detail]())
+        status = status_by_row[node_row]
+        reason = NonCandidateReason.STILL_UNFIT
+        failure_details = list[Detail]()
         for plugin, verdicts in filters_without_victims.verdicts:
             if plugin.name == status.plugin and verdicts.codes is not None and verdicts.codes[row_position]:
                 if (

@@ -77,7 +77,9 @@ class PreemptionCascade(Struct, frozen=True):
 
 def simulate_cascade(session: Session, decision: Decision) -> PreemptionCascade:
     """Simulate the preemption that a decision nominates, in a fork. Other pending pods are not scheduled."""
-    cluster, preemptor, candidate = decision.cluster, decision.pod, nominated_candidate(decision)
+    cluster = decision.cluster
+    preemptor = decision.pod
+    candidate = nominated_candidate(decision)
     assert candidate is not None
     node = cluster.nodes.names[candidate.row]
     nominated_pods = [cluster.pods.records[pod_index] for pod_index in cluster.nominations.get(node, ())]
@@ -123,7 +125,8 @@ def _preemptor_name(eviction: PreemptedPod, tracked_pods: list[TrackedPod]) -> s
 
 
 def _build_victim(eviction: PreemptedPod, by_preemptor: dict[str, list[PreemptedPod]]) -> CascadeVictim:
-    pod, successor = eviction.pod, eviction.successor
+    pod = eviction.pod
+    successor = eviction.successor
     if successor is None:
         if is_static_pod(pod):
             outcome = VictimOutcome.STATIC

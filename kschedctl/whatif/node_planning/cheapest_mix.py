@@ -91,7 +91,8 @@ def _fewest_types(problem: PackingProblem) -> list[int | None]:
     limits: list[int | None] = [0] * len(problem.limit)
     while fits.any():
         shape = int((fits @ problem.count).argmax())
-        limits[shape], fits = problem.limit[shape], fits & ~fits[shape]
+        limits[shape] = problem.limit[shape]
+        fits = fits & ~fits[shape]
     return limits
 
 
@@ -112,7 +113,9 @@ class _MixSearch:
         decision_inspector: DecisionInspector | None,
     ) -> None:
         self._decision_inspector = decision_inspector
-        self._base_session, self._requirements, self._observer = base_session, requirements, observer
+        self._base_session = base_session
+        self._requirements = requirements
+        self._observer = observer
         self._max_trials_without_gain = max(requirements.max_trials // 16, _MAX_TRIALS_WITHOUT_GAIN)
         self._headroom_changes = [ReserveHeadroom(requirements.headroom)] if requirements.headroom else []
         # A question may remove the nodes that the types copy.
@@ -280,14 +283,16 @@ class _MixSearch:
 
     def _add_nodes_until_solved(self, node_mix: Ints, max_attempts: int | None = 2) -> None:
         """Add nodes until the mix works, costs more than one that does, or `max_attempts` additions do not help."""
-        cost_limit, round_count = self._price_by_column @ self._best_mix if self._is_solved else inf, 0
+        cost_limit = self._price_by_column @ self._best_mix if self._is_solved else inf
+        round_count = 0
         while self._price_by_column @ node_mix < cost_limit and (deficit := self._deficit(node_mix)) != _NO_DEFICIT:
             larger_mixes = islice(self._larger_mixes(node_mix, 1 + round_count // 3), max_attempts)
             affordable_mixes = (mix for mix in larger_mixes if self._price_by_column @ mix < cost_limit)
             improved_mix = next((mix for mix in affordable_mixes if self._deficit(mix) < deficit), None)
             if improved_mix is None:
                 return
-            node_mix, round_count = improved_mix, round_count + 1
+            node_mix = improved_mix
+            round_count = round_count + 1
 
     def _larger_mixes(self, node_mix: Ints, demand_factor: int) -> Iterator[Ints]:
         """Yield ever more generous additions for the pods that a mix leaves unscheduled."""
@@ -298,7 +303,8 @@ class _MixSearch:
         avoided_zones = np.flatnonzero(np.isin(self._zone_names, mix_trial.failed)).tolist()
         yield mix_proposals.add_covering_nodes(problem, node_mix, self._zone_by_column, avoided_zones)
         # Inter-pod constraints may need a particular zone, or new nodes in all zones at once.
-        zone_numbers, all_zones_mix = range(len(self._zone_names)), node_mix
+        zone_numbers = range(len(self._zone_names))
+        all_zones_mix = node_mix
         for zone in zone_numbers:
             other_zones = [other for other in zone_numbers if other != zone]
             all_zones_mix = mix_proposals.add_covering_nodes(problem, all_zones_mix, self._zone_by_column, other_zones)
@@ -309,7 +315,8 @@ class _MixSearch:
         pod_specs_json = msgspec.json.encode([pod.pod.spec for pod in unscheduled]).decode()
         label_keys = {key for node in self._sample_cluster.nodes for key in node.metadata.labels} - {HOSTNAME}
         referenced_labels = sorted(key for key in label_keys if f'"{key}"' in pod_specs_json)
-        column_by_kind, available_counts = ({}, mix_proposals.remaining_node_allowance(problem, node_mix))
+        column_by_kind = {}
+        available_counts = mix_proposals.remaining_node_allowance(problem, node_mix)
         for column in np.lexsort((-self._price_by_column, problem.most.sum(axis=0))):
             if available_counts[column] and (mix_trial.blocker or problem.most[:, column].any()):
                 labels = self._sample_cluster.nodes[column].metadata.labels
@@ -320,12 +327,14 @@ class _MixSearch:
 
     def _reduce_cost(self, cost_bound: float) -> None:
         """Try large and small savings in turn, until the bound is reached or trials stop paying off."""
-        last_gain_trial, trials_before = len(self._trials_by_mix), 0
+        last_gain_trial = len(self._trials_by_mix)
+        trials_before = 0
         while (
             trials_before < len(self._trials_by_mix) < last_gain_trial + self._max_trials_without_gain
             and self._price_by_column @ self._best_mix > cost_bound + _TOLERANCE
         ):
-            trials_before, cost = len(self._trials_by_mix), self._variable_cost
+            trials_before = len(self._trials_by_mix)
+            cost = self._variable_cost
             for saving in _SAVING_TARGETS:
                 while self._try_next_mix(self._cheaper_mixes(saving)) and saving >= _SAVING_TARGETS[1]:
                     pass
@@ -442,5 +451,6 @@ class _MixSearch:
             new_rank = self._deficit(node_mix), self._cost_sort_key(node_mix)
             best_rank = self._deficit(self._best_mix), self._cost_sort_key(self._best_mix)
             if new_rank < best_rank:
-                self._best_mix, self._best_simulation = node_mix, simulation_result
+                self._best_mix = node_mix
+                self._best_simulation = simulation_result
         return self._trials_by_mix[node_mix.tobytes()]

@@ -59,7 +59,8 @@ def pattern_lower_bound(packing_problem: PackingProblem) -> CostBound | None:
         if master_solution is None:
             return None
         relaxed_cost, dual_values, limit_prices = master_solution
-        max_ratio, improving_patterns = 1.0, dict[int, Ints]()
+        max_ratio = 1.0
+        improving_patterns = dict[int, Ints]()
         for column, knapsack in knapsacks.items():
             price = float(problem.price[column])
             pattern_value, value_bound, pods_per_class = knapsack.best_pattern(dual_values)
@@ -102,7 +103,8 @@ class _MasterProblem:
 
     def add_pattern(self, column: int, pods_per_class: Ints) -> None:
         pod_classes = np.flatnonzero(pods_per_class)
-        constraint_rows, coefficients = (pod_classes.tolist(), pods_per_class[pod_classes].astype(np.float64).tolist())
+        constraint_rows = pod_classes.tolist()
+        coefficients = pods_per_class[pod_classes].astype(np.float64).tolist()
         node_type = int(self._problem.shape[column])
         if node_type in self._limited_types:
             constraint_rows.append(self._first_limit_row + self._limited_types.index(node_type))

@@ -67,7 +67,8 @@ class NodeTypeMatcher:
 
     def match(self, node: Node) -> NodeType | None:
         """Return a node's type, or None if no type matches."""
-        instance_type, zone = (node.metadata.first_label(INSTANCE_TYPE_LABELS), node.metadata.first_label(ZONE_KEYS))
+        instance_type = node.metadata.first_label(INSTANCE_TYPE_LABELS)
+        zone = node.metadata.first_label(ZONE_KEYS)
         resources = _priced_resources(node)
         offered = [known for known in self._known_types if not known[0].zones or zone in known[0].zones]
         by_name = (node_type for node_type, names, _ in offered if instance_type in names)
@@ -211,8 +212,12 @@ def consolidate(
     unpriced_nodes = {name for name, node_type in node_types.items() if requirements.shapes and node_type is None}
     unscheduled_pods = initial_simulation.simulator.newly_unscheduled
     fatal_failure = next(requirements.survival.fatal_failures(initial_simulation.simulator), None)
-    keep_reasons, drains, removals = (dict[str, KeepReason](), list[DrainSimulation](), list[NodeRemoval]())
-    lower_bound, orders_tried, search_finished = None, 0, True
+    keep_reasons = dict[str, KeepReason]()
+    drains = list[DrainSimulation]()
+    removals = list[NodeRemoval]()
+    lower_bound = None
+    orders_tried = 0
+    search_finished = True
     check = RemovalCheck(options, requirements.survival, RestartCheck(initial_simulation.simulator))
     rejected: dict[str, KeepReason] = {}
     needed: dict[str, KeepReason] = {}

@@ -40,8 +40,11 @@ class EvolutionarySearch:
     """
 
     def __init__(self, forecast: PendingPodForecast, problem: PackingProblem, required_coverage: Floats) -> None:
-        self._forecast, self._problem, self._required_coverage = forecast, problem, required_coverage
-        self._rng, self._tie_break_rng = random.Random(0), np.random.RandomState(0)
+        self._forecast = forecast
+        self._problem = problem
+        self._required_coverage = required_coverage
+        self._rng = random.Random(0)
+        self._tie_break_rng = np.random.RandomState(0)
         zones = forecast.zone[: len(problem.price)]
         self._zone_by_column: list[int] = zones.tolist()
         self._node_type_by_column: list[int] = problem.shape.tolist()
@@ -122,7 +125,8 @@ class EvolutionarySearch:
 
     def _mutate(self, parent_mix: _NodeColumns, target_cost: float) -> _NodeColumns:
         """Remove some nodes, and spend up to about `target_cost` on one or two types. Cubes favor small steps."""
-        rng, node_columns = self._rng, list(parent_mix)
+        rng = self._rng
+        node_columns = list(parent_mix)
         for _ in range(rng.choice((1, 1, 2))):
             start = int(rng.random() * len(node_columns))
             del node_columns[start : start + 1 + int(len(node_columns) * rng.random() ** 3)]
@@ -135,7 +139,8 @@ class EvolutionarySearch:
                 candidate_columns.insert(0, rng.choice(parent_mix))
             budget = remaining_budget * budget_share
             column = next((c for c in candidate_columns if self._price_by_column[c] <= budget), candidate_columns[0])
-            node_type, price = self._node_type_by_column[column], self._price_by_column[column]
+            node_type = self._node_type_by_column[column]
+            price = self._price_by_column[column]
             zones = rng.choices(self._zone_by_column, k=rng.choice((1, 1, 2, 6)))
             added_node_count = min(int(budget / price), self._max_nodes)
             if (node_type_limit := self._problem.limit[node_type]) is not None:

@@ -91,7 +91,8 @@ class PackingProblem(Struct, frozen=True):
         remaining_columns = columns[np.lexsort((-capacities[columns].sum(axis=1), self.price[columns]))]
         kept_columns = []
         while len(remaining_columns):
-            cheapest_column, remaining_columns = remaining_columns[0], remaining_columns[1:]
+            cheapest_column = remaining_columns[0]
+            remaining_columns = remaining_columns[1:]
             kept_columns.append(cheapest_column)
             if self.limit[self.shape[cheapest_column]] is None:
                 is_larger = (capacities[remaining_columns] > capacities[cheapest_column]).any(axis=1)
@@ -122,7 +123,8 @@ def cost_lower_bound(problem: PackingProblem) -> CostBound | None:
     Raises:
         UsageError: HiGHS is not installed.
     """
-    solver, node_counts = new_solver(), np.zeros(len(problem.price), np.int64)
+    solver = new_solver()
+    node_counts = np.zeros(len(problem.price), np.int64)
     columns = problem.undominated_columns(np.arange(len(node_counts)))
     coverage_shares = problem.coverage()[:, columns]
     if not len(coverage_shares):
@@ -147,7 +149,8 @@ def normalized_amounts(problem: PackingProblem) -> tuple[Floats, Floats, Floats]
     """Return the three arguments as fractions of the largest amount of each resource."""
     largest = np.maximum(problem.room.max(axis=0, initial=0), problem.request.max(axis=0, initial=0))
     resource_scale = np.maximum(largest, 1)
-    class_requests, free_capacity = problem.request / resource_scale, problem.free / resource_scale
+    class_requests = problem.request / resource_scale
+    free_capacity = problem.free / resource_scale
     # HiGHS rejects tiny coefficients. Round requests down and capacity up, so the result stays a lower bound.
     class_requests = np.where(class_requests < _MIN_COEFFICIENT, 0, class_requests)
     node_capacity = np.where(problem.room > 0, np.maximum(problem.room / resource_scale, _MIN_COEFFICIENT), 0)

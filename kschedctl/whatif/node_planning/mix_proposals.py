@@ -46,7 +46,8 @@ def add_covering_nodes(
 
     Among equal nodes, prefer zones that are not `avoided_zones`, and then the zone with the fewest new nodes.
     """
-    coverage_shares, node_mix = problem.coverage(), node_mix.copy()
+    coverage_shares = problem.coverage()
+    node_mix = node_mix.copy()
     missing_coverage = np.ones((len(coverage_shares), 1))
     while True:
         coverage_gain = np.minimum(coverage_shares, missing_coverage).sum(axis=0) * (

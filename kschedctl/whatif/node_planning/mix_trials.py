@@ -54,14 +54,18 @@ class MixSimulator:
         columns: Sequence[NodeTypeInZone],
         headroom_changes: Sequence[Change],
     ) -> None:
-        self._base_session, self._options, self._requirements = base_session, options, requirements
-        self._columns, self._headroom_changes = columns, headroom_changes
+        self._base_session = base_session
+        self._options = options
+        self._requirements = requirements
+        self._columns = columns
+        self._headroom_changes = headroom_changes
 
     def simulate(
         self, node_mix: Ints, decision_inspector: DecisionInspector | None = None
     ) -> tuple[MixTrial, SimulationResult]:
         """Add the nodes of a mix, and return which pods still lack one."""
-        requirements, columns = self._requirements, self._columns
+        requirements = self._requirements
+        columns = self._columns
         additions = [
             requirements.node_types[column.node_type_index].add_nodes_change(column.zone, int(count))
             for column, count in zip(columns, node_mix.tolist(), strict=True)
@@ -90,7 +94,8 @@ class MixSimulator:
             return trial_with(blocker=blocker), result
         tolerance = FailureTolerance(requirements.survive_nodes, requirements.survive_zones, requirements.fail_mode)
         if fatal_failures := list(tolerance.fatal_failures(result.simulator)):
-            first, worst = fatal_failures[0], max(fatal_failures, key=lambda failure: len(failure.pending))
+            first = fatal_failures[0]
+            worst = max(fatal_failures, key=lambda failure: len(failure.pending))
             stranded_pods = [pod for failure in fatal_failures for pod in failure.pending]
             return trial_with(stranded_pods, worst.pending, first.failed, first.skip_reason), result
         return trial_with(), result

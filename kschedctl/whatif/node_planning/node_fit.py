@@ -26,13 +26,15 @@ def usable_nodes(session: Session, pod_record: PodRecord) -> tuple[Mask, Mask]:
 
     Both ignore inter-pod constraints, which depend on the final placement.
     """
-    framework, cluster = session.scheduler.framework(pod_record.pod.spec.scheduler_name), session.cluster
+    framework = session.scheduler.framework(pod_record.pod.spec.scheduler_name)
+    cluster = session.cluster
     if framework is None or not cluster.nodes.count:
         return np.zeros(cluster.nodes.count, bool), np.zeros(cluster.nodes.count, bool)
     filter_results = evaluate_filters(framework, pod_record, cluster, None, run_all=True).filters
     if filter_results is None:  # PreFilter may be waiting for an object that is created later
         return np.ones(cluster.nodes.count, bool), np.zeros(cluster.nodes.count, bool)
-    usable_if_empty, usable_now = filter_results.evaluated.copy(), filter_results.evaluated.copy()
+    usable_if_empty = filter_results.evaluated.copy()
+    usable_now = filter_results.evaluated.copy()
     for plugin, verdicts in filter_results.verdicts:
         if plugin.spec.reads is Reads.NODES:
             usable_if_empty &= verdicts.codes == 0
@@ -45,7 +47,8 @@ def usable_nodes(session: Session, pod_record: PodRecord) -> tuple[Mask, Mask]:
 
 def usable_capacity(free_capacity: Floats, max_pods: Ints, pods_per_class: Ints, request: Floats) -> Floats:
     """Sum the free capacity of nodes, counting on each kind of node no more than the pods that fit it request."""
-    free_capacity, usable_total = (np.minimum(free_capacity, max_pods.T @ request), np.zeros(free_capacity.shape[1]))
+    usable_total = np.zeros(free_capacity.shape[1])
+    free_capacity = np.minimum(free_capacity, max_pods.T @ request)
     rows_by_fit = group_pairs((class_fit_mask.tobytes(), row) for row, class_fit_mask in enumerate(max_pods.T > 0))
     for rows in rows_by_fit.values():
         usable_total += np.minimum(
@@ -88,7 +91,8 @@ def cannot_fit(requests: Floats, free_capacity: Floats) -> bool:
     """
     for requested, free in zip(requests.T, free_capacity.T, strict=True):
         sizes = np.unique(requested[requested > 0])[:, None]
-        is_large, slots = requested >= sizes, (free // sizes).clip(0)
+        is_large = requested >= sizes
+        slots = (free // sizes).clip(0)
         if (is_large.sum(axis=1) > slots.sum(axis=1)).any() or (is_large @ requested > (slots > 0) @ free).any():
             return True
     return False

@@ -93,7 +93,9 @@ class SampleCluster:
         rolling = (api_state.ownership.workload(key) for key, applied in api_state.deployed.items() if applied.rolls)
         self._terminating_pods = {pod_key(pod) for owner in rolling if owner for pod in api_state.pods_of(owner)}
         # Nodes from templates bypass the controllers, which would create thousands of DaemonSet pods.
-        cluster_labels, template_state, sample_names = (ClusterLabels(api_state.nodes), ApiState(()), [])
+        cluster_labels = ClusterLabels(api_state.nodes)
+        template_state = ApiState(())
+        sample_names = []
         for index, column in enumerate(self.columns):
             change = node_types[column.node_type_index].add_nodes_change(column.zone, 1)
             change = dataclasses.replace(change, name=f"plan-sample-{index}")
@@ -147,13 +149,15 @@ class SampleCluster:
 
         `use_existing_nodes` lets the pods use the free capacity of existing nodes.
         """
-        cluster, pod_classes = self._cluster, self._group_by_template(tracked_pods)
+        cluster = self._cluster
+        pod_classes = self._group_by_template(tracked_pods)
         class_samples = [pod_record for pod_record, _ in pod_classes]
         usable_node_masks = np.array(
             [self._usable_node_masks(pod_record) for pod_record in class_samples], bool
         ).reshape(len(class_samples), 2, cluster.nodes.count)
         pods_per_class = np.array([len(class_pods) for _, class_pods in pod_classes], np.int64)
-        class_requests, free_capacity = (request_matrix(cluster, class_samples), free_capacity_per_node(cluster))
+        class_requests = request_matrix(cluster, class_samples)
+        free_capacity = free_capacity_per_node(cluster)
         for class_request, passes_filters in zip(class_requests, usable_node_masks[:, 1], strict=True):
             class_request[(class_request > free_capacity[passes_filters]).any(axis=0)] = (
                 0  # the profile ignores the resource, or DRA provides it
@@ -230,7 +234,8 @@ class SampleCluster:
         preemptors = (record for record in records if record.pod.spec.preemption_policy != "Never")
         highest_priority = max((record.priority for record in preemptors), default=-(2**31))
         free_capacity = free_capacity_per_node(cluster)
-        preemptible_capacity, victims = np.zeros_like(free_capacity), dict[int, PodRecord]()
+        preemptible_capacity = np.zeros_like(free_capacity)
+        victims = dict[int, PodRecord]()
         for row in self._existing_node_rows:
             for record in (cluster.pods.records[pod] for pod in cluster.usage.pods[row]):
                 is_leaving = record.pod.is_terminating or (record.namespace, record.name) in self._terminating_pods
@@ -251,8 +256,10 @@ class SampleCluster:
         max_pods_per_node = (
             pods_per_node(class_samples, problem.request, free_capacity + preemptible_capacity) * allowed_nodes
         )
-        max_pods_per_node[:, self._new_node_rows], free_capacity[self._new_node_rows] = 0, 0
-        free_capacity, usable_node_mask = np.maximum(free_capacity, 0), max_pods_per_node.any(axis=0)
+        max_pods_per_node[:, self._new_node_rows] = 0
+        free_capacity[self._new_node_rows] = 0
+        free_capacity = np.maximum(free_capacity, 0)
+        usable_node_mask = max_pods_per_node.any(axis=0)
         if has_evictable_pods := bool(preemptible_capacity[usable_node_mask].any()):
             for victim in victims:
                 usable_node_mask |= self._usable_node_masks(as_unbound(victim))[0]

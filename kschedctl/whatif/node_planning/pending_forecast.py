@@ -119,7 +119,8 @@ class PendingPodForecast(Struct, frozen=True):
         """
         existing_nodes = np.repeat(self.existing_nodes[:, None], new_node_columns.shape[1], axis=1)
         nodes = np.vstack([existing_nodes, new_node_columns])
-        free_capacity, pending_counts = (self.free.T.take(nodes, axis=1) * (nodes >= 0), np.zeros(nodes.shape[1]))
+        free_capacity = self.free.T.take(nodes, axis=1) * (nodes >= 0)
+        pending_counts = np.zeros(nodes.shape[1])
         for pod_batch in self.batches:
             placed_counts = self._place_batch(pod_batch, nodes, free_capacity, rng.random_sample(nodes.shape))
             free_capacity -= pod_batch.request[:, None, None] * placed_counts
@@ -132,8 +133,10 @@ class PendingPodForecast(Struct, frozen=True):
 
     def _place_batch(self, batch: QueuedPods, nodes: Ints, free_capacity: Floats, tie_break_noise: Floats) -> Floats:
         """Return how many pods of a batch each node gets, float64 (nodes, M)."""
-        preferences, mix_indexes = batch.preferences, np.arange(nodes.shape[1])
-        allowed_nodes, zone = batch.allowed_nodes[nodes] & (nodes >= 0), self.zone[nodes]
+        preferences = batch.preferences
+        mix_indexes = np.arange(nodes.shape[1])
+        allowed_nodes = batch.allowed_nodes[nodes] & (nodes >= 0)
+        zone = self.zone[nodes]
         preemption_capacity = free_capacity + self.preemptible.T[:, nodes] if batch.can_preempt else free_capacity
         free_pod_slots, slots_with_preemption = (
             np.minimum(_pod_slots(amount, batch.request), batch.max_per_node * allowed_nodes).astype(np.float32)

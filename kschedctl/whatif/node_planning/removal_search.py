@@ -168,7 +168,8 @@ class RemovalSearch:
         nodes = self._session.cluster.nodes
         zone_by_node = {node.name: zone_from_labels(node.metadata.labels) for node in nodes.objects}
         cpu_by_node = dict(zip(nodes.names, nodes.allocatable[:, CPU].tolist(), strict=True))
-        cpu_by_zone, relaxed_removals = Counter[str](), set[str]()
+        cpu_by_zone = Counter[str]()
+        relaxed_removals = set[str]()
         for name in nodes.names:
             cpu_by_zone[zone_by_node[name]] += cpu_by_node[name]
         keep_counts = self.lower_bound.keep_counts if self.lower_bound else []
@@ -193,7 +194,8 @@ class RemovalSearch:
         if (order_cache_key := (tuple(removal_order), frozenset(cordoned_nodes))) in self._removed_by_order:
             return self._removed_by_order[order_cache_key]
         self.orders_tried += 1
-        removed_nodes, failures_by_kind = list[str](), Counter[Hashable]()
+        removed_nodes = list[str]()
+        failures_by_kind = Counter[Hashable]()
         with self._simulator.fork() as removal_fork:
             for node_name in cordoned_nodes:
                 Cordon(node_name).apply(removal_fork.api_state)
@@ -246,7 +248,8 @@ class RemovalSearch:
         """Return whether the relaxation allows removing some nodes. If not, no simulation is needed."""
         if self.lower_bound is None:
             return True
-        row_of, coverage_by_row = self._session.cluster.nodes.row_of, self.lower_bound.coverage_by_row
+        row_of = self._session.cluster.nodes.row_of
+        coverage_by_row = self.lower_bound.coverage_by_row
         # Consecutive calls differ in a node or two, so only those are added or subtracted.
         node_set = set(nodes)
         for node_name in sorted(node_set ^ self._uncounted_nodes):
@@ -415,6 +418,7 @@ def _evict_all_pods(simulator: Simulator, node: str, *, until_pending: bool = Fa
         for pod in pods[:batch_size]:
             simulator.api_state.evict_pod(pod)
         simulator.settle()
-        pods, batch_size = pods[batch_size:], 2 * batch_size
+        pods = pods[batch_size:]
+        batch_size = 2 * batch_size
         if not pods or simulator.newly_unscheduled:
             return simulator.tasks

@@ -60,7 +60,8 @@ class Disruption(Struct, frozen=True):
 
     def simulate(self, simulator: Simulator) -> SimulationResult:
         """Let it happen in a fork, and settle that. Pods that were pending before do not count."""
-        spec, api_state = SimulationSpec(ignore_pending=self.event is not RiskEvent.NOW), simulator.api_state
+        spec = SimulationSpec(ignore_pending=self.event is not RiskEvent.NOW)
+        api_state = simulator.api_state
         match self.event:
             case RiskEvent.DRAIN:
                 return DrainSimulation(simulator, spec, simulator.session, [self.target])

@@ -84,7 +84,8 @@ def _parts(cluster: ClusterState, pool: str, rows: list[int]) -> Iterator[tuple[
 
 def _requests_of_node_pods(cluster: ClusterState) -> np.typing.NDArray[np.int64]:
     """Sum the requests of the DaemonSet pods and static pods on each node, and count them, int64 (N, R + 1)."""
-    pods, sums = cluster.pods, np.zeros_like(cluster.nodes.allocatable)
+    pods = cluster.pods
+    sums = np.zeros_like(cluster.nodes.allocatable)
     bound = (pods.records[index] for index in np.flatnonzero(pods.node >= 0).tolist())
     ids = [record.id for record in bound if is_daemon_set_pod(record.pod) or is_static_pod(record.pod)]
     np.add.at(sums, pods.node[ids], pods.classes.requests[pods.pod_class[ids]])

@@ -132,8 +132,12 @@ class RiskSearch(Generic[T]):
         self._suspects = suspects
         self._is_helper = False
         self._proven_rollouts: set[WorkloadKey] = set()
-        self._simulator, self._diagnose, self._refusals = simulator, diagnose, refusals
-        self._fail_mode, self._orders, self._spare_cycles = fail_mode, orders, 0
+        self._simulator = simulator
+        self._diagnose = diagnose
+        self._refusals = refusals
+        self._fail_mode = fail_mode
+        self._orders = orders
+        self._spare_cycles = 0
         is_available = simulator.api_state.is_available
         self.running = {key: list(filter(is_available, pods)) for key, pods in workloads.items()}
         simulator.api_state.commit_claims()  # once, not in every fork
@@ -278,7 +282,8 @@ class RiskSearch(Generic[T]):
 
     def _pod_deletions(self, key: WorkloadKey) -> list[RiskImpact[T]]:
         """Delete all pods at once. If they all come back, so does each. If none does, the workload goes down."""
-        pods, all_pods = self.running[key], Disruption(RiskEvent.POD_DELETION, workload=key)
+        pods = self.running[key]
+        all_pods = Disruption(RiskEvent.POD_DELETION, workload=key)
         is_safe = key in self._proven_rollouts or (
             key not in self._refusals and self._spare_nodes.covers_deletion(pods)
         )
@@ -356,7 +361,8 @@ class RiskSearch(Generic[T]):
         return disruption.simulate(fork)
 
     def _impacts_of(self, disruption: Disruption, result: SimulationResult) -> list[RiskImpact[T]]:
-        api_state, event = result.api_state, disruption.event
+        api_state = result.api_state
+        event = disruption.event
         running = {
             key: sum(map(api_state.is_available, api_state.descendant_pods(key)))
             for key in affected_workloads(result)

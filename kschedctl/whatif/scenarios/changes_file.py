@@ -49,13 +49,15 @@ def load_changes(path: str, context: ChangeContext) -> list[ChangesFile]:
 def _parse_document(document: Document, context: ChangeContext) -> ChangesFile:
     schema = _schema()
     if isinstance(document.data, list):
-        entries, prefix = document.data, list[str]()
+        entries = document.data
+        prefix = list[str]()
         schema = schema["properties"]["changes"] | {"$defs": schema["$defs"]}
         problems = (each for error in violations(schema, entries) for each in SchemaMessages(schema).problems(error))
         raise_all([InputError(message, place=document.place(*field)) for field, message in problems])
     else:
         raise_all(list(schema_errors(document, _HEADER["kind"], schema, _HEADER_HINT)))
-        entries, prefix = document.data["changes"], ["changes"]
+        entries = document.data["changes"]
+        prefix = ["changes"]
     loaded = ChangesFile([], [])
     errors: list[KschedError] = []
     for index, entry in enumerate(entries):

@@ -30,13 +30,15 @@ def _usage(expectation: PoolHeadroom, simulation_result: SimulationResult) -> Re
 
 def missing_capacity(expectation: PoolHeadroom, simulation_result: SimulationResult) -> float:
     """Return how much allocatable must be added for the share to be free, or 0 if adding cannot help."""
-    usage, usable_fraction = _usage(expectation, simulation_result), 1 - Fraction(str(expectation.percent)) / 100
+    usage = _usage(expectation, simulation_result)
+    usable_fraction = 1 - Fraction(str(expectation.percent)) / 100
     return max(0.0, float(usage.requested / usable_fraction - usage.allocatable)) if usage and usable_fraction else 0.0
 
 
 def check_headroom(expectation: PoolHeadroom, simulation_result: SimulationResult) -> ExpectationResult:
     """Check that a share of a resource is free."""
-    resource, usage = expectation.resource, _usage(expectation, simulation_result)
+    resource = expectation.resource
+    usage = _usage(expectation, simulation_result)
     selector_text = f" on {expectation.nodes}" if expectation.nodes else ""
     violations = []
     if usage is None or not usage.allocatable:

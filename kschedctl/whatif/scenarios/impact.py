@@ -65,7 +65,8 @@ class Impact:
     """The difference between a cluster without and with a change."""
 
     def __init__(self, before: SimulationResult, after: SimulationResult) -> None:
-        self.before, self.after = before, after
+        self.before = before
+        self.after = after
 
     @cached_property
     def workloads(self) -> list[WorkloadChange]:
@@ -74,7 +75,8 @@ class Impact:
         # A new strategy alone can resume a rollout.
         resumed = _completed_rollouts(self.after) - _completed_rollouts(self.before)
         for key, (old_objects, new_objects) in self._changed_workloads.items():
-            before, after = _demand(self.before, key, old_objects), _demand(self.after, key, new_objects)
+            before = _demand(self.before, key, old_objects)
+            after = _demand(self.after, key, new_objects)
             is_rolled_out = key in resumed or _template_differs(old_objects, new_objects)
             if before != after or (after and after.pods and is_rolled_out):
                 workload_changes.append(WorkloadChange(key, before, after))
@@ -83,7 +85,8 @@ class Impact:
     @cached_property
     def pools(self) -> dict[str, tuple[PoolTotals, PoolTotals]]:
         """The usage of each node pool that changes. Nodes without a pool label are under the empty name."""
-        before, after = _pool_usage(self.before), _pool_usage(self.after)
+        before = _pool_usage(self.before)
+        after = _pool_usage(self.after)
         return {
             pool: (before.get(pool, PoolTotals()), after.get(pool, PoolTotals()))
             for pool in sorted(before.keys() | after.keys())
@@ -103,7 +106,8 @@ class Impact:
 
     def _with_new_needs(self, is_new_request: Callable[[int, int], bool]) -> Iterator[WorkloadKey]:
         for change in self.workloads:
-            before, after = change.before, change.after
+            before = change.before
+            after = change.after
             old_objects, new_objects = self._changed_workloads[change.workload]
             if after is not None and (
                 before is None
@@ -120,7 +124,8 @@ class Impact:
     def other_objects(self) -> list[WorkloadKey]:
         """The changed manifests, other than workloads, that scheduling or eviction reads."""
         objects = (obj for obj in self._applied_objects if not isinstance(obj, (Pod, Service, *WORKLOAD_TYPES)))
-        before, after = self.before.api_state, self.after.api_state
+        before = self.before.api_state
+        after = self.after.api_state
         return sorted({workload_key(obj) for obj in objects if _settings(before, obj) != _settings(after, obj)})
 
     @property
@@ -130,7 +135,8 @@ class Impact:
     @cached_property
     def _changed_workloads(self) -> dict[WorkloadKey, tuple[list[Pod | Workload], list[Pod | Workload]]]:
         pods = [obj for obj in self._applied_objects if isinstance(obj, Pod)]
-        before, after = _workloads_by_key(self.before, pods), _workloads_by_key(self.after, pods)
+        before = _workloads_by_key(self.before, pods)
+        after = _workloads_by_key(self.after, pods)
         return {
             key: (before.get(key, []), after.get(key, []))
             for key in sorted(before.keys() | after.keys())
@@ -144,7 +150,8 @@ def _completed_rollouts(result: SimulationResult) -> set[WorkloadKey]:
 
 def _workloads_by_key(result: SimulationResult, pods: Iterable[Pod]) -> dict[WorkloadKey, list[Pod | Workload]]:
     """Return the top-level workloads and the named pods. A custom resource has one object for each pod template."""
-    api_state, own_ids = result.api_state, set(map(id, result.spec.manifests))
+    api_state = result.api_state
+    own_ids = set(map(id, result.spec.manifests))
     objects: dict[WorkloadKey, Pod | Workload | None] = {
         workload_key(pod): api_state.find(Pod, pod.name, pod.namespace) for pod in pods
     }
@@ -166,7 +173,8 @@ def _workloads_by_key(result: SimulationResult, pods: Iterable[Pod]) -> dict[Wor
 
 def _demand(result: SimulationResult, key: WorkloadKey, objects: Sequence[Pod | Workload]) -> Demand | None:
     """Count from the templates, because the pods of a stuck rollout or a finished hook would mislead."""
-    pod_count, requests = 0, Counter[str]()
+    pod_count = 0
+    requests = Counter[str]()
     for pod, count in _wanted_pods(result.api_state, key, objects):
         admitted_pod = pod if pod.spec.node_name and not objects else result.session.admit(pod)
         spec = (pod if isinstance(admitted_pod, AdmissionRejection) else admitted_pod).spec

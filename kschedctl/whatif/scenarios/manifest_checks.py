@@ -31,7 +31,8 @@ def check_api_versions_served(manifest_set: ManifestSet) -> ExpectationResult:
 
 def _api_version_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
     for skipped in manifest_set.skipped_objects:
-        api_version, kind_name = skipped.api_version, skipped.kind
+        api_version = skipped.api_version
+        kind_name = skipped.kind
         if (removed_version := REMOVED_VERSIONS.get((api_version, kind_name))) is not None:
             problem_text = str(removed_version)
         elif is_upstream_group(api_version) and (kind := kind_of(api_version, kind_name)):

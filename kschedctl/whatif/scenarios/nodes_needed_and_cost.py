@@ -33,7 +33,8 @@ __all__ = ["ScenarioInputs", "check_cost", "check_nodes_needed", "with_files_loa
 
 def with_files_loaded(expectations: Expectations) -> Expectations:
     """Read the files that the expectations name, so that another machine can check them."""
-    nodes_needed, cost = expectations.nodes_needed, expectations.cost
+    nodes_needed = expectations.nodes_needed
+    cost = expectations.cost
     return replace(
         expectations,
         nodes_needed=nodes_needed and replace(nodes_needed, parsed_node_type=_parse_node_type(nodes_needed)),

@@ -69,7 +69,8 @@ def _failure_finding(
 
     def describe(own_pods: Sequence[TrackedPod], keys: Sequence[WorkloadKey]) -> Violation:
         subject = f"{plural(pod_count(own_pods), 'pod')} of {format_names(list(map(str, keys)))}"
-        effect, workload = f"if {failure_text}, {subject} cannot be rescheduled", None if keys[1:] else keys[0]
+        effect = f"if {failure_text}, {subject} cannot be rescheduled"
+        workload = None if keys[1:] else keys[0]
         return Violation.of_pods(effect, own_pods, workload=workload, failed=failure.failed)
 
     return replace(

@@ -50,7 +50,9 @@ def check_upgradable(
         [expectation.nodes],
         observer=observer,
     )
-    upgrade_result, violations, smallest_surge = trials.run(settings), [], None
+    upgrade_result = trials.run(settings)
+    violations = []
+    smallest_surge = None
     if not upgrade_result.succeeds:
         blockers = drain_findings(upgrade_result, [node.name for node in upgrade_result.steps[-1].nodes])
         blockers += map(Violation, upgrade_result.karpenter_blockers)

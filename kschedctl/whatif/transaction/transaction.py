@@ -175,10 +175,12 @@ class Transaction:
             UsageError: A node was not found.
         """
         self._check_open()
-        allowed_rows, template = self._node_rows(nodes), pod_from_manifest(pod)
+        allowed_rows = self._node_rows(nodes)
+        template = pod_from_manifest(pod)
         numbered_names = (f"{template.name}-{copy_number}" for copy_number in count(1))
         unused_names = (name for name in numbered_names if self._find_pod(f"{template.namespace}/{name}") is None)
-        node_by_placed_pod, stopped_by = dict[str, str](), None
+        node_by_placed_pod = dict[str, str]()
+        stopped_by = None
         while len(node_by_placed_pod) < most and stopped_by is None:
             pod_copy = replace(template, metadata=replace(template.metadata, name=next(unused_names), uid=""))
             placement = self._place_tracked_pod(allowed_rows, self._get_or_create_pending(pod_copy))
@@ -207,7 +209,8 @@ class Transaction:
             UsageError: As for `place`, or the API server would reject the pod.
         """
         self._check_open()
-        allowed_rows, task = self._node_rows(nodes), self._get_or_create_pending(pod)
+        allowed_rows = self._node_rows(nodes)
+        task = self._get_or_create_pending(pod)
         if task.record is None and task.blocked is not None and task.outcome is not Outcome.INVALID:
             raise UsageError(f"{task.name} does not reach the scheduler: {task.unbound_reason}")
         if task.record is None:
@@ -225,7 +228,8 @@ class Transaction:
         """
         self._check_open()
         name = pod if isinstance(pod, str) else pod.pod
-        stored_pod, node = self._find_pod(name), self.node_of(name)
+        stored_pod = self._find_pod(name)
+        node = self.node_of(name)
         if stored_pod is None:
             raise UsageError(f"pod {name} not found")
         self._delete_pod(stored_pod)
@@ -415,14 +419,16 @@ class Transaction:
     ) -> PlacementAnswer:
         if tracked_pod.record is None or not tracked_pod.pending:
             return _placement_result(tracked_pod)
-        cluster, api_state = self._session.cluster, self._simulator.api_state
+        cluster = self._session.cluster
+        api_state = self._simulator.api_state
         diagnoses: list[Diagnosis] = []
 
         def diagnose(decision: Decision) -> None:
             if self._should_diagnose and decision.evaluation is not None:
                 diagnoses.append(diagnosis_from_decision(decision, allowed_rows))
 
-        undo_mark, scheduler = (cluster.mark(), self._session.scheduler_for(every_failure=self._should_diagnose))
+        undo_mark = cluster.mark()
+        scheduler = self._session.scheduler_for(every_failure=self._should_diagnose)
         cycle = run_cycle(scheduler, cluster, tracked_pod.record, allowed_rows, preempt=preempt, on_decision=diagnose)
         if cycle.node is None:
             tracked_pod.record_failure(cycle.decision)

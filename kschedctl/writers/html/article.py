@@ -53,7 +53,8 @@ def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids:
     else:
         fact_lists = list(takewhile(lambda block: isinstance(block, FactList) and not block.title, blocks))
         facts = [fact for block in fact_lists if isinstance(block, FactList) for fact in block.facts]
-        charts, summary_end_index = [chart for chart in charts if chart is not pool_chart], len(fact_lists)
+        charts = [chart for chart in charts if chart is not pool_chart]
+        summary_end_index = len(fact_lists)
         fact_column = [element("div", *_fact_panels(facts), class_="summary")] if facts else []
         summary = element("div", *fact_column, render_chart(pool_chart), class_="overview")
     article_elements = [*_header(document), summary]

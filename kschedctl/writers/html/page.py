@@ -55,7 +55,8 @@ def html_pieces(
             yield f"{article(shortened_document, charts, with_node_ids=with_node_ids)}\n"
             with_node_ids = with_node_ids and not any(isinstance(chart, NodeGrid) for chart in charts)
         while reports_to_embed:
-            report, report_count = reports_to_embed.popleft(), report_count + 1
+            report = reports_to_embed.popleft()
+            report_count = report_count + 1
             yield f"{report_script(report.brief() if display.quiet else report)}\n"
     if list_summary is not None and report_count != 1 and not is_first_document:
         yield f"{json_script('list-summary', msgspec.json.encode(list_summary()))}\n"

@@ -65,7 +65,8 @@ def _render_documents(
     documents: Iterable[ReportDocument], display: DisplayOptions, medium: OutputMedium
 ) -> Iterator[str]:
     """Render documents in order, without repeating the header or caveats."""
-    previous_header_line, is_first_document = "", True
+    previous_header_line = ""
+    is_first_document = True
     seen_caveats: set[str] = set()
     for document in documents:
         if display.quiet:
@@ -104,7 +105,8 @@ def _document_parts(
 
 def _on_one_screen(document: ReportDocument, display: DisplayOptions, seen_caveats: set[str]) -> ReportDocument:
     """Keep what fits. A narrow terminal gets the same content as one of the standard width, on more lines."""
-    display, medium = replace(display, width=max(display.width, SCREEN_WIDTH), color=False), OutputMedium.TABLE
+    display = replace(display, width=max(display.width, SCREEN_WIDTH), color=False)
+    medium = OutputMedium.TABLE
 
     def height(renderables: Iterable[RenderableType]) -> int:
         lines = render_to_string(renderables, display).splitlines()
@@ -226,7 +228,8 @@ def _render_facts(facts: Sequence[Fact], medium: OutputMedium, display: DisplayO
     words = (word for _, content in rows if isinstance(content, WrappedText) for word in content.text.split())
     # Labels get their own lines if that keeps a long name whole.
     is_stacked = text_width < 1 or any(text_width < len(word) <= display.width - _INDENT for word in words)
-    indent_width, parts = _INDENT if is_stacked else indent_width, list[RenderableType]()
+    indent_width = _INDENT if is_stacked else indent_width
+    parts = list[RenderableType]()
     for title, content in rows:
         narrowed = replace(display, width=display.width - indent_width)
         part = render_table(content, narrowed, medium) if isinstance(content, Table) else content
@@ -238,7 +241,8 @@ def _render_facts(facts: Sequence[Fact], medium: OutputMedium, display: DisplayO
 def _fact_rows(facts: Sequence[Fact], medium: OutputMedium) -> Iterator[tuple[str, WrappedText | Table]]:
     """Consecutive facts with the same label share it, unless it must show where one with details starts."""
     for label, group in groupby(facts, key=lambda fact: fact.label):
-        title, same_label = f"{safe_text(sentence_case(label))}:" if label else "", list(group)
+        title = f"{safe_text(sentence_case(label))}:" if label else ""
+        same_label = list(group)
         has_details = any(fact.has_details for fact in same_label)
         for entry in ([fact] for fact in same_label) if has_details else [same_label]:
             texts = [safe_text(text) for fact in entry for text in _fact_lines(fact, medium)]
@@ -260,7 +264,9 @@ class _Indented:
     """Indents a part, with an optional label in the margin. Unlike rich's Padding, it does not crop long lines."""
 
     def __init__(self, renderable: RenderableType, indent_width: int, label: str = "") -> None:
-        self._renderable, self._indent_width, self._label = renderable, indent_width, label
+        self._renderable = renderable
+        self._indent_width = indent_width
+        self._label = label
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         narrowed_options = options.update(width=max(1, options.max_width - self._indent_width))

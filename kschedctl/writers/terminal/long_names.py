@@ -40,7 +40,8 @@ def fit_names(names: Sequence[str], width: int) -> str:
     line = ", ".join(names)
     if len(line) <= width:
         return line
-    shown_count, used_width = 0, 0
+    shown_count = 0
+    used_width = 0
     for name in names:
         remaining_count = len(names) - shown_count - 1
         overflow_suffix_width = len(f" +{remaining_count}") if remaining_count else 0

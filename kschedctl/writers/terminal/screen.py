@@ -49,7 +49,8 @@ def fit_to_screen(
     for shorten in (_without_tables, _without_details):
         if not screen.omits_causes or (shorter := list(map(shorten, blocks))) == list(blocks):
             continue
-        screen, blocks = _Screen(shorter, height, head_lines, max_lines, is_shortened=True), shorter
+        screen = _Screen(shorter, height, head_lines, max_lines, is_shortened=True)
+        blocks = shorter
         fitted = screen.fit()
     return fitted
 
@@ -85,7 +86,8 @@ class _Part(Struct, eq=False):
     def shown_facts(self) -> Sequence[Fact]:
         if not self.facts or self.shown in (0, self.size):
             return self.facts[: self.shown]
-        count, label = self.size - self.shown, self.facts[0].label
+        count = self.size - self.shown
+        label = self.facts[0].label
         omitted_text = plural(count, f"more {_NOUNS[label]}") if label in _NOUNS else f"{count:,} more"
         return [*self.facts[: self.shown], Fact(label, [f"{omitted_text}, see -o wide"])]
 
@@ -101,7 +103,10 @@ class _Screen:
         is_shortened: bool = False,
     ) -> None:
         self._is_shortened = is_shortened
-        self._blocks, self._height, self._head_lines, self._max_lines = blocks, height, head_lines, max_lines
+        self._blocks = blocks
+        self._height = height
+        self._head_lines = head_lines
+        self._max_lines = max_lines
         self._parts = [part for index, block in enumerate(blocks) for part in _parts(index, block)]
         self._heights = [0] * len(blocks)
 
@@ -157,12 +162,15 @@ class _Screen:
                 self._show(causes, causes.shown - 1, is_required=True)
                 break
         if later_facts := [replace(fact, label=_LATER_CAUSES_LABEL) for fact in causes.facts[causes.shown :]]:
-            later, all_facts = _Part(causes.block_index, len(later_facts), later_facts), causes.facts
+            later = _Part(causes.block_index, len(later_facts), later_facts)
+            all_facts = causes.facts
             self._parts.insert(self._parts.index(steps) + 1, later)
-            causes.size, causes.facts = causes.shown, all_facts[: causes.shown]
+            causes.size = causes.shown
+            causes.facts = all_facts[: causes.shown]
             if not self._show(later, 1):
                 self._parts.remove(later)
-                causes.size, causes.facts = len(all_facts), all_facts
+                causes.size = len(all_facts)
+                causes.facts = all_facts
         return [causes]
 
     def _show_settings(self) -> None:
@@ -184,7 +192,8 @@ class _Screen:
 
     def _show(self, part: _Part, entry_count: int, *, is_required: bool = False) -> bool:
         """Show this many entries of a part, unless the screen would overflow."""
-        previous_count, part.shown = part.shown, entry_count
+        previous_count = part.shown
+        part.shown = entry_count
         heights = list(self._heights)
         block = self._shown_block(part.block_index)
         heights[part.block_index] = self._height(block) if block else 0
@@ -196,7 +205,8 @@ class _Screen:
         return False
 
     def _shown_block(self, index: int) -> RenderableBlock | None:
-        block, parts = self._blocks[index], [part for part in self._parts if part.block_index == index]
+        block = self._blocks[index]
+        parts = [part for part in self._parts if part.block_index == index]
         if not any(part.shown for part in parts):
             return None
         if isinstance(block, FactList):

@@ -155,7 +155,8 @@ def _select_columns(
     columns: Sequence[_ColumnData], width: int, *, wide: bool
 ) -> tuple[list[_ColumnData], list[_ColumnData]]:
     """Split columns into shown and dropped. Optional ones drop if zero, or if constant and too wide."""
-    shown_columns, dropped_columns = list(columns), list[_ColumnData]()
+    shown_columns = list(columns)
+    dropped_columns = list[_ColumnData]()
     drop_rules: list[tuple[Callable[[_ColumnData], bool], bool]] = [
         (lambda data: data.is_all_zero, not wide),
         (lambda data: data.is_constant, False),

@@ -29,7 +29,8 @@ def our_answer(case: dict, directory: Path, *, as_snapshot: bool = False) -> tup
     files = {"cluster.json": [*cluster, *filter(None, [case["live"]])], "release.json": [manifest]}
     for name, objects in files.items():
         (directory / name).write_text(json.dumps(m.as_list(objects)))
-    release, cluster_path = str(directory / "release.json"), str(directory / "cluster.json")
+    release = str(directory / "release.json")
+    cluster_path = str(directory / "cluster.json")
     if as_snapshot:
         cli.run("snapshot", "convert", cluster_path, "-o", cluster_path := str(directory / "snapshot.json"))
     options = ("-c", cluster_path, "-o", "json", "--kubernetes-version", VERSION)

@@ -183,11 +183,13 @@ _VOLUME_EXTRAS = (
 def generate(seed: int) -> dict:
     """Return the manifest, and for an update the `previous` one. `bound` says whether a previous PVC is bound."""
     rng = random.Random(seed)
-    kind, prefix = rng.choice(KINDS), rng.choice(("plain", "plain", "plain", "baseline", "restricted", "quota"))
+    kind = rng.choice(KINDS)
+    prefix = rng.choice(("plain", "plain", "plain", "baseline", "restricted", "quota"))
     namespace = rng.choice([name for name in NAMESPACES if name.startswith(prefix)])
     valid = json.loads(json.dumps(_valid_manifest(rng, kind, f"web-{seed}", namespace)))
     is_update = prefix != "quota" and rng.random() < 0.6
-    manifest, mutations = copy.deepcopy(valid), []
+    manifest = copy.deepcopy(valid)
+    mutations = []
     if kind not in _UNSCHEDULED_KINDS:
         for _ in range(rng.choice((0, 1, 1, 1, 1, 2))):
             is_metadata = rng.random() < 0.3
@@ -228,21 +230,25 @@ def _valid_manifest(rng, kind, name, namespace):
             indexed = {"completionMode": "Indexed", "completions": 4, "parallelism": 1, "backoffLimitPerIndex": 1}
             indexed["successPolicy"] = {"rules": [{"succeededIndexes": "0-2", "succeededCount": 2}]}
             extras = rng.choice(({}, {"completions": 2}, indexed, {"podFailurePolicy": {"rules": _FAILURE_RULES}}))
-            api_version, spec = "batch/v1", {"template": template, **extras}
+            api_version = "batch/v1"
+            spec = {"template": template, **extras}
             spec |= rng.choice(({}, {}, {}, {"suspend": True}))
             if kind == "CronJob":
                 spec = {"schedule": "*/5 * * * *", "jobTemplate": {"metadata": _metadata(rng), "spec": spec}}
         case "Pod":
-            api_version, spec = "v1", template["spec"]
+            api_version = "v1"
+            spec = template["spec"]
         case "Service":
-            api_version, spec = "v1", {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": 8080}]}
+            api_version = "v1"
+            spec = {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": 8080}]}
         case "ConfigMap":
             return m.manifest("v1", kind, name, namespace, data={"port": "80", "debug": "true"}, immutable=False)
         case "PodDisruptionBudget":
             api_version = "policy/v1"
             spec = {"selector": m.selector("web"), rng.choice(("minAvailable", "maxUnavailable")): 1}
         case _:
-            api_version, spec = "v1", claim
+            api_version = "v1"
+            spec = claim
     manifest = m.manifest(api_version, kind, name, namespace, spec=spec)
     manifest["metadata"] |= _metadata(rng, app="web")
     return manifest

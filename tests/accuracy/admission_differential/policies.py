@@ -44,17 +44,24 @@ class PolicyServer(ApiServer):
 
     def dry_run(self, case):
         """Return the objects that the server builds for a manifest and what it leads to, and the first error."""
-        obj, previous, stored, headers = case["manifest"], case["previous"], [], self._http.headers
+        obj = case["manifest"]
+        previous = case["previous"]
+        stored = []
+        headers = self._http.headers
         try:
             while obj:
-                method, path = "POST", self.collection(obj)
+                method = "POST"
+                path = self.collection(obj)
                 if previous and not stored:
-                    method, path, obj = "PATCH", f"{path}/{obj['metadata']['name']}", _merge_patch(previous, obj)
+                    method = "PATCH"
+                    path = f"{path}/{obj['metadata']['name']}"
+                    obj = _merge_patch(previous, obj)
                 response = self.request(method, f"{path}?dryRun=All", obj, allow=(400, 403, 409, 422))
                 if not response.ok:
                     return stored, response.json()["message"]
                 stored.append(response.json())
-                obj, kind = _child(stored[-1]), stored[-1]["kind"]
+                obj = _child(stored[-1])
+                kind = stored[-1]["kind"]
                 name = _CONTROLLERS.get(kind, kind.lower().removesuffix("controller"))
                 headers["Impersonate-User"] = f"system:serviceaccount:kube-system:{name}-controller"
             return stored, ""
@@ -86,19 +93,25 @@ class PolicyServer(ApiServer):
 
 def _child(owner):
     """Return what a controller creates for an object."""
-    kind, spec = owner["kind"], copy.deepcopy(owner.get("spec", {}))
+    kind = owner["kind"]
+    spec = copy.deepcopy(owner.get("spec", {}))
     template = spec.get("jobTemplate") or spec.get("template")
     if not template:
         return None
-    metadata, name = template.setdefault("metadata", {}), f"{owner['metadata']['name']}-1"
-    api_version, child_kind, child_spec = "v1", "Pod", template["spec"]
+    metadata = template.setdefault("metadata", {})
+    name = f"{owner['metadata']['name']}-1"
+    api_version = "v1"
+    child_kind = "Pod"
+    child_spec = template["spec"]
     if kind == "Deployment":
         for labels in (metadata.setdefault("labels", {}), spec["selector"].setdefault("matchLabels", {})):
             labels["pod-template-hash"] = "1"
         child_spec = {key: spec[key] for key in ("replicas", "selector", "template")}
-        api_version, child_kind = "apps/v1", "ReplicaSet"
+        api_version = "apps/v1"
+        child_kind = "ReplicaSet"
     elif kind == "CronJob":
-        api_version, child_kind = "batch/v1", "Job"
+        api_version = "batch/v1"
+        child_kind = "Job"
     elif kind == "StatefulSet":
         child_spec |= {"hostname": "web-0", "subdomain": spec.get("serviceName")}
     metadata = metadata | {"name": name, "namespace": owner["metadata"]["namespace"]}
@@ -157,7 +170,8 @@ def main():
     parser.add_argument("--library", type=Path, metavar="DIR", help="a checkout of kubescape/cel-admission-library")
     parser.add_argument("--record", type=Path, metavar="FILE", help="save the cases with the server's answers")
     parser.add_argument("--replay", type=Path, metavar="FILE", help="use saved answers instead of E2E_BINARIES")
-    options, counts = parser.parse_args(), Counter()
+    options = parser.parse_args()
+    counts = Counter()
     with tempfile.TemporaryDirectory() as name:
         if options.replay:
             cases = read_cases(options.replay)
@@ -169,7 +183,8 @@ def main():
         if options.record:
             write_cases(options.record, cases)
         for case in cases:
-            real, (ours, message) = "denied" if case["answer"] else "allowed", our_answer(case, Path(name))
+            real = "denied" if case["answer"] else "allowed"
+            ours, message = our_answer(case, Path(name))
             ours += " in other words" * (real == ours == "denied" and not has_same_words(case, message))
             counts[real, ours] += 1
             if real != ours:

@@ -15,7 +15,8 @@ KINDS = (
     "Pod", "Pod", "Deployment", "Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "Job", "CronJob", "Service",
     "ConfigMap", "PersistentVolumeClaim", "PodDisruptionBudget",
 )  # fmt: skip
-_CAPABILITIES, _NODE_NAME = {"drop": ["ALL"], "add": []}, {"fieldRef": {"fieldPath": "spec.nodeName"}}
+_CAPABILITIES = {"drop": ["ALL"], "add": []}
+_NODE_NAME = {"fieldRef": {"fieldPath": "spec.nodeName"}}
 _CONTAINER_FIELDS = {
     "image": ["nginx", "nginx:latest", "example.com:5000/app", "example.com/app:1.2", f"app@sha256:{'a' * 64}"],
     "resources": [{}, {"limits": {"cpu": 1, "memory": "1024Mi"}}, {"requests": {"cpu": "0.25", "memory": "1e8"}}],
@@ -118,7 +119,8 @@ def generate_manifest(rng, kind, namespace):
 
 def generate_objects(seed):
     """Return a case without its policy: the namespace's objects, a manifest, and perhaps an earlier one."""
-    rng, name = random.Random(seed), f"case-{seed}"
+    rng = random.Random(seed)
+    name = f"case-{seed}"
     namespace = m.manifest("v1", "Namespace", name)
     namespace["metadata"]["labels"] = _some(rng, {"tier": ["prod", "dev"], "team": ["a", "b"]})
     limits = {"limits": [{"type": "Container", "default": {"cpu": "2", "memory": "2Gi"}}]}
@@ -139,7 +141,8 @@ def _probe(rng, value, path):
     while isinstance(value, dict | list) and value and rng.random() < 0.93:
         if isinstance(value, list):
             index = rng.randrange(len(value))
-            value, path = value[index], f"{path}[{index}]"
+            value = value[index]
+            path = f"{path}[{index}]"
             continue
         if rng.random() < 0.15:
             absent = rng.choice([*_POD_FIELDS, *_CONTAINER_FIELDS, "value", "limits", "add", "labels"])
@@ -148,7 +151,8 @@ def _probe(rng, value, path):
         key = rng.choices(sorted(value), [8 if k in ("spec", "template", "containers") else 1 for k in sorted(value)])[
             0
         ]
-        value, path = value[key], f"{path}.{key}" if key.isidentifier() else f"{path}['{key}']"
+        value = value[key]
+        path = f"{path}.{key}" if key.isidentifier() else f"{path}['{key}']"
     if isinstance(value, dict | list):
         return f"size({path}) {rng.choice(['==', '>'])} {len(value) if isinstance(value, list) else 0}"
     return f"{path} {rng.choice(['==', '==', '!='])} {json.dumps(value)}"
@@ -156,9 +160,11 @@ def _probe(rng, value, path):
 
 def generate_policy(case, stored_objects):
     """Return a policy and its binding for one of the objects that the server built for a case."""
-    rng, name = random.Random(f"policy {case['seed']}"), f"case-{case['seed']}"
+    rng = random.Random(f"policy {case['seed']}")
+    name = f"case-{case['seed']}"
     target = rng.choice(stored_objects)
-    kind, body = target["kind"], "data" if target["kind"] == "ConfigMap" else "spec"
+    kind = target["kind"]
+    body = "data" if target["kind"] == "ConfigMap" else "spec"
     pod = {"Pod": "object.spec", "CronJob": "object.spec.jobTemplate.spec.template.spec"}.get(kind)
     pod = pod or ("object.spec.template.spec" if "template" in target[body] else None)
     has_parameters = rng.random() < 0.2 and kind != "ConfigMap"

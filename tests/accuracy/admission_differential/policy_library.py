@@ -19,7 +19,8 @@ def library_cases(root):
     for path in sorted(root.glob("controls/*/tests.json")):
         policy = read(path.with_name("policy.yaml"))
         for index, test in enumerate(json.loads(path.read_text())):
-            name, manifest = f"{path.parent.name.lower()}-{index}", read("test-resources", test["template"])
+            name = f"{path.parent.name.lower()}-{index}"
+            manifest = read("test-resources", test["template"])
             for change in test.get("field_change_list", ()):
                 _assign(manifest, *change.split("=", 1))
             manifest["metadata"]["namespace"] = name

@@ -39,7 +39,9 @@ class ApiServer(ControlPlane):
 
     def answer(self, case: dict) -> dict:
         """Return the live object, and the errors for the manifest and for its pod or Job, or empty strings."""
-        manifest, previous, live = case["manifest"], case["previous"], None
+        manifest = case["manifest"]
+        previous = case["previous"]
+        live = None
         if previous is None:
             message = self._dry_run("POST", _collection(manifest), manifest)
         elif previous["kind"] == "Pod":
@@ -122,7 +124,8 @@ def _merge_patch(old, new):
 
 def _created(manifest):
     """Yield what the controllers create first for a manifest."""
-    spec, metadata = manifest.get("spec", {}), manifest["metadata"]
+    spec = manifest.get("spec", {})
+    metadata = manifest["metadata"]
     job_spec = spec["jobTemplate"]["spec"] if "jobTemplate" in spec else spec
     is_cron_job = manifest["kind"] == "CronJob"
     has_pods = job_spec.get("completions") != 0 and not (
@@ -152,7 +155,8 @@ def _pod(manifest):
 
 def _collection(obj):
     prefix = "/api/v1" if obj["apiVersion"] == "v1" else f"/apis/{obj['apiVersion']}"
-    namespace, kind = obj["metadata"].get("namespace"), obj["kind"].lower()
+    namespace = obj["metadata"].get("namespace")
+    kind = obj["kind"].lower()
     return f"{prefix}{f'/namespaces/{namespace}' if namespace else ''}/{kind}{'es' if kind[-1] == 's' else 's'}"
 
 

@@ -28,7 +28,8 @@ def main() -> int:
         parser.error("--count must be at least 1")
 
     gc.set_threshold(200_000)
-    campaign, failed = Campaign(pairings, options.keep), 0
+    campaign = Campaign(pairings, options.keep)
+    failed = 0
     seeds = (seed for seed in count(options.start) if autoscaler_of(seed) or not options.autoscaled)
     seeds = (seed for seed in seeds if has_queue(seed) or not options.queued)
     for seed in islice(seeds, options.count):

@@ -45,7 +45,8 @@ class Campaign:
         return failures
 
     def _compare(self, case: Case, name: str) -> Iterable[str]:
-        tally, start = self.tallies[name], time.process_time()
+        tally = self.tallies[name]
+        start = time.process_time()
         try:
             for comparison in PAIRINGS[name](case):
                 if not comparison.agrees:

@@ -93,7 +93,8 @@ class GeneratedCluster:
                 self._add(item)
 
     def _add(self, item, owner=None):
-        count, metadata = len(self.objects), item["metadata"]
+        count = len(self.objects)
+        metadata = item["metadata"]
         metadata["uid"] = f"uid-{count}"
         metadata["creationTimestamp"] = f"2026-01-01T00:{count // 60:02}:{count % 60:02}Z"
         if owner:
@@ -109,7 +110,8 @@ class GeneratedCluster:
             name = f"n{index}"
             if "tainted-pool" in self.features and index == len(zones):
                 self._tainted.add(name)
-            self.zone_of[name], self.free_cpu[name] = zone, self._rng.choice([3000, 4000, 4000, 6000])
+            self.zone_of[name] = zone
+            self.free_cpu[name] = self._rng.choice([3000, 4000, 4000, 6000])
             self._add(m.node(name, zone, self.free_cpu[name], tainted=name in self._tainted))
 
     def _add_devices(self):
@@ -159,14 +161,16 @@ class GeneratedCluster:
 
     def _add_subjects_of_checks(self):
         """Add pods without requests, which fit wherever the other pods were placed."""
-        rng, spec = self._findings_rng, m.pod_spec(0, priorityClassName="high")
+        rng = self._findings_rng
+        spec = m.pod_spec(0, priorityClassName="high")
         nodes = [node for node in self.zone_of if node not in self._tainted]
         if "job" in self.features:
             never = spec | {"restartPolicy": "Never"}
             job = m.workload("Job", "backup", never, "default", backoffLimit=rng.choice([0, 0, 6]))
             self._add_replica(self._add(job | {"apiVersion": "batch/v1"}), "backup-0", rng.choice(nodes))
         if "shared-volume" in self.features:
-            node, volume = rng.choice(nodes), {"name": "data", "persistentVolumeClaim": {"claimName": "wiki"}}
+            node = rng.choice(nodes)
+            volume = {"name": "data", "persistentVolumeClaim": {"claimName": "wiki"}}
             self._add_bound_pvc("wiki", node)
             wiki = self._add(m.deployment("wiki", 1, spec | {"volumes": [volume]}))
             self._add_replica(self._add_replica_set(wiki), "wiki-7c9f-0", node)
@@ -197,7 +201,8 @@ class GeneratedCluster:
     def _add_workload(self, name, spec, nodes):
         if not nodes:
             return
-        rng, replicas = self._rng, len(nodes)
+        rng = self._rng
+        replicas = len(nodes)
         if name == "db":
             policy = rng.choice(["OrderedReady", "Parallel"])
             top = owner = self._add(m.stateful_set(name, replicas, spec, zonal=True, podManagementPolicy=policy))
@@ -303,10 +308,12 @@ class GeneratedCluster:
         pods = [o for o in self.objects if o["kind"] == "Pod" and o["metadata"]["namespace"] == m.NAMESPACE]
         spare = self._rng.choice([-1, 0, 1, 3])  # -1: the quota was lowered after the pods were created
         if self._rng.random() < 0.5:
-            used, hard = {"pods": str(len(pods))}, {"pods": str(len(pods) + spare)}
+            used = {"pods": str(len(pods))}
+            hard = {"pods": str(len(pods) + spare)}
         else:
             cpu = sum(m.cpu_request(pod["spec"]) for pod in pods)
-            used, hard = {"requests.cpu": f"{cpu}m"}, {"requests.cpu": f"{max(0, cpu + 1000 * spare)}m"}
+            used = {"requests.cpu": f"{cpu}m"}
+            hard = {"requests.cpu": f"{max(0, cpu + 1000 * spare)}m"}
         self._add(m.quota(hard) | {"status": {"hard": hard, "used": used}})
 
     def _add_pending_pod(self):

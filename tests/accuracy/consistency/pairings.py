@@ -52,17 +52,19 @@ class _Failure:
     """The loss of a node or a zone. A seed tries nodes in one fail mode and zones in the other."""
 
     def __init__(self, case, mode):
-        self._case, self._mode = case, mode
+        self._case = case
+        self._mode = mode
         node, zone = case.rng(mode).choice(list(case.cluster.zone_of.items()))
         if (case.seed % 2 == 0) == (mode == "gone"):
-            self._scope, self._label, self._target, self._axis = "nodes", m.HOSTNAME, node, {"loseNodes": "*"}
+            self._scope = "nodes"
+            self._label = m.HOSTNAME
+            self._target = node
+            self._axis = {"loseNodes": "*"}
         else:
-            self._scope, self._label, self._target, self._axis = (
-                "zones",
-                m.ZONE,
-                zone,
-                {"loseDomains": m.ZONE},
-            )
+            self._scope = "zones"
+            self._label = m.ZONE
+            self._target = zone
+            self._axis = {"loseDomains": m.ZONE}
         self.is_zonal = self._scope == "zones"
         self._domain = f"{self._label}={self._target}"
         self.single_question = f"Is the loss of {self._domain} survived?"
@@ -210,7 +212,8 @@ _COMMANDS = ("explain", "preempt", "capacity", "compare", "plan", "gate", "sweep
 
 def _in_other_commands(case, topic, manifest, change=None):
     """Ask simulate and two other commands about one manifest, after one change. Compare only their caveats."""
-    path, flags = case.write(f"{topic}-probe", manifest), [f"--{change[0]}", change[1]] if change else []
+    path = case.write(f"{topic}-probe", manifest)
+    flags = [f"--{change[0]}", change[1]] if change else []
     fields = {"manifests": [path], "changes": [dict([change])] if change else [], "ignorePending": True}
 
     def run(command):

@@ -7,8 +7,10 @@ from tests.support import kueue as q
 def queued_job_in_any_command(case):
     """Submit a Job to a queue with little unused quota. A cluster without Kueue gives an unknown."""
     rng = case.rng("queue")
-    cpu, priority = rng.choice([250, 500, 1000, 2000]), rng.choice([None, "urgent"])
-    pods, is_queued = rng.choice([1, 1, 2, 3]), "queue" in case.cluster.features
+    cpu = rng.choice([250, 500, 1000, 2000])
+    priority = rng.choice([None, "urgent"])
+    pods = rng.choice([1, 1, 2, 3])
+    is_queued = "queue" in case.cluster.features
     if not is_queued and rng.random() < 0.8:
         return
     path = case.write("queued", q.job("queued", pods, cpu, priority=priority, priorityClassName="low"))

@@ -70,7 +70,8 @@ def is_shown(items: list[dict], rest: list[dict]) -> bool:
     def keys(objects):
         return {(each["kind"], each["metadata"].get("namespace"), each["metadata"]["name"]) for each in objects}
 
-    removed, objects = keys(items) - keys(rest), [each for each in rest if each["kind"] != "Event"]
+    removed = keys(items) - keys(rest)
+    objects = [each for each in rest if each["kind"] != "Event"]
     named = {key for each in objects for key in _references(each, each["metadata"].get("namespace"))}
     with_pods = {namespace for kind, namespace, _ in keys(rest) if kind == "Pod"}
     counting = (each for each in objects if {"replicas", "currentNumberScheduled"} & each.get("status", {}).keys())
@@ -87,7 +88,8 @@ def _passes(arguments: list[str], items: list[dict]) -> bool | None:
 
 def check(record: dict, counts: Counter) -> Iterator[str]:
     """Ask a record's questions in the working directory, and describe each removal that gives an unearned yes."""
-    snapshots, change = record["snapshots"], record["change"]
+    snapshots = record["snapshots"]
+    change = record["change"]
     Path("release.json").write_text(json.dumps(m.as_list(change["release"])))
     question = ["drain", *change["drain"]] if change["drain"] else ["gate", "-f", "release.json"]
     for arguments, state in (
@@ -106,7 +108,8 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("records", type=Path, nargs="?", default=records.BUNDLED)
     parser.add_argument("--count", type=int, help="use only the first records")
-    options, counts = parser.parse_args(), Counter()
+    options = parser.parse_args()
+    counts = Counter()
     selected = records.read(options.records)[: options.count]
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory):
         for problem in (each for record in selected for each in check(record, counts)):

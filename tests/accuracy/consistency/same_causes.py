@@ -53,7 +53,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--start", type=int, default=0)
     parser.add_argument("--count", type=int, default=100)
-    options, counts, failures = parser.parse_args(), Counter(), 0
+    options = parser.parse_args()
+    counts = Counter()
+    failures = 0
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory):
         for seed in range(options.start, options.start + options.count):
             for problem in check(seed, counts):

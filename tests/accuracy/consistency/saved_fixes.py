@@ -22,7 +22,8 @@ from tests.support import manifests as m
 
 def release(case: Case) -> list[dict]:
     """Return a release with one or two slips, and sometimes with its own quota or PDB."""
-    rng, objects = case.rng("saved fixes"), []
+    rng = case.rng("saved fixes")
+    objects = []
     slips = [
         {},
         {},
@@ -47,7 +48,8 @@ def release(case: Case) -> list[dict]:
 
 
 def questions(case: Case) -> Iterator[list[str]]:
-    rng, cluster = case.rng("questions"), ["-c", "cluster.json"]
+    rng = case.rng("questions")
+    cluster = ["-c", "cluster.json"]
     cluster += ["--autoscale"] if case.cluster.autoscaler and rng.random() < 0.5 else []
     manifests = ["-f", case.write("release", m.as_list(release(case)))]
     node, zone = rng.choice(list(case.cluster.zone_of.items()))
@@ -72,7 +74,8 @@ def questions(case: Case) -> Iterator[list[str]]:
 
 def with_edited_release(arguments: list[str], fix: dict) -> list[str]:
     """Make the patches of manifests in a copy of their file with another library, and leave the rest to --changes."""
-    items, entries = json.loads(Path("release.json").read_text())["items"], []
+    items = json.loads(Path("release.json").read_text())["items"]
+    entries = []
     for change in fix["changes"]:
         if change["file"] is None:
             entries.append(change["entry"])
@@ -106,7 +109,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--start", type=int, default=0)
     parser.add_argument("--count", type=int, default=100)
-    options, counts, failures = parser.parse_args(), Counter(), 0
+    options = parser.parse_args()
+    counts = Counter()
+    failures = 0
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory):
         for seed in range(options.start, options.start + options.count):
             try:

@@ -10,7 +10,9 @@ from tests.support import manifests as m
 
 TOOLS = ("helm3", "helm4", "flux")
 RELEASE = "shop"
-HOOK, WEIGHT, DELETE_POLICY = "helm.sh/hook", "helm.sh/hook-weight", "helm.sh/hook-delete-policy"
+HOOK = "helm.sh/hook"
+WEIGHT = "helm.sh/hook-weight"
+DELETE_POLICY = "helm.sh/hook-delete-policy"
 FLUX = "kustomize.toolkit.fluxcd.io/"
 
 _KEEP = {"helm.sh/resource-policy": "keep"}
@@ -51,11 +53,15 @@ def name_of(item):
 
 class _Generator:
     def __init__(self, seed, tool):
-        self._rng, self._is_helm = random.Random(f"deploy {seed}"), tool != "flux"
+        self._rng = random.Random(f"deploy {seed}")
+        self._is_helm = tool != "flux"
         self._namespace = f"{tool}-{seed}"
-        self._node_count, self._node_cpu = self._pick({2: 3, 3: 1}), self._rng.choice((2000, 3000))
+        self._node_count = self._pick({2: 3, 3: 1})
+        self._node_cpu = self._rng.choice((2000, 3000))
         self._unused_names = self._rng.sample(_NAMES, len(_NAMES))
-        self._setup, self._patches, self._edits = [], [], []
+        self._setup = []
+        self._patches = []
+        self._edits = []
 
     def scenario(self):
         first = self._first_revision()
@@ -196,18 +202,22 @@ class _Generator:
 
     def _add_hook(self, chart, *, is_careful):
         """Add a Job or Pod, and perhaps an object that it needs. A careful author orders the two correctly."""
-        rng, used_names = self._rng, set(map(name_of, chart))
+        rng = self._rng
+        used_names = set(map(name_of, chart))
         names = [name for name in ("backup", "check", "migrate", "notify", "warm") if name not in used_names]
         if not names:
             return
-        name, spec = rng.choice(names), self._pod_spec(*((100, 200, 300) if is_careful else (100, 300, 600, 900)))
+        name = rng.choice(names)
+        spec = self._pod_spec(*((100, 200, 300) if is_careful else (100, 300, 600, 900)))
         spec["restartPolicy"] = "Never"
         hook = self._job(name, spec) if rng.random() < 0.75 else m.pod(name, spec)
-        weight, events = self._pick({0: 4, -5: 1, 1: 1, 10: 1}), self._pick(_EVENTS)
+        weight = self._pick({0: 4, -5: 1, 1: 1, 10: 1})
+        events = self._pick(_EVENTS)
         chart.append(self._as_hook(hook, events, weight))
         if rng.random() < 0.5:
             kinds = {"ConfigMap": 3, "Secret": 1, "ServiceAccount": 3, "PersistentVolumeClaim": 1, "PriorityClass": 1}
-            kind, prefix = self._pick(kinds), rng.choice(("a", name, "z"))
+            kind = self._pick(kinds)
+            prefix = rng.choice(("a", name, "z"))
             dependency_name = name if prefix == name else f"{prefix}-{name}"
             dependency = self._add_dependency(chart, spec, kind, dependency_name)
             if dependency and (is_careful or rng.random() < 0.7):
@@ -265,7 +275,8 @@ class _Generator:
                 item["metadata"]["namespace"] = self._namespace
 
     def _deployment(self):
-        name, replicas = self._unused_names.pop(), self._pick({1: 3, 2: 4, 3: 1.5, 4: 0.5})
+        name = self._unused_names.pop()
+        replicas = self._pick({1: 3, 2: 4, 3: 1.5, 4: 0.5})
         strategy = self._pick({None: 7, (0, 1): 1, (1, 0): 1, "Recreate": 1})
         item = m.deployment(name, replicas, self._pod_spec(200, 300, 500, 700))
         if strategy == "Recreate":

@@ -21,7 +21,8 @@ class Kubelet:
     """Works in its own threads until the control plane stops."""
 
     def __init__(self, plane) -> None:
-        self._plane, self._due = plane, {}
+        self._plane = plane
+        self._due = {}
         self._objects = {resource: {} for resource in _WATCHED}
         self.changed_at = defaultdict(time.monotonic)
         """By namespace. Helm updates its release's Secret before each hook, so that counts as a change too."""

@@ -60,14 +60,19 @@ class Recorder:
     """Runs one scenario. `program` is the path of helm or flux_apply."""
 
     def __init__(self, plane, kubelet, program, seed, tool) -> None:
-        self._plane, self._kubelet, self._program, self._seed, self._tool = plane, kubelet, program, seed, tool
+        self._plane = plane
+        self._kubelet = kubelet
+        self._program = program
+        self._seed = seed
+        self._tool = tool
         self._scenario = generate.scenario(seed, tool)
         self._namespace = self._scenario["namespace"]
         self._directory = plane.directory / self._namespace
         self._environment = {"HOME": str(plane.directory), "KUBECONFIG": str(plane.kubeconfig), "GOGC": "400"}
 
     def record(self) -> dict:
-        scenario, last = self._scenario, len(self._scenario["revisions"]) - 1
+        scenario = self._scenario
+        last = len(self._scenario["revisions"]) - 1
         try:
             self._set_up()
             rendered = [self._write(number, objects) for number, objects in enumerate(scenario["revisions"])]
@@ -115,7 +120,8 @@ class Recorder:
 
     def _deploy(self, number, timeout):
         """Return the result: "ok", "failed", or "stuck" if the tool would wait until its timeout."""
-        chart, log = self._directory / str(number), self._directory / "log"
+        chart = self._directory / str(number)
+        log = self._directory / "log"
         if self._tool == "flux":
             arguments = [RELEASE, chart / "all.yaml", self._directory / str(max(number - 1, 0)) / "all.yaml"]
         else:
@@ -145,10 +151,13 @@ class Recorder:
 
         A process counts as stuck only if something is visibly incomplete, and stays so after every controller retried.
         """
-        deadline, retried_at, checked_at = time.monotonic() + _MAX_SECONDS, None, 0
+        deadline = time.monotonic() + _MAX_SECONDS
+        retried_at = None
+        checked_at = 0
         while process is None or process.poll() is None:
             time.sleep(0.2)
-            now, changed_at = time.monotonic(), self._kubelet.changed_at[self._namespace]
+            now = time.monotonic()
+            changed_at = self._kubelet.changed_at[self._namespace]
             if now > deadline:
                 raise UnusableScenarioError("the cluster does not converge")
             quiet_seconds = _QUIET_SECONDS if process or retried_at else 1.2
@@ -165,7 +174,8 @@ class Recorder:
                 return
             else:
                 self._skip_backoff(workloads)
-                retried_at, checked_at = changed_at, time.monotonic()
+                retried_at = changed_at
+                checked_at = time.monotonic()
 
     def _is_current(self, workloads):
         """Check that the scheduler has tried every pod, and that the controllers have seen every change."""
@@ -261,7 +271,8 @@ def _owner_uids(item):
 
 
 def _lacks_pods(item):
-    spec, status = item["spec"], item["status"]
+    spec = item["spec"]
+    status = item["status"]
     if item["kind"] == "Job":
         return not condition(item, "Complete")
     if item["kind"] == "DaemonSet":

@@ -56,7 +56,8 @@ def _compare(options):
     pairs = []
     for record in _selected_records(options):
         with tempfile.TemporaryDirectory() as directory:
-            real, predicted = compare.real_outcome(record), compare.predicted_outcome(record, Path(directory))
+            real = compare.real_outcome(record)
+            predicted = compare.predicted_outcome(record, Path(directory))
         pairs.append((real, predicted))
         if not (verdicts := compare.classify(real, predicted)).startswith("both") or real.short != predicted.short:
             change = f"drain {record['kubectl']}" if "drain" in record else "release"

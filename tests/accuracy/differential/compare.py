@@ -39,7 +39,8 @@ def real_outcome(record) -> Outcome:
 
 def _run_outcome(record):
     """A drain answers for the pods that it evicts; a release for its own workloads and for every pending pod."""
-    before, after = record["before"], record["after"]
+    before = record["before"]
+    after = record["after"]
     short = {name for name in before if _lacking(after[name]) > _lacking(before[name])}
     if "release" in record:
         short |= {name for name in map(key, record["release"]) if _lacking(after[name]) or after[name]["outdated"]}
@@ -48,7 +49,8 @@ def _run_outcome(record):
 
 
 def write_snapshot(record, directory: Path) -> Path:
-    dump, snapshot = directory / "dump.json", directory / "snapshot.json"
+    dump = directory / "dump.json"
+    snapshot = directory / "snapshot.json"
     dump.write_text(json.dumps(m.as_list(record["cluster"])))
     origin = RecordedOrigin(server="https://127.0.0.1")
     header = Header(taken_at=record["takenAt"], origin=origin, kubernetes_version="v1.34.3")
@@ -59,7 +61,8 @@ def write_snapshot(record, directory: Path) -> Path:
 
 def write_inputs(record, directory: Path) -> list[str]:
     """Write the snapshot and manifests, and return the arguments of the command that predicts the change."""
-    snapshot, release = write_snapshot(record, directory), directory / "release.json"
+    snapshot = write_snapshot(record, directory)
+    release = directory / "release.json"
     if "drain" in record:
         return ["drain", *record["drain"], "-c", str(snapshot)]
     release.write_text(json.dumps(m.as_list(record["release"])))

@@ -30,7 +30,8 @@ def size_field(workload):
 def cluster(seed):
     """Return the nodes, classes and workloads, which request 60% to 95% of the cpu."""
     rng = random.Random(f"cluster {seed}")
-    usual_cpu, zones = rng.choice(_NODE_CPU), "abc"[: rng.choice((2, 3, 3))]
+    usual_cpu = rng.choice(_NODE_CPU)
+    zones = "abc"[: rng.choice((2, 3, 3))]
     sizes = [usual_cpu if rng.random() < 0.75 else rng.choice(_NODE_CPU) for _ in range(rng.randint(3, 5))]
     nodes = [m.node(f"n{index}", zones[index % len(zones)], cpu) for index, cpu in enumerate(sizes)]
     classes = [m.priority_class(name, value) for name, value in PRIORITIES.items()]
@@ -52,7 +53,8 @@ def cluster(seed):
 
 def policies(seed, objects):
     """Return what was added after the pods started: PDBs, a quota and a default PriorityClass."""
-    rng, result = random.Random(f"policies {seed}"), []
+    rng = random.Random(f"policies {seed}")
+    result = []
     replicated = _of_kind(objects, "Deployment", "StatefulSet")
     for item in replicated:
         replicas = item["spec"]["replicas"]
@@ -158,7 +160,8 @@ def _edit(rng, item, edit):
 
 
 def _deployment(rng, name, node_count):
-    spec, replicas = _pod_spec(rng, (200, 300, 500, 700, 900, 1200)), _pick(rng, {1: 2, 2: 4, 3: 3, 4: 2, 6: 1})
+    spec = _pod_spec(rng, (200, 300, 500, 700, 900, 1200))
+    replicas = _pick(rng, {1: 2, 2: 4, 3: 3, 4: 2, 6: 1})
     placement = _pick(rng, {"": 6, "one-per-node": 1.3, "zones": 1.5, "host-port": 0.3})
     if placement == "zones":
         spec |= m.zone_spread(name, **({"matchLabelKeys": ["pod-template-hash"]} if rng.random() < 0.4 else {}))

@@ -31,8 +31,12 @@ class TimedKubelet:
             threading.Thread(target=self._watch, args=(resource,), daemon=True).start()
 
     def reset(self, seed, zones):
-        self.pace, self.preempted = "instant", {}
-        self._seed, self._zones, self._due, self._done = seed, zones, {}, set()
+        self.pace = "instant"
+        self.preempted = {}
+        self._seed = seed
+        self._zones = zones
+        self._due = {}
+        self._done = set()
 
     @property
     def pods(self):
@@ -67,7 +71,8 @@ class TimedKubelet:
         if self.pace == "instant" or action == self._provision:
             return 0
         rng = random.Random(f"{self._seed} {item['metadata']['labels']['app']}")
-        startup, share = rng.uniform(2, 15), rng.uniform(0.1, 1)
+        startup = rng.uniform(2, 15)
+        share = rng.uniform(0.1, 1)
         seconds = startup if action == self._start else share * item["spec"]["terminationGracePeriodSeconds"]
         return seconds * random.uniform(0.8, 1)
 

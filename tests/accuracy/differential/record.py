@@ -63,7 +63,8 @@ class UnusableScenarioError(Exception):
 
 class Recorder:
     def __init__(self, plane) -> None:
-        self._plane, self._kubelet = plane, TimedKubelet(plane)
+        self._plane = plane
+        self._kubelet = TimedKubelet(plane)
         for name in NAMESPACES:
             self._put(m.manifest("v1", "Namespace", name))
             plane.wait("a ServiceAccount", lambda name=name: plane.items(_path("ServiceAccount", name)))
@@ -125,7 +126,8 @@ class Recorder:
         self._kubelet.reset(seed, _zones(dump))
         self._kubelet.pace = "frozen"
         for item in sorted((item for item in dump if item["kind"] in _RESTORED_KINDS), key=_restore_order):
-            metadata, body = item["metadata"], copy.deepcopy(item)
+            metadata = item["metadata"]
+            body = copy.deepcopy(item)
             body["metadata"] = {
                 f: metadata[f] for f in ("name", "namespace", "labels", "annotations") if f in metadata
             }
@@ -175,7 +177,8 @@ class Recorder:
 
     def _put(self, item):
         """Create or update an object, with the annotation that `kubectl apply` needs later."""
-        item, metadata = copy.deepcopy(item), item["metadata"]
+        metadata = item["metadata"]
+        item = copy.deepcopy(item)
         if item["kind"] in WORKLOAD_KINDS:
             item["metadata"]["annotations"] = {"kubectl.kubernetes.io/last-applied-configuration": json.dumps(item)}
         path = _path(item["kind"], metadata.get("namespace"))
@@ -215,7 +218,8 @@ class Recorder:
 
     def _kubectl(self, *arguments, is_blocked=lambda output: False):
         """Return "ok", "failed", or "blocked" if kubectl would retry forever."""
-        plane, log = self._plane, self._plane.directory / "kubectl.log"
+        plane = self._plane
+        log = self._plane.directory / "kubectl.log"
         command = [plane.binaries / "kubectl", f"--kubeconfig={plane.kubeconfig}", *arguments]
         with log.open("wb") as output:
             process = subprocess.Popen(command, env={"HOME": str(plane.directory)}, stdout=output, stderr=output)
@@ -231,11 +235,13 @@ class Recorder:
     def _converge(self):
         """Return the final state of the workloads. An incomplete one must outlast a retry by every controller."""
         self._settle(0.2)
-        previous, states = None, self._workloads()
+        previous = None
+        states = self._workloads()
         while states != previous and (short := [name for name, state in states.items() if _is_short(state)]):
             self._skip_backoff({name.rsplit("/", 1)[1] for name in short})
             self._settle(1.3)  # the scheduler polls once a second while it binds volumes
-            previous, states = states, self._workloads()
+            previous = states
+            states = self._workloads()
         return states
 
     def _skip_backoff(self, apps):
@@ -298,7 +304,9 @@ def _zones(objects):
 
 
 def _is_current(item, pods):
-    kind, spec, status = item["kind"], item["spec"], item["status"]
+    kind = item["kind"]
+    spec = item["spec"]
+    status = item["status"]
     pods = _selected(item, pods)
     active = [pod for pod in pods if _is_active(pod)]
     ready = sum(map(is_ready, active))
@@ -319,7 +327,9 @@ def _is_current(item, pods):
 
 def _state(item, pods):
     """Summarize a workload. `outdated` counts the pods that its controller has yet to replace."""
-    kind, spec, status = item["kind"], item["spec"], item["status"]
+    kind = item["kind"]
+    spec = item["spec"]
+    status = item["status"]
     desired = status["desiredNumberScheduled"] if kind == "DaemonSet" else spec[size_field(item)]
     strategy = spec.get("updateStrategy", {})
     outdated = [pod for pod in pods if _image(pod["spec"]) != _image(generate.pod_spec(item))]

@@ -13,7 +13,8 @@ RECORDS = read_records(Path(__file__).with_name("sample.jsonl.xz"))
 @pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("record", RECORDS, ids=lambda record: str(record["seed"]))
 def test_prediction_agrees_with_the_control_plane(record, tmp_path):
-    real, predicted = compare.real_outcome(record), compare.predicted_outcome(record, tmp_path)
+    real = compare.real_outcome(record)
+    predicted = compare.predicted_outcome(record, tmp_path)
 
     assert compare.classify(real, predicted) in ("both pass", "both fail", "unknown, fails", "unknown, varies")
     assert predicted.unknowns or predicted.short == real.short

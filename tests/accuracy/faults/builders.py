@@ -136,7 +136,8 @@ def node_affinity(item: dict, *expressions: dict) -> None:
 
 
 def pdb(item: dict, name: str = "", **rule: int | str) -> dict:
-    metadata, spec = item["metadata"], {**rule, "selector": item["spec"]["selector"]}
+    metadata = item["metadata"]
+    spec = {**rule, "selector": item["spec"]["selector"]}
     return manifest("policy/v1", "PodDisruptionBudget", name or metadata["name"], metadata["namespace"], spec=spec)
 
 
@@ -151,7 +152,8 @@ def usage(objects: list[dict], namespace: str, request=cpu_request) -> int:
 
 def quota(objects: list[dict], namespace: str) -> dict:
     """Return a ResourceQuota of a little more than twice a namespace's usage."""
-    cpu, memory = usage(objects, namespace), usage(objects, namespace, memory_request)
+    cpu = usage(objects, namespace)
+    memory = usage(objects, namespace, memory_request)
     hard = {"requests.cpu": str(2 * cpu // 1000 + 1), "requests.memory": f"{2 * memory // 1024 + 1}Gi"}
     return manifest("v1", "ResourceQuota", "compute", namespace, spec={"hard": hard})
 

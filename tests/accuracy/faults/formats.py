@@ -69,7 +69,8 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("first_seed", type=int)
     parser.add_argument("count", type=int)
-    options, counts = parser.parse_args(), Counter()
+    options = parser.parse_args()
+    counts = Counter()
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory):
         (logs := Path(directory, "plane")).mkdir()
         with ControlPlane(find_binaries(), logs, FLAGS) as plane:

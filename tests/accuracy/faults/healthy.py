@@ -35,7 +35,8 @@ def namespaces() -> list[dict]:
 
 def objects(seed: int) -> list[dict]:
     """Return three pools in three zones. The general pool is about 55% full, and every workload can roll out."""
-    rng, general_nodes = random.Random(f"healthy-{seed}"), 4 + seed % 2
+    rng = random.Random(f"healthy-{seed}")
+    general_nodes = 4 + seed % 2
     nodes = _nodes(rng, general_nodes)
     workloads = _daemon_sets() | _services(rng, general_nodes) | _back_ends(rng)
     items = [
@@ -71,7 +72,8 @@ def _daemon_sets():
 def _services(rng, general_nodes):
     workloads = {}
     for namespace, name, replicas in _SERVICES:
-        cpu, memory = 50 * round(general_nodes * rng.uniform(1.6, 3.0)), rng.choice([512, 768, 1024, 2048])
+        cpu = 50 * round(general_nodes * rng.uniform(1.6, 3.0))
+        memory = rng.choice([512, 768, 1024, 2048])
         workloads[name] = b.workload("Deployment", name, namespace, cpu, memory, replicas=replicas)
         if name != "ingress" and rng.random() < 0.4:
             b.on_pool(workloads[name], "general")

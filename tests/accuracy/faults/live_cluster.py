@@ -42,7 +42,8 @@ class LiveCluster:
     """The stand-in kubelet runs whenever a method waits."""
 
     def __init__(self, plane: ControlPlane) -> None:
-        self._plane, self._activity = plane, Activity(plane)
+        self._plane = plane
+        self._activity = Activity(plane)
         self._created_paths: set[str] = set()
         self._synced_event_count = None
 
@@ -108,7 +109,8 @@ class LiveCluster:
 
     def _kubectl(self, *arguments):
         """Return the exit code and the first errors, as records store them."""
-        plane, log = self._plane, self._plane.directory / "kubectl.log"
+        plane = self._plane
+        log = self._plane.directory / "kubectl.log"
         command = [plane.binaries / "kubectl", f"--kubeconfig={plane.kubeconfig}", *arguments]
         with log.open("wb") as errors:
             streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.DEVNULL, "stderr": errors}

@@ -10,7 +10,8 @@ from tests.support.manifests import as_list
 
 def write_inputs(record: dict, directory: Path, *, strict: bool = True) -> dict[str, list[str]]:
     """Write the inputs of a record, and return the arguments of each question by its name."""
-    snapshots, change = record["snapshots"], record["change"]
+    snapshots = record["snapshots"]
+    change = record["change"]
     for name, data in {"before": snapshots["healthy"], **snapshots, "release": as_list(change["release"])}.items():
         (directory / f"{name}.json").write_text(json.dumps(data))
     check = ["drain", *change["drain"]] if change["drain"] else ["gate", "-f", f"{directory}/release.json"]

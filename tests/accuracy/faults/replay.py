@@ -47,7 +47,8 @@ def _replay(selected, options):
         print("{seed} {kind}: verdict {verdict}, listed {listed}, clean {clean}".format(**result))
     _print_table(results)
     faults = [fault for result in results for fault in result["faults"]]
-    (named, causes), (corrected, fixes) = _share(faults, "named"), _share(faults, "corrected")
+    named, causes = _share(faults, "named")
+    corrected, fixes = _share(faults, "corrected")
     unanswered = sum(result["verdict"] == "no answer" for result in results)
     print(
         f"{len(results)} records: {len(wrong)} wrong, {unanswered} without a verdict; "

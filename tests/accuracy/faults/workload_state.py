@@ -35,7 +35,8 @@ def is_stuck(state: dict) -> bool:
 
 
 def _is_rolled_out(workload, pods, wanted):
-    spec, status = workload["spec"], workload["status"]
+    spec = workload["spec"]
+    status = workload["status"]
     if workload["kind"] == "Deployment":
         return bool(spec.get("paused")) or status.get("updatedReplicas", 0) == status.get("replicas", 0) == wanted
     if spec["updateStrategy"]["type"] == "OnDelete":

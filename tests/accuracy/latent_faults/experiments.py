@@ -53,7 +53,8 @@ def run(cluster: WatchedCluster, experiment: dict) -> dict:
 
 
 def _delete_pod(cluster, experiment):
-    namespace, name = experiment["workload"].split("/")[0], experiment["target"]
+    namespace = experiment["workload"].split("/")[0]
+    name = experiment["target"]
     uid = next(pod["metadata"]["uid"] for pod in cluster.pods if key(pod) == f"{namespace}/Pod/{name}")
     _run_kubectl(cluster, "delete", "pod", name, "-n", namespace, "--wait=false")
     cluster.run_until(lambda: all(pod["metadata"]["uid"] != uid for pod in cluster.pods))
@@ -117,7 +118,8 @@ def _run_kubectl(cluster, *arguments):
 
 @contextlib.contextmanager
 def _kubectl(cluster, *arguments):
-    plane, log = cluster.plane, cluster.plane.directory / "kubectl.log"
+    plane = cluster.plane
+    log = cluster.plane.directory / "kubectl.log"
     command = [plane.binaries / "kubectl", f"--kubeconfig={plane.kubeconfig}", *arguments]
     environment = {"HOME": str(plane.directory), "GOGC": "off"}
     with log.open("wb") as output:

@@ -22,7 +22,8 @@ _LATE_KINDS = ("Deployment", "StatefulSet", "ResourceQuota")
 
 
 def record_fault(cluster: WatchedCluster, module_name: str, seed: int) -> dict:
-    case, (kind, steps) = kinds.new_case(seed), kinds.for_seed(module_name, seed)
+    case = kinds.new_case(seed)
+    kind, steps = kinds.for_seed(module_name, seed)
     injection = steps(case)
     victim = key(next(injection))
     _build(cluster, seed, healthy.namespaces() + case.objects)
@@ -70,7 +71,8 @@ def _tight_objects(generated):
 
 def _as_deployment(job):
     """Keep a Job's load. Its controller doubles a delay with each lost pod, and a checkpoint cannot reset that."""
-    metadata, spec = job["metadata"], b.pod_spec(job) | {"restartPolicy": "Always"}
+    metadata = job["metadata"]
+    spec = b.pod_spec(job) | {"restartPolicy": "Always"}
     replicas = job["spec"].get("parallelism", 1)
     return workload("Deployment", metadata["name"], spec, metadata["namespace"], replicas=replicas)
 

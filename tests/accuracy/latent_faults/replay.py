@@ -36,7 +36,8 @@ class Result:
 
 def check(record: dict, role: str, directory: Path) -> Result:
     """Run the command on one cluster of a record. Without a report, every risk counts as missed."""
-    label, cluster = f"{record['seed']} {record['kind']} ({role})", record["clusters"][role]
+    label = f"{record['seed']} {record['kind']} ({role})"
+    cluster = record["clusters"][role]
     try:
         result = cli.run(*_write_input(record, role, directory), "-o", "json", "--no-fixes")
     except cli.NoAnswerError as error:

@@ -4,7 +4,10 @@ import pytest
 
 from tests.accuracy.latent_faults import score, truth
 
-WEB, AGENT, SHORT, BARE = "a/Deployment/web", "a/DaemonSet/agent", "a/Deployment/short", "a/Pod/debug"
+WEB = "a/Deployment/web"
+AGENT = "a/DaemonSet/agent"
+SHORT = "a/Deployment/short"
+BARE = "a/Pod/debug"
 WORKLOADS = {
     WEB: {"desired": 2, "pods": {"web-1": "n1", "web-2": "n2"}},
     AGENT: {"desired": 3, "pods": {"agent-1": "n1", "agent-2": "n2", "agent-3": "n3"}},

@@ -67,13 +67,16 @@ def _is_stuck(state):
 
 
 def _effect(experiment, outcome, name, state):
-    event, running, former = experiment["event"], outcome["running"].get(name, 0), len(state["pods"])
+    event = experiment["event"]
+    running = outcome["running"].get(name, 0)
+    former = len(state["pods"])
     if event == "drain":
         is_blocker = name in outcome.get("refused", ()) or name in outcome.get("unmanaged", ())
         return "blocks-maintenance" if is_blocker or running < former else None
     lost = sum(node in experiment.get("nodes", ()) for node in state["pods"].values())
     if "/DaemonSet/" in name:  # only the remaining nodes need its pods
-        former, lost = former - lost, 0
+        former = former - lost
+        lost = 0
     if running < former or not outcome.get("finished", True):
         return "degraded" if running else "down"
     return "interrupted" if 0 < lost == former else None

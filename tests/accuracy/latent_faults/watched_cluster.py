@@ -50,9 +50,11 @@ class WatchedCluster:
     """The stand-in kubelet runs whenever a method waits."""
 
     def __init__(self, plane: RestorablePlane) -> None:
-        self.plane, self._kubelet = plane, _Kubelet(plane)
+        self.plane = plane
+        self._kubelet = _Kubelet(plane)
         self._objects = {kind: {} for kind in _WATCHED_KINDS}
-        self._seed, self._zones = 0, {}
+        self._seed = 0
+        self._zones = {}
         for kind in _WATCHED_KINDS:
             threading.Thread(target=self._watch, args=(kind,), daemon=True).start()
         for namespace in healthy.namespaces():
@@ -103,7 +105,8 @@ class WatchedCluster:
     def start_over(self, seed: int, objects: list[dict]) -> None:
         """Empty the cluster, and prepare the stand-ins for the nodes among `objects`."""
         nodes = [item["metadata"] for item in objects if item["kind"] == "Node"]
-        self._seed, self._zones = seed, {node["name"]: node["labels"][ZONE] for node in nodes}
+        self._seed = seed
+        self._zones = {node["name"]: node["labels"][ZONE] for node in nodes}
         self.restore(self._empty)
         self._kubelet.pace = "instant"
 
@@ -188,11 +191,13 @@ class WatchedCluster:
     def final_states(self) -> dict[str, dict]:
         """Return the states once the cluster has settled. An incomplete one must outlast a retry by its controller."""
         self.settle()
-        previous, states = None, self.states()
+        previous = None
+        states = self.states()
         while states != previous and (names := [name for name, state in states.items() if not state["complete"]]):
             self._skip_backoff({name.rsplit("/", 1)[1] for name in names})
             self.settle(1.1, check_queues=True)  # the scheduler polls once a second while it binds volumes
-            previous, states = states, self.states()
+            previous = states
+            states = self.states()
         return states
 
     def _wait_until_quiet(self, seconds, is_idle):

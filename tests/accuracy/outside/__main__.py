@@ -23,7 +23,10 @@ def main() -> int:
     parser.add_argument("--nodes", type=int, nargs=2, default=(60, 300))
     asked = parser.parse_args()
     least, most = asked.nodes
-    started, found, nodes, pods = time.monotonic(), Counter[str](), 0, 0
+    started = time.monotonic()
+    found = Counter[str]()
+    nodes = 0
+    pods = 0
     for seed in range(asked.first, asked.first + asked.count):
         with tempfile.TemporaryDirectory(prefix="kschedctl-outside-") as folder:
             try:
@@ -31,7 +34,8 @@ def main() -> int:
                     found[answer.verb] += len(answer.findings)
                     for text in answer.findings[:20]:
                         print(f"{seed} {answer.verb}: {text}", flush=True)
-                nodes, pods = nodes + answer.nodes, pods + answer.pods
+                nodes = nodes + answer.nodes
+                pods = pods + answer.pods
             except AssertionError as error:
                 found["failed"] += 1
                 print(f"{seed}: {error}", flush=True)

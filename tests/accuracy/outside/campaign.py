@@ -63,7 +63,9 @@ def _cases(made: RandomCluster, folder: Path) -> list[tuple[Sequence[str], Calla
     """Return command lines, each with a function that checks its report."""
     cluster = _written(folder / "cluster.json", made.objects)
     release = _written(folder / "release.json", made.release)
-    changes, candidate, drained = made.changes(), made.candidate(), made.some_nodes()
+    changes = made.changes()
+    candidate = made.candidate()
+    drained = made.some_nodes()
     pod = _written(folder / "candidate.json", [candidate])
     options = [word for kind, what in changes for word in (f"--{kind}", what)]
     catalogue = _kept(folder / "catalogue.json", _headed("Catalogue", shapes=SHAPES))
@@ -82,7 +84,8 @@ def _cases(made: RandomCluster, folder: Path) -> list[tuple[Sequence[str], Calla
         return World(made.objects, *more)
 
     def wanted() -> Pod:
-        meta, spec = candidate["metadata"], candidate["spec"]
+        meta = candidate["metadata"]
+        spec = candidate["spec"]
         return Pod("default", meta["name"], meta["labels"], spec, priority=1000)
 
     return [

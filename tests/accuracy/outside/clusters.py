@@ -230,7 +230,8 @@ class RandomCluster:
         ]
         app = rng.choice(self.apps)
         if app["kind"] != "Job":
-            kind, name = app["kind"], app["metadata"]["name"]
+            kind = app["kind"]
+            name = app["metadata"]["name"]
             if name not in {one["metadata"]["name"] for one in self.release}:
                 more = app["spec"]["replicas"] + rng.randint(1, 6)
                 pairs.append(("scale", f"{kind.lower()}/{name}={more}"))

@@ -41,7 +41,8 @@ def drain(world: World, report: Data) -> Iterator[str]:
         *({"namespace": p.namespace, "name": p.name, "workload": p.workload} for p in world.waiting.values()),
     ]
     # Pending pods are scheduled before the nodes are cordoned. The cordon itself may requeue some.
-    timeline, waves = report["timeline"], _waves(world, report)
+    timeline = report["timeline"]
+    waves = _waves(world, report)
     requeued = [number for number, event in enumerate(timeline) if "NodeUpdate" in str(event["by"])]
     start = min([*waves, *requeued], default=len(timeline))
     yield from replayed(world, {"timeline": timeline[:start], "pods": known})
@@ -124,7 +125,8 @@ def _wave(world: World, wave: int, names: Sequence[str]) -> Iterator[str]:
 
 
 def _desired(spec: Data, expected: int) -> int:
-    least, most = spec.get("minAvailable"), spec.get("maxUnavailable")
+    least = spec.get("minAvailable")
+    most = spec.get("maxUnavailable")
     if least is not None:
         return _of(least, expected)
     return expected - _of(most, expected)

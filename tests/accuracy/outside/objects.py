@@ -40,7 +40,8 @@ def matches(selector: Data | None, labels: Mapping[str, str]) -> bool:
 
 def requirement(one: Data, labels: Mapping[str, str]) -> bool:
     """Check labels against one selector requirement."""
-    value, wanted = labels.get(one["key"]), one.get("values") or []
+    value = labels.get(one["key"])
+    wanted = one.get("values") or []
     match one["operator"]:
         case "In":
             return value in wanted
@@ -171,7 +172,8 @@ def selects(spec: Data, node: Node) -> bool:
 
 
 def _term(term: Data, node: Node) -> bool:
-    labels, fields = term.get("matchExpressions") or (), term.get("matchFields") or ()
+    labels = term.get("matchExpressions") or ()
+    fields = term.get("matchFields") or ()
     return bool(labels or fields) and (
         all(requirement(one, node.labels) for one in labels)
         and all(requirement(one, {"metadata.name": node.name}) for one in fields)

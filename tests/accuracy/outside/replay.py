@@ -34,7 +34,8 @@ def replayed(
         return world.made(name, workload[known])
 
     for number, event in enumerate(report["timeline"]):
-        at, name = event["at"], event["pod"]
+        at = event["at"]
+        name = event["pod"]
         if before and number in before:
             yield from before[number]()
         match event["event"]:
@@ -50,7 +51,8 @@ def replayed(
                 if name not in state.pods:
                     yield f"{at}: {name} is preempted but does not exist"
                     continue
-                victim, by = state.pods[name], event["by"]
+                victim = state.pods[name]
+                by = event["by"]
                 preemptor = world.waiting.get(by) or fresh.get(by) or resolve(by)
                 fresh.setdefault(by, preemptor)
                 if victim.priority >= preemptor.priority:

@@ -63,7 +63,8 @@ class State:
             name: The node name.
             between_pods: Also check topology spread and inter-pod affinity, which later pods may violate.
         """
-        node, used = self.nodes[name], self.used(name)
+        node = self.nodes[name]
+        used = self.used(name)
         for resource, asked in pod.asks.items():
             if asked and used.get(resource, 0) + asked > node.room.get(resource, 0):
                 yield f"{resource}: {used.get(resource, 0)} + {asked} of {node.room.get(resource, 0)}"

@@ -52,7 +52,8 @@ class World:
 
     def _changed(self, nodes: dict[str, Node], changes: Iterable[tuple[str, str]]) -> tuple[set[str], set[str]]:
         """Apply the changes and return the drained nodes and the removed nodes."""
-        emptied, gone = set(), set()
+        emptied = set()
+        gone = set()
         for kind, what in changes:
             match kind:
                 case "drain":

@@ -42,10 +42,13 @@ GKE_URL = "https://www.googleapis.com/compute/v1/projects/acme/zones/{}/instance
 
 class Outcome:
     def __init__(self, code, report):
-        cluster, self.fits = report["cluster"], code == 0
+        cluster = report["cluster"]
+        self.fits = code == 0
         scale_up = cluster["scaleUp"] or {"newNodes": [], "noNode": [], "notes": [], "verdict": None}
         new = [entry for entry in scale_up["newNodes"] for _ in entry["nodes"]]
-        self.count, self.verdict, self.notes = len(new), scale_up["verdict"], " ".join(scale_up["notes"])
+        self.count = len(new)
+        self.verdict = scale_up["verdict"]
+        self.notes = " ".join(scale_up["notes"])
         self.pools, self.zones = (Counter(entry[key] for entry in new) for key in ("pool", "zone"))
         self.reasons = [f"{r['code']}: {r['message']}" for entry in scale_up["noNode"] for r in entry["reasons"]]
         self.caveats = " ".join(c["message"] for c in cluster["caveats"] if c["code"] in CAVEATS)

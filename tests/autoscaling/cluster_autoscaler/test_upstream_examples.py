@@ -120,10 +120,8 @@ def test_core_limit_caps_the_estimate():
 
 def test_node_limit_caps_the_estimate():
     """TestScaleUpCapToMaxTotalNodesLimit."""
-    pools, classes = (
-        [pool("a", "2", "100Mi", "1"), pool("b", "4", "1000Mi", "3")],
-        [pods(3, cpu="4", memory="100Mi")],
-    )
+    pools = [pool("a", "2", "100Mi", "1"), pool("b", "4", "1000Mi", "3")]
+    classes = [pods(3, cpu="4", memory="100Mi")]
     (unlimited,) = round_of(pools, classes).expansion_options()
     assert len(unlimited.nodes) == 3
     limited = round_of(pools, classes, "--max-nodes-total=3")

@@ -10,7 +10,10 @@ from kschedctl.objects.go_sort import go_sort
 
 @pytest.mark.parametrize("new_claim_share", [0.05, 0.2, 0.5])
 def test_incremental_node_claim_order_equals_a_full_sort(new_claim_share):
-    random, order, expected, pods = Random(1), ClaimOrder(), [], {}
+    random = Random(1)
+    order = ClaimOrder()
+    expected = []
+    pods = {}
     for step in range(600):
         if not pods or random.random() < new_claim_share:
             pods[step] = 1

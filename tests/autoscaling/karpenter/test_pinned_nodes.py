@@ -99,7 +99,8 @@ def test_plan_shrink_lists_what_keeps_every_node(ask):
     cluster.append(replica("full", "c", cpu="4"))
     _, report = ask("plan --shrink -c c.json", c=cluster)
     fields = {result["node"]: [blocker["field"] for blocker in result["blockers"]] for result in report["scaleDown"]}
-    pinned, full = ["spec.affinity.podAntiAffinity"], ["spec.containers[].resources.requests"]
+    pinned = ["spec.affinity.podAntiAffinity"]
+    full = ["spec.containers[].resources.requests"]
     assert fields == {"a": pinned, "b": pinned, "c": full}
     # Once as a cause and once in the table, not once for each node.
     lines = cli.run("plan", "--shrink", "-c", "c.json", "-o", "markdown").stdout.splitlines()
@@ -122,7 +123,8 @@ def test_event_outlasts_a_change_only_as_a_doubt_and_if_unexplained(ask, command
     event = {"apiVersion": "v1", "kind": "Event", "metadata": {"name": "a.1", "namespace": "default"}}
     event |= {"involvedObject": {"kind": "Node", "name": "a"}, "reason": reason}
     policy = "WhenEmpty" if was_pinned else "WhenEmptyOrUnderutilized"
-    old, new = pool(ON_DEMAND), pool(ON_DEMAND)
+    old = pool(ON_DEMAND)
+    new = pool(ON_DEMAND)
     old["spec"]["disruption"] = {"consolidationPolicy": policy, "consolidateAfter": "0s"}
     result = ask(f"{command} -c c.json -f f.json", c=[*NODES, old, *web(), event], f=new)[1]["scaleDown"][0]
     assert (result["blockers"], bool(result["recorded"]), result["recordedBeforeChange"]) == ([], remains, remains)

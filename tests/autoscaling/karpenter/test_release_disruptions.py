@@ -14,7 +14,8 @@ from tests.support.karpenter import managed, pool, requirement
 from tests.support.whatif import replica
 
 RUNNING = [*managed("a", "a"), *managed("b", "b"), replica("web0", "a", cpu="1"), replica("web1", "b", cpu="1")]
-WHEN_EMPTY, FROZEN = {"consolidationPolicy": "WhenEmpty"}, {"budgets": [{"nodes": "0"}]}
+WHEN_EMPTY = {"consolidationPolicy": "WhenEmpty"}
+FROZEN = {"budgets": [{"nodes": "0"}]}
 OPEN = {"consolidationPolicy": "WhenEmptyOrUnderutilized", "budgets": [{"nodes": "1"}]}
 TAINTED = {"taints": [{"key": "team", "effect": "NoSchedule"}]}
 

@@ -101,7 +101,9 @@ def summary(measurements: Sequence[Measurement]) -> str:
     lines = []
     previous: dict[str, Measurement] = {}
     for measured in measurements:
-        run, ratio, exponent = measured.run, "", ""
+        run = measured.run
+        ratio = ""
+        exponent = ""
         if measured.completed and (other := previous.get(measured.row)):
             factor = run.processor / other.run.processor
             if measured.side != _CURRENT:

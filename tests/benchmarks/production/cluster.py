@@ -22,7 +22,8 @@ _INSTANCE_TYPES = (
 )
 """Name, allocatable millicores and allocatable MiB."""
 _DAEMON_SETS = ("aws-node", "kube-proxy", "ebs-csi-node", "fluent-bit", "node-exporter")
-_DAEMON_CPU, _DAEMON_MEMORY = 50, 100
+_DAEMON_CPU = 50
+_DAEMON_MEMORY = 100
 _CPU_SHARE = 0.65
 """The share of the remaining cpu that Deployments request, which just fits into two zones."""
 
@@ -73,10 +74,12 @@ class ProductionCluster:
         return self._item(templates.node, Traits(), values)
 
     def _deployments(self) -> Iterator[Item]:
-        rng, zones = self._rng, [self._nodes[i :: len(ZONES)] for i in range(len(ZONES))]
+        rng = self._rng
+        zones = [self._nodes[i :: len(ZONES)] for i in range(len(ZONES))]
         unassigned_cpu = _CPU_SHARE * sum(node.cpu for node in self._nodes)
         for index in count():
-            cpu, memory = 10 * rng.randint(5, 54), 32 * rng.randint(4, 47)
+            cpu = 10 * rng.randint(5, 54)
+            memory = 32 * rng.randint(4, 47)
             replicas = max(2, min(int(2 * rng.paretovariate(1.2)), self._node_count // 4))
             unassigned_cpu -= cpu * replicas
             if unassigned_cpu < 0:

@@ -17,8 +17,10 @@ import yaml
 Data = dict[str, Any]
 Style = Literal["yaml", "json", "compact"]
 
-ZONE, HOSTNAME = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
-ENV_COUNT, IMAGE_COUNT = 14, 40
+ZONE = "topology.kubernetes.io/zone"
+HOSTNAME = "kubernetes.io/hostname"
+ENV_COUNT = 14
+IMAGE_COUNT = 40
 _IMAGE = "registry.example.com/__app__:__tag__"
 _APP = {"app": "__app__"}
 _REVISION = _APP | {"pod-template-hash": "__hash__"}

@@ -12,7 +12,8 @@ from kschedctl.reports.explain.rejection_reasons import group_reasons, natural_k
 from kschedctl.scheduler.framework.rejection_cause import Cause
 
 CPU = 1000
-MI, GI = 2**20, 2**30
+MI = 2**20
+GI = 2**30
 
 
 CAUSES = {

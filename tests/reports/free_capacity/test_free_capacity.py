@@ -16,7 +16,8 @@ from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.writers.report_kinds import REPORT_KINDS
 from tests.support.builders import node, pod, session
 
-ZONE, RACK = "topology.kubernetes.io/zone", "topology.kubernetes.io/rack"
+ZONE = "topology.kubernetes.io/zone"
+RACK = "topology.kubernetes.io/rack"
 
 
 def node_capacity(name, has=4000, used=0, *, before=None, closed=None, **facts):

@@ -14,7 +14,8 @@ from kschedctl.reports.gate.errors import error_text
 from tests.support import manifests as m
 from tests.support.pull_requests import NODES, app, write
 
-MARK, NUMBER = "zq7Mark", 73519
+MARK = "zq7Mark"
+NUMBER = 73519
 TEXTS = [
     *(
         f"apiVersion: v1\nkind: Secret\nstringData:\n  password: {value}\n"

@@ -3,7 +3,8 @@ import pytest
 from kschedctl.reports.simulate.model import ClosedNode, NotCreatedGroup
 from kschedctl.reports.simulate.sentences import excluded_nodes_text, not_created_rows
 
-CORDONED, NOT_READY = "cordoned", "not ready"
+CORDONED = "cordoned"
+NOT_READY = "not ready"
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,10 @@ from kschedctl.scheduler.cache.node_rows import HypotheticalRows, Rows
 from tests.support.builders import node, pod, session
 
 GPU = "example.com/gpu"
-HTTP, DNS = ("0.0.0.0", "TCP", 80), ("127.0.0.1", "UDP", 53)
-NODES, PODS = 3, 9
+HTTP = ("0.0.0.0", "TCP", 80)
+DNS = ("127.0.0.1", "UDP", 53)
+NODES = 3
+PODS = 9
 
 
 def sample_cluster():

@@ -31,7 +31,8 @@ def test_cached_selector_matches_cover_label_sets_added_later(seed: int) -> None
     selectors = [
         Selector(tuple(random_requirement(rng, *operators) for _ in range(rng.randint(1, 2)))) for _ in range(8)
     ]
-    groups, entered = LabelGroups(), []
+    groups = LabelGroups()
+    entered = []
     for _ in range(4):
         for _ in range(5):
             entered.append((rng.choice(("x", "y", "z")), random_labels(rng)))

@@ -9,7 +9,8 @@ from kschedctl.objects.selectors import NodeTerm, Requirement, Selector
 from kschedctl.scheduler.cache.label_groups import LabelGroups
 from kschedctl.scheduler.cache.node_labels import NodeLabels
 
-KEYS, VALUES = ("a", "b", "c"), ("", "1", "2", "10", "x")
+KEYS = ("a", "b", "c")
+VALUES = ("", "1", "2", "10", "x")
 LABELS = st.dictionaries(st.sampled_from(KEYS), st.sampled_from(VALUES))
 SETS = st.builds(
     Requirement,
@@ -48,7 +49,8 @@ def test_vectorized_node_selector_equals_per_node_match(labels, pairs):
 
 @given(st.lists(LABELS, max_size=6), st.lists(LABELS, max_size=6), st.lists(SETS, max_size=3).map(tuple))
 def test_selector_matches_stay_correct_as_label_sets_are_added(first, later, requirements):
-    groups, selector = LabelGroups(), Selector(requirements)
+    groups = LabelGroups()
+    selector = Selector(requirements)
     seen = []
     for batch in (first, later):
         for own in batch:
@@ -76,7 +78,8 @@ def test_does_not_exist_matches_all_nodes_if_no_node_has_the_key():
 
 
 def test_namespace_predicate_is_called_once_per_namespace():
-    groups, asked = LabelGroups(), []
+    groups = LabelGroups()
+    asked = []
     for namespace in ("b", "a", "b"):
         groups.add(namespace, {})
     mask = groups.in_namespaces(lambda n: asked.append(n) or n == "b")

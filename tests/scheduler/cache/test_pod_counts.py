@@ -26,7 +26,8 @@ def of_apps(cluster: ClusterState, *apps: str) -> Callable[[], Ints]:
 
 
 def counted(cluster: ClusterState, *apps: str) -> list[int]:
-    records, listed = cluster.pods.records, cluster.usage.pods
+    records = cluster.pods.records
+    listed = cluster.usage.pods
     return [2 * sum(records[i].pod.labels["app"] in apps for i in there) for there in listed]
 
 

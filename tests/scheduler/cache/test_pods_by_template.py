@@ -36,7 +36,8 @@ def test_indexed_per_node_sums_match_a_full_scan_of_pods(seed, late, many, monke
     classes = PodClasses()
     table = PodTable(classes, [draw.choice(KINDS) for _ in range(20)])
     for _ in range(300):
-        what, last = draw.random(), len(table) - 1
+        what = draw.random()
+        last = len(table) - 1
         if what < 0.4:
             table.add(draw.choice(KINDS))
         elif what < 0.6 and last > 0:
@@ -44,7 +45,8 @@ def test_indexed_per_node_sums_match_a_full_scan_of_pods(seed, late, many, monke
             table.node[-count:] = -1
             table.drop_last(count)
         elif what < 0.8:
-            number, version = draw.randrange(last + 1), draw.choice(KINDS)
+            number = draw.randrange(last + 1)
+            version = draw.choice(KINDS)
             table.replace_record(PodRecord(number, version, classes.classify(version)))
         else:
             table.node[draw.randrange(last + 1)] = draw.randrange(-1, NODES)

@@ -39,7 +39,8 @@ def _cluster() -> ClusterState:
 
 def _state_of(cluster: ClusterState) -> dict[str, Any]:
     """Return the node and pod state that a decision reads, by name."""
-    names, records = cluster.nodes.names, cluster.pods.records
+    names = cluster.nodes.names
+    records = cluster.pods.records
     return {
         "order": list(names),
         "allocatable": cluster.nodes.allocatable.tolist(),
@@ -91,8 +92,10 @@ def test_node_can_be_added_to_an_empty_cluster():
 
 @pytest.mark.parametrize("seed", range(30))
 def test_undo_restores_state_after_random_node_and_pod_changes(seed: int):
-    cluster, choose = _cluster(), random.Random(seed)
-    before, mark = _state_of(cluster), cluster.mark()
+    cluster = _cluster()
+    choose = random.Random(seed)
+    before = _state_of(cluster)
+    mark = cluster.mark()
 
     for step in range(20):
         placed = np.flatnonzero(cluster.pods.node >= 0).tolist()

@@ -37,7 +37,8 @@ def sample_session():
 
 def columns(cluster):
     """Return all mutable state as comparable values."""
-    usage, pods = cluster.usage, cluster.pods
+    usage = cluster.usage
+    pods = cluster.pods
     return deepcopy(
         {
             "requested": usage.requested.tolist(),
@@ -75,7 +76,8 @@ def apply(cluster, steps):
 def test_undo_restores_usage_ports_and_nominations(before, after):
     cluster = sample_session().cluster
     apply(cluster, before)
-    mark, expected = cluster.mark(), columns(cluster)
+    mark = cluster.mark()
+    expected = columns(cluster)
     apply(cluster, after)
     cluster.undo_to(mark)
     assert columns(cluster) == expected
@@ -116,7 +118,8 @@ def test_replaying_the_change_log_gives_current_pod_counts(steps):
 def test_undo_restores_the_revision_and_new_revisions_are_unique():
     """Revision numbers are never reused, so a cache entry for one state cannot be mistaken for another's."""
     cluster = sample_session().cluster
-    seen, start = {cluster.journal.revision}, cluster.journal.revision
+    seen = {cluster.journal.revision}
+    start = cluster.journal.revision
     for row in (0, 1, 2):
         mark = cluster.mark()
         cluster.assume(6, row)
@@ -141,9 +144,11 @@ def copies(cluster, pods, rounds):
 )
 @pytest.mark.parametrize("rounds", [0, 1, 100])
 def test_assuming_pod_copies_in_bulk_equals_assuming_one_by_one(pods, rounds):
-    at_once, one_by_one = sample_session().cluster, sample_session().cluster
+    at_once = sample_session().cluster
+    one_by_one = sample_session().cluster
     before = columns(at_once)
-    mark, seen = at_once.mark(), at_once.changes.cursor()
+    mark = at_once.mark()
+    seen = at_once.changes.cursor()
     at_once.assume_copies(pods, copies(at_once, pods, rounds))
     for copy in copies(one_by_one, pods, rounds):
         one_by_one.assume(one_by_one.add_pod(copy).id, int(one_by_one.pods.node[pods[0]]))
@@ -163,8 +168,10 @@ def test_undo_removes_added_pods_from_per_pod_caches(seed):
     choose = random.Random(seed)
     asked = sample_session()
     cluster = asked.cluster
-    times, members = StartTimes(cluster), GroupMembers.for_cluster(cluster)
-    before, marks = columns(cluster), [cluster.mark()]
+    times = StartTimes(cluster)
+    members = GroupMembers.for_cluster(cluster)
+    before = columns(cluster)
+    marks = [cluster.mark()]
     for step in range(40):
         match choose.choice(["enter", "enter", "mark", "undo", "restate", "place", "copies"]):
             case "enter":

@@ -54,7 +54,8 @@ def test_nodes_in_one_usage_class_have_equal_capacity_and_usage(
 ) -> None:
     monkeypatch.setattr(usage_classes, "_MIN_CLASS_LIMIT", least)
     monkeypatch.setattr(usage_classes, "_MAX_PRECOMPUTED_DEMANDS", foreseen)
-    rng, loaded_session = random.Random(seed), loaded(8)
+    rng = random.Random(seed)
+    loaded_session = loaded(8)
     cluster = loaded_session.cluster
     for at in range(150):
         mark = cluster.mark() if rng.random() < 0.1 else None

@@ -192,7 +192,8 @@ def test_templates_with_equal_requests_share_cached_best_nodes(monkeypatch: pyte
     used = set()
     for i in range(240):
         data = pod(f"p{i}", cpu=f"{100 + 10 * (i % 12)}m", terminationGracePeriodSeconds=i % 24)
-        first, second = decide(cached, data), decide(uncached, data)
+        first = decide(cached, data)
+        second = decide(uncached, data)
         assert first.selected == second.selected
         used.add(first.evaluation.best_nodes)
         assert place_pod(first) is place_pod(second) is None
@@ -206,7 +207,8 @@ def test_daemon_set_pods_share_cached_results_across_their_nodes(seed):
     both = session_pair(rng, ALL_NODES)
     names = [*both[0].cluster.nodes.names, "missing"]
     owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "agent", "uid": "u", "controller": True}
-    revisions, cached_count = [kind(rng, "agent") for _ in range(3)], 0
+    revisions = [kind(rng, "agent") for _ in range(3)]
+    cached_count = 0
     for i in range(40):
         one = rng.choice(revisions)
         pin = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": named(rng.choice(names))}}

@@ -51,7 +51,8 @@ def decision_summary(decision):
 
 @pytest.mark.parametrize(("other", "asked_anew"), OTHERS.values(), ids=OTHERS)
 def test_cached_failure_is_reused_only_if_filter_inputs_are_equal(other, asked_anew, monkeypatch):
-    asked, evaluated = session(FULL, score_single=False), []
+    asked = session(FULL, score_single=False)
+    evaluated = []
 
     def noted(*args, of=schedule_one.evaluate_filters, **more):
         evaluated.append(args[1].name)

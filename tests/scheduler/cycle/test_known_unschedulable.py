@@ -14,15 +14,18 @@ SPREAD = {
 
 
 def test_cached_answer_equals_the_filters():
-    rng, answers = random.Random(1), []
+    rng = random.Random(1)
+    answers = []
     loaded = session(node("a", "a", cordoned=True), node("b", "b"), node("c", "c"), score_single=False)
-    cluster, scheduler = loaded.cluster, loaded.scheduler
+    cluster = loaded.cluster
+    scheduler = loaded.scheduler
     waiting = enter(loaded, pod("waiting", labels={"app": "web"}, cpu="1", topologySpreadConstraints=[SPREAD]))
     scheduler.decide(waiting, cluster)
     marks = []
     for step in range(300):
         rows = cluster.present.order.tolist()
-        row, action = rng.choice(rows), rng.choice(["add"] * 4 + ["cordon", "lose", "undo", "undo", "undo"])
+        row = rng.choice(rows)
+        action = rng.choice(["add"] * 4 + ["cordon", "lose", "undo", "undo", "undo"])
         if action == "undo" or len(marks) > 8:
             while marks and rng.random() < 0.7:
                 cluster.undo_to(marks.pop())

@@ -43,7 +43,8 @@ def candidate(rng: random.Random, name: str) -> Data:
 
 def decision_summary(decision: Decision) -> Summary:
     """Return the full content of a decision, with node names instead of rows."""
-    names, records = decision.cluster.nodes.names, decision.cluster.pods.records
+    names = decision.cluster.nodes.names
+    records = decision.cluster.pods.records
     preemption = decision.preemption
     return {
         "outcome": decision.outcome,
@@ -107,7 +108,8 @@ def play(seed: int, options: SchedulingOptions, config: Data | None = None, node
     configuration = load_configuration(config, V1_36, feature_gates(V1_36, {}), IN_TREE)
     masked, rebuilt = (Session([made(item) for item in objects], configuration, options) for _ in range(2))
     kinds = [candidate(rng, "") for _ in range(5)]
-    before, number = columns(masked), 0
+    before = columns(masked)
+    number = 0
     for trial in range(4):
         lost = rng.sample([f"n{i}" for i in range(nodes)], rng.choice((1, 1, 2, 3)))
         marks = [session.cluster.mark() for session in (masked, rebuilt)]

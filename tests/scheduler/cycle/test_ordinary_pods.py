@@ -112,7 +112,8 @@ def play(seed):
     rng = random.Random(seed)
     kinds = [random_pod(rng) for _ in range(6)]
     options = SchedulingOptions(tie_break=rng.choice(list(TieBreak)))
-    twins, marks = Twins(list(random_objects(rng, kinds)), options, rng.choice(PROFILES), scratch=False), []
+    twins = Twins(list(random_objects(rng, kinds)), options, rng.choice(PROFILES), scratch=False)
+    marks = []
     for step in range(50):
         number = rng.randrange(10)
         steps = {"schedule": 70, "remove": 10, "mark": 5, "undo": 5, "nodes": 1, "lose": 2, "cordon": 2, "object": 5}
@@ -141,7 +142,8 @@ def play(seed):
 
 @pytest.mark.parametrize("first_seed", [0, 1000])
 def test_shortcut_and_plugins_decide_alike(first_seed, sample_size, monkeypatch):
-    select, calls = OrdinaryPods.select, []
+    select = OrdinaryPods.select
+    calls = []
     monkeypatch.setattr(OrdinaryPods, "select", lambda *arguments: calls.append(None) or select(*arguments))
     outcomes = sum(map(play, range(first_seed, first_seed + sample_size(150))), Counter())
     assert len(calls) > 0.3 * (outcomes["Scheduled"] + outcomes["Unschedulable"])

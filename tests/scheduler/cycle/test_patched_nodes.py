@@ -224,8 +224,10 @@ class Twin:
 
 def choice(decision: Decision) -> dict[str, Any]:
     """Return the outcome of a decision, with node names instead of rows."""
-    cluster, preemption = decision.cluster, decision.preemption
-    names, records = cluster.nodes.names, cluster.pods.records
+    cluster = decision.cluster
+    preemption = decision.preemption
+    names = cluster.nodes.names
+    records = cluster.pods.records
     return {
         "outcome": decision.outcome,
         "selected": decision.selected_node,
@@ -258,7 +260,8 @@ def node_details(decision: Decision) -> dict[str, Any]:
 
 def columns(loaded: Session) -> dict[str, Any]:
     """Return all stored node and pod state as comparable values."""
-    cluster, nodes = loaded.cluster, loaded.cluster.nodes
+    cluster = loaded.cluster
+    nodes = loaded.cluster.nodes
     return {
         "objects": nodes.objects,
         "cordoned": nodes.unschedulable.tolist(),
@@ -337,7 +340,8 @@ def test_every_kind_of_node_patch_invalidates_cached_decisions(how: str, patch: 
 def test_node_patch_shares_unchanged_columns() -> None:
     """Columns that a patch does not change remain the same objects, so their caches stay valid."""
     loaded = session([node("n1", "a"), node("n2", "b")])
-    table, log = loaded.cluster.nodes, loaded.cluster.changes
+    table = loaded.cluster.nodes
+    log = loaded.cluster.changes
     zone = table.column(ZONE)
 
     loaded.cluster.patch_nodes([PATCHES["cordon"](table.objects[0])])

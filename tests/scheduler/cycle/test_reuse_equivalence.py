@@ -53,7 +53,8 @@ def play(
         # Pods that differ only in labels share cached node results, although selectors distinguish them.
         labels = rng.choice([kind, *kinds])["metadata"].get("labels", {})
         data = kind | {"metadata": kind["metadata"] | {"name": f"p{step}", "labels": labels}}
-        a, b = rng.randrange(nodes), rng.randrange(nodes)
+        a = rng.randrange(nodes)
+        b = rng.randrange(nodes)
         match rng.choices(
             ("schedule", "remove", "mark", "undo", "nominate", "nodes", "lose"), (60, 12, 6, 6, 4, 3, 4)
         )[0]:

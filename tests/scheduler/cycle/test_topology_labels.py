@@ -113,7 +113,8 @@ def test_copied_labels_do_not_leak_into_a_derived_session() -> None:
 
 def test_same_pod_gets_the_current_labels_of_each_node() -> None:
     asked = cluster()
-    state, record = asked.cluster, enter(asked, pod("p"))
+    state = asked.cluster
+    record = enter(asked, pod("p"))
     for name, zone in [("n1", "a"), ("n1", "a"), ("n2", "b"), ("n2", "c")]:
         state.patch_nodes([made(node(name, zone))])
         with state.fork():

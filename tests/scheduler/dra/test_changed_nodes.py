@@ -21,7 +21,8 @@ def test_device_counts_per_node_are_updated_when_a_node_changes(later, total):
         dra.resource_slice("b", dra.devices("d1", "d2"), on=None, pool="p2", nodeSelector=LABELLED),
     ]
     allocator = dra.ledger(*slices).allocator
-    first, every = dra.device_class(), [dra.node("n1"), dra.node("n2")]
+    first = dra.device_class()
+    every = [dra.node("n1"), dra.node("n2")]
     assert allocator.class_counts(first, every).total.tolist() == [1, 0]
     assert allocator.class_counts(first, [every[0], later]).total.tolist() == [1, total]
     assert allocator.class_counts(first, every).total.tolist() == [1, 0]

@@ -181,7 +181,8 @@ def test_slices_are_searched_in_name_order_not_input_order() -> None:
 def test_pod_to_claim_index_follows_reserve_release_delete_and_undo() -> None:
     """This covers claims that the pod uses and claims generated for it."""
     owner = {"kind": "Pod", "name": "p", "uid": "p", "controller": True}
-    made, used = claim("made", exactly(), meta={"ownerReferences": [owner]}), allocated("used", ("p1", "a"))
+    made = claim("made", exactly(), meta={"ownerReferences": [owner]})
+    used = allocated("used", ("p1", "a"))
     book = ledger(made, used, allocated("other", ("p1", "b"), reserved_for=("q",)))
 
     def names() -> list[str]:

@@ -31,7 +31,8 @@ from tests.support.dra import (
     resource_slice,
 )
 
-IN_1_35, IN_1_37 = features_of(V1_35), features_of(V1_37)
+IN_1_35 = features_of(V1_35)
+IN_1_37 = features_of(V1_37)
 PARTS = {"DRAPartitionableDevices": True, "DRADeviceTaints": True}
 TAINTED = [{"key": "k", "effect": "NoSchedule"}]
 LIMIT = "number of requested devices 33 exceeds the claim limit of 32"

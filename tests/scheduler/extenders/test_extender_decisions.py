@@ -180,7 +180,8 @@ def test_unknown_node_returned_by_an_extender_can_be_selected():
 
 
 def test_unknown_node_from_one_extender_is_passed_to_the_next():
-    one, two = extender("http://one", nodeCacheCapable=False), extender("http://two", nodeCacheCapable=False)
+    one = extender("http://one", nodeCacheCapable=False)
+    two = extender("http://two", nodeCacheCapable=False)
     answers = Answers(
         {
             "http://one filter": node_objects_response("n9", "n1")["filter"],
@@ -304,7 +305,8 @@ def test_empty_or_invalid_preempt_response_aborts_preemption(reply, ending):
 
 def test_victim_listed_twice_is_evicted_once():
     reply = {"NodeNameToMetaVictims": {"n1": victims("default/v1", "default/v1")}}
-    config, transport = with_extenders(extender()), Answers({"preempt": reply})
+    config = with_extenders(extender())
+    transport = Answers({"preempt": reply})
     loaded = session(FULL, config=config, transport=transport)
     decision = decide(loaded, PREEMPTOR)
     assert decision.preemption.candidates[0].victims == (0, 0)

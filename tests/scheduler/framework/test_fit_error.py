@@ -5,7 +5,8 @@ import pytest
 from kschedctl.scheduler.framework.fit_error import fit_error_message
 from tests.support.builders import decide, node, pod, profile, session
 
-CPU, TAINT = "Insufficient cpu", "node(s) had untolerated taint(s)"
+CPU = "Insufficient cpu"
+TAINT = "node(s) had untolerated taint(s)"
 
 
 @pytest.mark.parametrize(

@@ -59,7 +59,8 @@ class InColumns(Plugin):
         return PreScoreResult(cluster.resources.column("cpu"))
 
     def score(self, state, rows):
-        whole, used = rows.allocatable[:, state], rows.requested[:, state]
+        whole = rows.allocatable[:, state]
+        used = rows.requested[:, state]
         return np.maximum(0, 100 * (whole - used) // np.maximum(whole, 1))
 
 

@@ -46,9 +46,12 @@ def rejection(code, text):
     return PreFilterResult(status=Status(code, (text,)))
 
 
-SKIP, PASS = PreFilterResult(skip=True), PreFilterResult("state")
-SOFT, SOFTER = rejection(Code.UNSCHEDULABLE, "soft"), rejection(Code.UNSCHEDULABLE, "softer")
-FINAL, BROKEN = rejection(Code.UNRESOLVABLE, "final"), rejection(Code.ERROR, "broken")
+SKIP = PreFilterResult(skip=True)
+PASS = PreFilterResult("state")
+SOFT = rejection(Code.UNSCHEDULABLE, "soft")
+SOFTER = rejection(Code.UNSCHEDULABLE, "softer")
+FINAL = rejection(Code.UNRESOLVABLE, "final")
+BROKEN = rejection(Code.ERROR, "broken")
 
 
 def only(*nodes):

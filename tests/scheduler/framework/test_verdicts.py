@@ -5,7 +5,8 @@ import numpy as np
 from kschedctl.scheduler.framework.status import Code, Status
 from kschedctl.scheduler.framework.verdicts import PASS, Verdicts, first_failures
 
-U, UU = int(Code.UNSCHEDULABLE), int(Code.UNRESOLVABLE)
+U = int(Code.UNSCHEDULABLE)
+UU = int(Code.UNRESOLVABLE)
 
 
 def mask(*rows):

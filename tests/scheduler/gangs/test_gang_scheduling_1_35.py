@@ -35,7 +35,8 @@ GANG = "gang: {minCount: 2}"
 @pytest.fixture
 def ask(run, tmp_path):
     def answers(*names, cpu, verb="explain", policy=GANG, running=()):
-        cluster, gang = tmp_path / "cluster.yaml", tmp_path / "gang.yaml"
+        cluster = tmp_path / "cluster.yaml"
+        gang = tmp_path / "gang.yaml"
         bound = [POD.format(name=name, more="nodeName: a") for name in running]
         cluster.write_text(NODE.format(cpu=cpu) + "".join(bound), encoding="utf-8")
         pods = "".join(POD.format(name=name, more="priority: 0") for name in names)

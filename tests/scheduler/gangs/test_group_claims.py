@@ -9,7 +9,8 @@ from tests.support.builders import Data, node, pod
 from tests.support.gangs import group, members
 from tests.support.gangs import play as play_in
 
-V1_36, V1_37 = get_version("1.36"), get_version("1.37")
+V1_36 = get_version("1.36")
+V1_37 = get_version("1.37")
 SHARED = {"name": "shared", "resourceClaimName": "shared"}
 ON = {"DRAWorkloadResourceClaims": True}
 

@@ -26,7 +26,8 @@ def offers(found: AllocatableGroups) -> list[object]:
     ],
 )
 def test_allocatable_index_follows_node_changes(later):
-    index, first = AllocatableGroupCache(), [dra.node("n1"), dra.node("n2", allocatable={GPU: "2"})]
+    index = AllocatableGroupCache()
+    first = [dra.node("n1"), dra.node("n2", allocatable={GPU: "2"})]
     before = index.groups_for(first, (GPU,))
     assert offers(before) == [{}, {GPU: 2}]
 

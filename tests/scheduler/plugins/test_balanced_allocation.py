@@ -46,7 +46,8 @@ def test_single_resource_always_gets_the_neutral_score():
 
 
 def test_three_resources_are_scored_by_standard_deviation():
-    used, asked = {"cpu": "1", "memory": "2Gi"}, {"cpu": "500m", "memory": "1Gi", "more": {GPU: "1"}}
+    used = {"cpu": "1", "memory": "2Gi"}
+    asked = {"cpu": "500m", "memory": "1Gi", "more": {GPU: "1"}}
     assert score(used, asked, memory="16Gi", config=resources("cpu", "memory", GPU)) == {"n1": 76}
 
 
@@ -62,12 +63,14 @@ def test_pod_without_requests_scores_zero_if_pre_score_is_disabled(version):
 
 
 def test_unrequested_extended_resource_does_not_affect_the_score():
-    used, asked = {"cpu": "1", "memory": "2Gi"}, {"cpu": "1", "memory": "1Gi"}
+    used = {"cpu": "1", "memory": "2Gi"}
+    asked = {"cpu": "1", "memory": "1Gi"}
     assert score(used, asked, config=resources("cpu", "memory", GPU)) == {"n1": 71}
 
 
 def test_score_in_1_34_is_the_balance_after_placement():
-    used, asked = {"cpu": "1", "memory": "2Gi"}, {"cpu": "1", "memory": "1Gi"}
+    used = {"cpu": "1", "memory": "2Gi"}
+    asked = {"cpu": "1", "memory": "1Gi"}
     assert score(used, asked, version=V1_34) == {"n1": 93}
 
 

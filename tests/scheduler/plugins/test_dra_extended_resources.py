@@ -14,7 +14,8 @@ from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
 from tests.support.builders import column, decide, node, pod, profile, session
 from tests.support.dra import allocated, device, device_class, resource_slice
 
-FIT, BALANCED = "NodeResourcesFit", "NodeResourcesBalancedAllocation"
+FIT = "NodeResourcesFit"
+BALANCED = "NodeResourcesBalancedAllocation"
 GPU = "example.com/gpu"
 SHAPE = {"shape": [{"utilization": 0, "score": 0}, {"utilization": 100, "score": 10}]}
 

@@ -277,7 +277,8 @@ def test_details_give_each_node_its_own_device_problem() -> None:
         claim("c", exactly("r", 2)),
     )
     decision = decide(loaded, pod("p", "c"))
-    rows, names = Rows(loaded.cluster), loaded.cluster.nodes.names
+    rows = Rows(loaded.cluster)
+    names = loaded.cluster.nodes.names
     texts = {
         name: [d.text for d in plugin(decision).details(state(decision), rows, row)] for row, name in enumerate(names)
     }
@@ -405,7 +406,8 @@ def test_nodes_are_grouped_by_devices_allocatable_and_reachability() -> None:
 def test_claim_unreachable_only_during_preemption_is_not_deallocated() -> None:
     """Without the low-priority pod, n1 has capacity but cannot reach the claim. PostFilter has run by then."""
     nodes = [node(name, allocatable={**ALLOCATABLE, "cpu": cpu}) for name, cpu in (("n1", "1"), ("n2", "0"))]
-    low, high = pod("low", cpu="1"), pod("high", "c", cpu="1")
+    low = pod("low", cpu="1")
+    high = pod("high", "c", cpu="1")
     low = replace(low, spec=replace(low.spec, node_name="n1", priority=0))
     high = replace(high, spec=replace(high.spec, priority=100))
     loaded = session(*nodes, allocated("c", ("n2", "x"), on="n2"), low, nodes=())

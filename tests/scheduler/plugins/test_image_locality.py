@@ -34,7 +34,8 @@ def test_score_scales_with_image_size_and_share_of_nodes(size, holders, of, scor
 
 
 def test_sizes_of_multiple_images_add_up():
-    both, first = (("a:1", 600), ("b:1", 40)), (("a:1", 600),)
+    both = (("a:1", 600), ("b:1", 40))
+    first = (("a:1", 600),)
     nodes = [holding("n0", *both), holding("n1", *first), node("n2")]
     assert scores(nodes, "a:1", "b:1")["n0"] == 19
 

@@ -36,7 +36,8 @@ def nodes():
     return [node(f"n{i}", zone) for i, zone in enumerate(["A", "A", "B", "B", ""], 1)]
 
 
-W1, W2 = app("w1", "web", "n1"), app("w2", "web", "n3")
+W1 = app("w1", "web", "n1")
+W2 = app("w2", "web", "n3")
 A1 = app("a1", "api", "n1")
 K1 = pod("k1", "n2", affinity=apart(term(HOST, "api")))
 WEB_ZONE = near(term(ZONE, "web"))

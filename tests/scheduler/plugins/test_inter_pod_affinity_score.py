@@ -8,10 +8,8 @@ from kschedctl.scheduler.framework.versions import parse_version
 from tests.support.builders import HOST, ZONE, column, decide, node, pod, profile, session
 
 NAME = "InterPodAffinity"
-REQUIRED, PREFERRED = (
-    "requiredDuringSchedulingIgnoredDuringExecution",
-    "preferredDuringSchedulingIgnoredDuringExecution",
-)
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 BY_NAME = "kubernetes.io/metadata.name"
 
 
@@ -61,7 +59,8 @@ def scores(affinity, *, cordoned=(), args=None, others=()):
     )
     candidate = app("p", "web", affinity=affinity) if affinity else app("p", "web")
     decision = decide(loaded, candidate)
-    raw, normalized = column(decision, NAME, "raw"), column(decision, NAME)
+    raw = column(decision, NAME, "raw")
+    normalized = column(decision, NAME)
     return None if raw is None else (list(raw.values()), list(normalized.values()))
 
 

@@ -60,7 +60,8 @@ def test_terms_are_ored_and_expressions_anded():
     loaded = session(
         node("a", labels={"x": "1", "y": "1"}), node("b", labels={"x": "1"}), node("c", labels={"z": "1"})
     )
-    both, alone = term(expression("x", "Exists"), expression("y", "Exists")), term(expression("z", "Exists"))
+    both = term(expression("x", "Exists"), expression("y", "Exists"))
+    alone = term(expression("z", "Exists"))
     assert feasible(decide(loaded, pod("p", affinity=required(both, alone)))) == ["a", "c"]
 
 

@@ -9,7 +9,8 @@ from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
 from tests.support.builders import UU, decide, feasible, node, pod, rejections, session
 
-RESTART, USERNS = "RestartAllContainersOnContainerExits", "UserNamespacesHostNetworkSupport"
+RESTART = "RestartAllContainersOnContainerExits"
+USERNS = "UserNamespacesHostNetworkSupport"
 BIND = "VolumeBindMountOptions"
 MISSING = f"{UU} NodeDeclaredFeatures: node(s) didn't match Pod's required features"
 RULE = {"action": "RestartAllContainers", "exitCodes": {"operator": "In", "values": [42]}}

@@ -42,7 +42,8 @@ def test_pod_fits_only_if_cpu_and_memory_requests_are_free(used, asked, verdict)
 
 def without(version, gate):
     """Return overrides that disable a feature gate and all gates that depend on it."""
-    off, names = {gate: False}, version.gates
+    off = {gate: False}
+    names = version.gates
     while more := {n for n, g in names.items() if g.default and off.keys() & g.needs} - off.keys():
         off |= dict.fromkeys(more, False)
     return off
@@ -238,10 +239,8 @@ def device_class(name, created):
 def test_resource_backed_by_a_device_class_is_left_to_dra(resource, left_to_devices):
     classes = [device_class("a-young", "2026-01-01T00:00:00Z"), device_class("b-old", "2025-01-01T00:00:00Z")]
     result = rejections(decide(session(node("n1"), classes), pod("p", more={resource: "1"})))
-    fit, devices = (
-        short(f"Insufficient {resource}", code=UU),
-        f"{UU} DynamicResources: cannot allocate all claims",
-    )
+    fit = short(f"Insufficient {resource}", code=UU)
+    devices = f"{UU} DynamicResources: cannot allocate all claims"
     assert result == {"n1": devices if left_to_devices else fit}
 
 

@@ -22,7 +22,9 @@ from tests.support.builders import (
 WEB = {"matchLabels": {"app": "web"}}
 SKEW = f"{U} PodTopologySpread: node(s) didn't match pod topology spread constraints"
 LABEL = f"{UU} PodTopologySpread: node(s) didn't match pod topology spread constraints (missing required label)"
-OK, SHORT, MISSING = "", "U", "UU"
+OK = ""
+SHORT = "U"
+MISSING = "UU"
 
 
 def hard(key=ZONE, skew=1, selector=WEB, **more):
@@ -138,7 +140,8 @@ def test_node_reports_skew_or_missing_label_of_first_failed_constraint():
 
 
 def test_pods_on_nodes_lacking_a_topology_key_do_not_count():
-    nodes, pods = [node("n1"), node("n2", "A")], [web("w1", "n1"), web("w2", "n1")]
+    nodes = [node("n1"), node("n2", "A")]
+    pods = [web("w1", "n1"), web("w2", "n1")]
     decision = decide(session(nodes, pods), web("p", topologySpreadConstraints=[hard(HOST), hard()]))
     assert rejections(decision) == {"n1": LABEL}
 

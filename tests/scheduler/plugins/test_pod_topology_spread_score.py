@@ -5,7 +5,8 @@ import pytest
 from tests.support.builders import HOST, ZONE, column, decide, node, pod, profile, session
 
 NAME = "PodTopologySpread"
-WEB, FE = {"app": "web"}, {"tier": "fe"}
+WEB = {"app": "web"}
+FE = {"tier": "fe"}
 
 
 def soft(key=ZONE, skew=1, labels=WEB, **more):
@@ -33,7 +34,8 @@ SERVICE = {
 
 
 def scores(decision):
-    raw, normalized = column(decision, NAME, "raw"), column(decision, NAME)
+    raw = column(decision, NAME, "raw")
+    normalized = column(decision, NAME)
     return [raw[n] for n in sorted(raw)], [normalized[n] for n in sorted(normalized)]
 
 

@@ -55,14 +55,13 @@ def on(name, **more):
     return pod(name, on="n", **more)
 
 
-FIT, TAINT, CORDON, AFFINITY, PORTS = (
-    "NodeResourcesFit",
-    "TaintToleration",
-    "NodeUnschedulable",
-    "NodeAffinity",
-    "NodePorts",
-)
-SPREAD, INTER_POD = "PodTopologySpread", "InterPodAffinity"
+FIT = "NodeResourcesFit"
+TAINT = "TaintToleration"
+CORDON = "NodeUnschedulable"
+AFFINITY = "NodeAffinity"
+PORTS = "NodePorts"
+SPREAD = "PodTopologySpread"
+INTER_POD = "InterPodAffinity"
 PORT = [{"name": "c", "image": "i", "ports": [{"containerPort": 80, "hostPort": 80}]}]
 OTHER_PORT = [{"name": "c", "image": "i", "ports": [{"containerPort": 80, "hostPort": 81}]}]
 TOLERANT = [{"key": "k", "operator": "Exists"}]
@@ -571,7 +570,9 @@ def named(kind, api, name, **more):
 CLAIM = named("PersistentVolumeClaim", "v1", "data")
 VOLUME = named("PersistentVolume", "v1", "pv")
 WITH_CLAIM = pod("w", volumes=[{"name": "d", "persistentVolumeClaim": {"claimName": "data"}}])
-PVC, PV, STORAGE = Resource.PERSISTENT_VOLUME_CLAIM, Resource.PERSISTENT_VOLUME, Resource.STORAGE_CLASS
+PVC = Resource.PERSISTENT_VOLUME_CLAIM
+PV = Resource.PERSISTENT_VOLUME
+STORAGE = Resource.STORAGE_CLASS
 
 
 def storage_class(mode):

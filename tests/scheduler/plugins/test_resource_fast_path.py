@@ -18,7 +18,8 @@ GPU = "example.com/gpu"
 
 def random_node(rng, name):
     memory = rng.choice(["1000", "8Gi", f"{rng.randrange(1, 2**26)}Ki", str(2**46 - 1)])
-    cpu, gpus = rng.choice(["1", "3920m", "10", "96"]), rng.choice([{}, {GPU: "2"}])
+    cpu = rng.choice(["1", "3920m", "10", "96"])
+    gpus = rng.choice([{}, {GPU: "2"}])
     return node(name, cpu=cpu, memory=memory, pods=rng.choice(["2", "110"]), more=gpus)
 
 
@@ -29,7 +30,8 @@ def random_pod(rng, name):
 
 
 def plugins_for(loaded, data, weights=(1, 1)):
-    record, cluster = enter(loaded, data), loaded.cluster
+    record = enter(loaded, data)
+    cluster = loaded.cluster
     framework = loaded.scheduler.frameworks["default-scheduler"]
     plugins = [framework.plugin(name) for name in ("NodeResourcesFit", "NodeResourcesBalancedAllocation")]
     states = [plugin.pre_score(record, cluster, cluster.nodes.rows).state for plugin in plugins]
@@ -59,11 +61,9 @@ def test_fast_path_matches_the_plugins_as_the_cluster_changes(version, kind):
         if step % 7 == 0:
             cluster.patch_nodes([made(random_node(rng, rng.choice(cluster.nodes.names)))])
         filters, scorers = plugins_for(loaded, random_pod(rng, f"q{step % 9}"), rng.choice([(1, 1), (2, 5)]))
-        formula, table, rows = (
-            ResourceFormula.for_plugins(filters, scorers),
-            ResourceTable.for_cluster(cluster),
-            Rows(cluster),
-        )
+        formula = ResourceFormula.for_plugins(filters, scorers)
+        table = ResourceTable.for_cluster(cluster)
+        rows = Rows(cluster)
         fits = (np.ones(NODES, bool) & passing_rows(filters[0][0].filter(filters[0][1], rows))).tolist()
         totals = sum(weight * plugin.score(state, rows) for plugin, weight, state in scorers).tolist()
         assert [column.tolist() for column in formula.evaluate(table.columns, ARRAY_OPS)] == [fits, totals]

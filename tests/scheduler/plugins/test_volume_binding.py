@@ -37,7 +37,8 @@ from tests.support.storage import (
 )
 
 NODES = (node("n1", "a"), node("n2", "b"))
-FAST, LOCAL = storage_class("fast"), local_class()
+FAST = storage_class("fast")
+LOCAL = local_class()
 SCRATCH = {"name": "scratch", "ephemeral": {}}
 OWNED = {"ownerReferences": [{"controller": True, "uid": "u"}]}
 

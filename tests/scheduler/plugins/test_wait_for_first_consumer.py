@@ -28,7 +28,8 @@ from tests.support.storage import (
 )
 
 NODES = (node("n1", "a"), node("n2", "b"))
-FAST, LOCAL = storage_class("fast"), local_class()
+FAST = storage_class("fast")
+LOCAL = local_class()
 PUBLISHING = csi_driver(storageCapacity=True)
 OWNED = {"ownerReferences": [{"controller": True, "uid": "u"}]}
 SCRATCH = {"name": "scratch", "ephemeral": {}}

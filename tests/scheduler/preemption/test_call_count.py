@@ -51,7 +51,8 @@ def calls_for(nodes):
 
 @pytest.mark.parametrize("more", [2, 5])
 def test_python_call_count_does_not_grow_with_node_count(more):
-    few, many = calls_for(60), calls_for(60 * more)
+    few = calls_for(60)
+    many = calls_for(60 * more)
     assert few[1:] == (20, 40)
     assert many[1:] == (20 * more, 40 * more)
     assert many[0] == few[0]

@@ -97,7 +97,8 @@ class History:
         return [pod for pod, row in enumerate(self.cluster.pods.node.tolist()) if row >= 0]
 
     def change(self, step):
-        rng, cluster = self.rng, self.cluster
+        rng = self.rng
+        cluster = self.cluster
         row = rng.randrange(NODES)
         match rng.choice(("place", "remove", "nominate", "drop", "start", "node", "budget", "mark", "undo")):
             case "place":

@@ -11,7 +11,8 @@ EARLY, LATE, LATER = (f"2024-01-0{day}T00:00:00Z" for day in (1, 2, 3))
 
 def victims(decision):
     """Map each candidate node to its victims in order."""
-    names, records = decision.cluster.nodes.names, decision.cluster.pods.records
+    names = decision.cluster.nodes.names
+    records = decision.cluster.pods.records
     return {names[row]: [records[v].name for v in c.victims] for row, c in decision.preemption.candidates.items()}
 
 
@@ -263,10 +264,8 @@ def test_node_is_chosen_by_victim_priority_then_sum_then_start_time(worlds, winn
 
 
 def test_fewer_pdb_violations_outrank_lower_victim_priority():
-    low, high = (
-        pod("low", "n1", cpu="4", priority=1, labels={"app": "db"}),
-        pod("high", "n2", cpu="4", priority=9),
-    )
+    low = pod("low", "n1", cpu="4", priority=1, labels={"app": "db"})
+    high = pod("high", "n2", cpu="4", priority=9)
     loaded = session(node("n1"), node("n2"), low, high, budget("b", 0, selector=DB))
     decision = decide(loaded, pod("p", cpu="4", priority=10))
     assert chosen(decision) == ["n2"]

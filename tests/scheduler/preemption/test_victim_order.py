@@ -26,7 +26,8 @@ def as_go_sorts(pods, *, clock):
     """
 
     def less(x, y):
-        (p, s), (q, t) = pods[x], pods[y]
+        p, s = pods[x]
+        q, t = pods[y]
         if p != q:
             return p > q
         if parse_start_time(s) == parse_start_time(t) == NO_START_TIME:

@@ -118,7 +118,8 @@ def test_binding_copies_node_topology_labels_to_the_pod():
 
 
 def test_callbacks_receive_events_and_decisions():
-    heard, decided = [], []
+    heard = []
+    decided = []
     ScriptedRun(node("a"), on_event=heard.append, on_decision=decided.append).create(0, pod("x")).play()
     assert [event.event_type for event in heard] == [EventType.QUEUED, EventType.SCHEDULED]
     assert [decision.selected_node for decision in decided] == ["a"]

@@ -7,7 +7,8 @@ from tests.support.builders import node, pod
 from tests.support.gangs import GATES, composite, group, members
 from tests.support.timed_runs import ScriptedRun
 
-V1_36, V1_37 = get_version("1.36"), get_version("1.37")
+V1_36 = get_version("1.36")
+V1_37 = get_version("1.37")
 BOTH = pytest.mark.parametrize("version", [V1_36, V1_37], ids=str)
 
 
@@ -145,7 +146,8 @@ def test_gang_pods_wait_for_each_other_in_permit_in_1_35():
 def test_gang_pod_holds_its_node_for_five_minutes_in_permit_in_1_35():
     nodes = node("a", cpu="2")
     result = old_story(nodes, workload(2), *workers(2, cpu="2")).create(30, pod("other", cpu="2")).play()
-    first, second = result.of("g-0"), result.of("g-1")
+    first = result.of("g-0")
+    second = result.of("g-1")
     assert "0 WaitingOnPermit a for GangScheduling" in first
     assert any(line.startswith("0 FailedScheduling") for line in second)
     assert result.nodes == {"g-0": "", "g-1": "", "other": "a"}

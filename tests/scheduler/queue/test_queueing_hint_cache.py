@@ -77,13 +77,15 @@ def _random_pod(draw, name):
 
 def random_story(seed):
     """Generate pod churn on four nodes in three zones, with label changes and new Services that enable spreading."""
-    draw, names = random.Random(seed), count()
+    draw = random.Random(seed)
+    names = count()
     nodes = [node(f"n{i}", cpu="4", labels={ZONE: f"z{i % 3}"}) for i in range(4)]
     story = ScriptedRun(*nodes, config=HARD_DEFAULTS if seed % 2 else None)
     for app in draw.sample(APPS, 2):
         story.create(draw.uniform(0, 60), _service(app))
     for _ in range(40):
-        name, born = f"p{next(names)}", draw.uniform(0, 60)
+        name = f"p{next(names)}"
+        born = draw.uniform(0, 60)
         data = _random_pod(draw, name)
         story.create(born, data)
         if data["metadata"]["namespace"] == "default":
@@ -113,7 +115,8 @@ class Bench:
 
     def __init__(self, *plugins):
         self.session = session(node("n"), plugins=plugins)
-        frameworks, cluster = self.session.scheduler.frameworks, self.session.cluster
+        frameworks = self.session.scheduler.frameworks
+        cluster = self.session.cluster
         self.wakes = PluginQueueingHints(frameworks, cluster, node_add_implies_taint_event=False)
 
     def answers(self, old=None, new=None, action=Action.ADD, resource=Resource.ASSIGNED_POD):

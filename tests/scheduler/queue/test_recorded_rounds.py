@@ -83,7 +83,8 @@ def first_failures(run: SchedulerRun) -> dict[str, str]:
 @pytest.mark.skipif(not LIVE.is_dir(), reason="the rounds are not at hand")
 @pytest.mark.parametrize(("version", "data"), list(rounds()))
 def test_replay_matches_placements_recorded_on_a_real_cluster(version, data, tmp_path):
-    run, real = replayed(version, data, tmp_path), data["real"]
+    run = replayed(version, data, tmp_path)
+    real = data["real"]
     name = f"{version} {data['name']}"
     at_end = {key: pod.node_name or None for key, pod in run.api.pods.items()}
     assert (at_end == {key: pod["node"] for key, pod in real["pods"].items()}) == (name not in DIFFERENT_PLACEMENTS)

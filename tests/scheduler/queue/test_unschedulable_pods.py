@@ -17,7 +17,9 @@ class Rules:
     """Every plugin receives every event. An event helps the pods in `helped`, and each lookup is recorded by name."""
 
     def __init__(self):
-        self.helped, self.asked, self.known = set(), [], None
+        self.helped = set()
+        self.asked = []
+        self.known = None
 
     def is_pod_worth_requeuing(self, pod, event):
         self.asked.append(pod.record.name)
@@ -37,7 +39,9 @@ class Bench:
     """A queue in which `waiting` pods of two classes have failed."""
 
     def __init__(self):
-        self.rules, self.requeued, self.cluster = Rules(), [], session(node("n"))
+        self.rules = Rules()
+        self.requeued = []
+        self.cluster = session(node("n"))
         self.clock = Clock()
         self.queue = SchedulingQueue(self.clock, Backoff(), lambda pod, known: "", self.rules, lambda pod: (0,), self)
         self.records = {}
@@ -125,7 +129,8 @@ def test_pool_is_empty_after_all_pods_are_requeued():
 
 def test_repeated_event_evaluates_hints_only_for_new_pod_classes():
     made = bench()
-    made.rules.known, made.rules.helped = HintCache(), {"late"}
+    made.rules.known = HintCache()
+    made.rules.helped = {"late"}
     made.move()
     made.fail("late", cpu="3")
     assert (made.move(), made.rules.asked) == (["late"], ["late"])
@@ -133,14 +138,16 @@ def test_repeated_event_evaluates_hints_only_for_new_pod_classes():
 
 def test_cached_hint_requeues_a_pod_class_without_reevaluation():
     made = bench()
-    made.rules.known, made.rules.helped = HintCache(), {"z"}
+    made.rules.known = HintCache()
+    made.rules.helped = {"z"}
     made.move(among=lambda record: False)
     assert (made.move(), made.rules.asked) == (["z"], [])
 
 
 def test_hint_is_reevaluated_for_a_class_that_emptied_and_refilled():
     made = bench()
-    made.rules.known, made.rules.helped = HintCache(), {"z"}
+    made.rules.known = HintCache()
+    made.rules.helped = {"z"}
     made.move()
     made.fail("z", cpu="2")
     assert (made.move(), made.rules.asked) == (["z"], ["z"])

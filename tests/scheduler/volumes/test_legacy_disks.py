@@ -13,7 +13,8 @@ def rbd(monitors, **more):
     return {"rbd": {"monitors": monitors, "image": "i"} | more}
 
 
-GCE, EBS = {"pdName": "d"}, {"volumeID": "d"}
+GCE = {"pdName": "d"}
+EBS = {"volumeID": "d"}
 ISCSI = {"iqn": "q", "targetPortal": "1.2.3.4", "lun": 0}
 READ_ONLY = {"readOnly": True}
 

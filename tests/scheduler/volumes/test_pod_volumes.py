@@ -66,7 +66,9 @@ def test_ephemeral_pvc_must_exist_and_be_owned_by_the_pod(made, problem):
 
 
 def test_bound_and_wait_for_first_consumer_pvcs_keep_volume_order():
-    a, b, c = claim("a", volume="pv"), claim("b", "wait"), claim("c", volume="pv2")
+    a = claim("a", volume="pv")
+    b = claim("b", "wait")
+    c = claim("c", volume="pv2")
     assert sorted_claims(a, b, c, volumes=["c", "b", "a", "b"]) == PodVolumes(bound=(c, a), delayed=(b, b))
 
 

@@ -179,7 +179,8 @@ def rules(claims, volumes, host):
     for wanted in claims:
         best = None
         for pv in sorted(volumes, key=lambda v: v.name):
-            ref, spec = pv.spec.claim_ref, pv.spec
+            ref = pv.spec.claim_ref
+            spec = pv.spec
             mine = ref is not None and ref.name == wanted.name
             if pv.name in chosen or (ref is not None and not mine):
                 continue

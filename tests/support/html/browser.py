@@ -41,8 +41,12 @@ class Browser:
         )
         os.close(to_read)
         os.close(to_write)
-        self._left, self._id, self._session = b"", 0, None
-        self.faults, self.requests, self._loaded = [], [], False
+        self._left = b""
+        self._id = 0
+        self._session = None
+        self.faults = []
+        self.requests = []
+        self._loaded = False
         target = self.ask("Target.createTarget", url="about:blank")["targetId"]
         self._session = self.ask("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]
         for domain in ("Page", "Runtime", "Log", "Network"):
@@ -72,7 +76,9 @@ class Browser:
     def open(self, url):
         """Load a page and reset `faults` and `requests`."""
         for address in ("about:blank", url):
-            self.faults, self.requests, self._loaded = [], [], False
+            self.faults = []
+            self.requests = []
+            self._loaded = False
             self.ask("Page.navigate", url=address)
             while not self._loaded:
                 self._next()

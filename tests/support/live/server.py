@@ -31,7 +31,9 @@ _VERSIONS = (744, 779, 305, 339)
 _WHO = {token: who for who, token in TOKENS.items()}
 
 NOW = datetime(2026, 3, 1, 10, 0, tzinfo=UTC)
-PODS, NODES, PDBS = "/api/v1/pods", "/api/v1/nodes", "/apis/policy/v1/poddisruptionbudgets"
+PODS = "/api/v1/pods"
+NODES = "/api/v1/nodes"
+PDBS = "/apis/policy/v1/poddisruptionbudgets"
 OLD_TOKEN = "eyJ2IjoibWV0YS5rOHMuaW8vdjEiLCJydiI6NzQ5LCJzdGFydCI6ImRlZmF1bHQvZTIyMFx1MDAwMCJ9"
 """A token that the recorded server answers with 410."""
 
@@ -79,7 +81,8 @@ class Recording:
         with gzip.open(DATA / f"{name}.jsonl.gz", "rt") as lines:
             for line in lines:
                 entry = json.loads(line)
-                request, response = entry["request"], entry["response"]
+                request = entry["request"]
+                response = entry["response"]
                 key = (request["token"], *_page_of(request["path"]))
                 self._answers.setdefault(key, Reply(response["status"], response["body"]))
 

@@ -109,7 +109,8 @@ def test_plan_schedules_all_pods_and_respects_the_lower_bound(seed):
         node_type(f"s{at}", rng.choice((4, 8, 16)), rng.randint(2, 9) / 4, zones=("a", "b")[: rng.randint(1, 2)])
         for at in range(rng.randint(1, 3))
     ]
-    cluster, release = [a_node("old", "a", cpu="2")], list(random_release(rng))
+    cluster = [a_node("old", "a", cpu="2")]
+    release = list(random_release(rng))
     fleet = plan_nodes(cluster, release, shapes, max_trials=60)
 
     assert fleet.meets_requirements

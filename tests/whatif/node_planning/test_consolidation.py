@@ -80,9 +80,11 @@ def random_cluster(rng, count, *, full=0.7):
     """Build nodes of three sizes in three zones, with randomly placed replicas."""
     sizes = [rng.choice((4, 8, 16)) for _ in range(count)]
     cluster = [sized(f"n{i}", size, f"z{i % 3}") for i, size in enumerate(sizes)]
-    free, wanted = [size * 1000 for size in sizes], sum(sizes) * 1000 * (1 - full)
+    free = [size * 1000 for size in sizes]
+    wanted = sum(sizes) * 1000 * (1 - full)
     for at in range(count * 2):
-        cpu, alone = rng.choice((250, 500, 1000, 2000)), rng.random() < 0.2
+        cpu = rng.choice((250, 500, 1000, 2000))
+        alone = rng.random() < 0.2
         took: set[int] = set()
         for item in range(rng.randint(1, 6)):
             fits = [i for i in range(count) if free[i] >= cpu and not (alone and i in took)]
@@ -308,7 +310,8 @@ def test_nothing_is_removed_if_the_full_cluster_fails_survival():
 
 def test_release_needs_capacity_and_blocks_removal_if_it_does_not_fit():
     cluster = [sized("n1", 4), sized("n2", 4)]
-    fits, huge = workload("Deployment", "web", 3, cpu="1"), workload("Deployment", "huge", 1, cpu="9")
+    fits = workload("Deployment", "web", 3, cpu="1")
+    huge = workload("Deployment", "huge", 1, cpu="9")
 
     assert len(shrunk(cluster).removals) == 2
     assert len(shrunk(cluster, [fits]).removals) == 1
@@ -370,7 +373,9 @@ def test_baseline_keeps_all_nodes_like_a_plain_simulation():
 
 
 def test_the_packing_bound_never_rules_out_pods_that_fit():
-    rng, ruled_out, beyond_totals = random.Random(0), 0, 0
+    rng = random.Random(0)
+    ruled_out = 0
+    beyond_totals = 0
     for _ in range(300):
         requests, free = (
             np.array([[rng.randint(low, high) for _ in range(2)] for _ in range(count)], float)

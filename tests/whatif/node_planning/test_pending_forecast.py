@@ -33,7 +33,8 @@ CASES = {
 def test_forecast_of_pending_pods_equals_the_simulation(case):
     release, config = CASES[case]
     cluster = [HIGH, node("n1", "a", cpu="4"), *(replica(f"b{i}", "n1", "batch", cpu="1") for i in range(4))]
-    loaded, plan = session(cluster, config=config), SimulationSpec(objects(release))
+    loaded = session(cluster, config=config)
+    plan = SimulationSpec(objects(release))
     offer = node_type("std", 4, 1, zones=("a", "b"))
     pods = [task for task in simulate(loaded, OPTIONS, plan).tasks if not task.running_on]
     mixes = [(1, 1), (1, 2), (0, 3), (3, 3)]

@@ -67,7 +67,8 @@ def test_anti_affinity_across_node_types_adds_expensive_types_too(key):
 def test_dominated_node_types_add_no_search_trials():
     release = [workload("Deployment", "web", 3, pod=one_per(ZONE, "web"))]
     shapes = [node_type(f"t{i}", 4, 1 + i / 100, zones=("a", "b", "c")) for i in range(100)]
-    few, many = plan_nodes([], release, shapes[:2]), plan_nodes([], release, shapes)
+    few = plan_nodes([], release, shapes[:2])
+    many = plan_nodes([], release, shapes)
 
     assert (many.cost, many.trials) == (3, few.trials)
 

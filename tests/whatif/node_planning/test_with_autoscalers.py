@@ -14,7 +14,8 @@ def plan(request, in_tmp_path, tmp_path):
     """Plan with nodes of 4 cpu. The cluster has one, and its autoscaler may add `spare` more."""
 
     def run(release, spare, **offer):
-        nodes, template = [m.node("n1")], m.node("new")
+        nodes = [m.node("n1")]
+        template = m.node("new")
         template["metadata"]["labels"]["pool"] = "bought"
         shape = {"name": "std", "node": template, "pricePerHour": 1, **offer}
         cluster = [*nodes, *AUTOSCALERS[request.param](nodes, spare)]

@@ -18,7 +18,8 @@ pytestmark = [
     pytest.mark.slow,
 ]
 EVIL = """</title></script><script>hacked=1</script><img src=x onerror=hacked=1>"' onmouseover='hacked=1' &lt;\u202e"""
-PHONE, DESK = (390, 844), (1280, 800)
+PHONE = (390, 844)
+DESK = (1280, 800)
 
 
 @pytest.fixture(scope="module")
@@ -241,7 +242,8 @@ def browser_work(browser):
 
 
 def test_page_with_5000_nodes_renders_and_filters_in_linear_work(browser, tmp_path, page):
-    cluster, manifest = tmp_path / "cluster.json", Path("fixtures/quickstart/pod.yaml")
+    cluster = tmp_path / "cluster.json"
+    manifest = Path("fixtures/quickstart/pod.yaml")
     cluster.write_text(dumps({"kind": "List", "apiVersion": "v1", "items": [node(f"n{i}") for i in range(5000)]}))
     browser.ask("Performance.enable")
     browser.ask("Profiler.enable")

@@ -59,7 +59,9 @@ class Page(HTMLParser):
 
     def __init__(self, text):
         super().__init__()
-        self.open, self.tags, self.texts = [], [], []
+        self.open = []
+        self.tags = []
+        self.texts = []
         self.feed(text)
         assert self.open == []
 
@@ -134,7 +136,8 @@ def everything(text):
 
 
 def test_all_input_is_escaped():
-    plain, evil = Page(page(everything("p" * len(EVIL)))), Page(page(everything(EVIL)))
+    plain = Page(page(everything("p" * len(EVIL))))
+    evil = Page(page(everything(EVIL)))
 
     assert [tag for tag, _ in evil.tags] == [tag for tag, _ in plain.tags]
     assert [sorted(attributes) for _, attributes in evil.tags] == [sorted(attributes) for _, attributes in plain.tags]

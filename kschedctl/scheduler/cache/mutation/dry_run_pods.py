@@ -49,7 +49,8 @@ class DryRunChanges:
         self._overrules_admission = expected is None
         before = admission.shared_spec(expected or admission.admit_existing(dry_run.sent).spec)
         after = admission.admit_existing(dry_run.returned).spec
-        self._before, self._after = _document(before), _document(after)
+        self._before = _document(before)
+        self._after = _document(after)
         sent_labels = dry_run.sent.metadata.labels
         self._labels = {k: v for k, v in dry_run.returned.metadata.labels.items() if k not in sent_labels}
         self._last_merge: tuple[PodSpec, PodSpec] | None = None
@@ -93,11 +94,15 @@ def _merge(before: Any, after: Any, own: Any) -> Any:
     if _is_equal(before, after):
         return own
     if all(isinstance(value, dict | None) for value in (before, after, own)):
-        before, after, own = before or {}, after or {}, own or {}
+        before = before or {}
+        after = after or {}
+        own = own or {}
         merged = {key: _merge(before.get(key), after.get(key), own.get(key)) for key in (*after, *own)}
         return {key: value for key, value in merged.items() if value is not None} or None
     if all(isinstance(value, list | None) for value in (before, after, own)):
-        before, after, own = before or [], after or [], own or []
+        before = before or []
+        after = after or []
+        own = own or []
         if all(isinstance(item, dict) and "name" in item for item in (*before, *after, *own)):
             by_name = ({item["name"]: item for item in items} for items in (before, after, own))
             return list((_merge(*by_name) or {}).values())

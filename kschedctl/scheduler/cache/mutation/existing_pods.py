@@ -85,7 +85,8 @@ class ExistingPodIndex:
             template = None
             current_pods = _pods_of_current_template(workload, pods) if workload else []
             if current_pods and workload and not isinstance(workload, CronJob):
-                pods, template = current_pods, workload.spec.template.spec
+                pods = current_pods
+                template = workload.spec.template.spec
             self._sample_by_workload[key] = WorkloadSample(pods, template, owners, self.store, self._platform)
         return self._sample_by_workload[key]
 
@@ -120,12 +121,14 @@ def _pods_of_current_template(workload: Workload, pods: list[Pod]) -> list[Pod]:
     if isinstance(workload, CronJob):
         return []
     template = workload.spec.template.spec
-    revision_label, current_revision = REVISION_LABEL, pods[0].metadata.labels.get(REVISION_LABEL)
+    revision_label = REVISION_LABEL
+    current_revision = pods[0].metadata.labels.get(REVISION_LABEL)
     match workload:
         case StatefulSet() if workload.status.update_revision:
             current_revision = workload.status.update_revision
         case DaemonSet() if GENERATION_ANNOTATION in workload.metadata.annotations:
-            revision_label, current_revision = (GENERATION_LABEL, workload.metadata.annotations[GENERATION_ANNOTATION])
+            revision_label = GENERATION_LABEL
+            current_revision = workload.metadata.annotations[GENERATION_ANNOTATION]
         case StatefulSet() | DaemonSet() if (
             strategy := workload.spec.update_strategy
         ) and strategy.type == "OnDelete":

@@ -35,12 +35,14 @@ class Injection(Struct, frozen=True):
 
 def observed_injections(objects: Sequence[TopLevel]) -> list[Injection]:
     """Return one injection for each container name and set of webhooks."""
-    index, injections = ExistingPodIndex(objects), dict[object, Injection]()
+    index = ExistingPodIndex(objects)
+    injections = dict[object, Injection]()
     for namespace in sorted({obj.namespace for obj in objects if type(obj) is Pod}):
         for sample in index.samples_in(namespace):
             if sample.template is None:
                 continue
-            pod, own_names = sample.pod, containers_by_name(sample.template)
+            pod = sample.pod
+            own_names = containers_by_name(sample.template)
             for container in (*pod.spec.init_containers, *pod.spec.containers):
                 if container.name not in own_names:
                     webhooks = likely_injectors(index.store, namespace, pod.metadata.labels, container.name)

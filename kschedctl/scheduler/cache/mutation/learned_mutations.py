@@ -74,7 +74,8 @@ class MutationLearner:
         """Return what every workload in the namespace with the same injection settings received."""
         injection_settings = _injection_settings(pod, namespace)
         if (cache_key := (pod.namespace, injection_settings)) not in self._common_additions_cache:
-            first_peer, common_additions = None, AdmissionAdditions()
+            first_peer = None
+            common_additions = AdmissionAdditions()
             for peer in self._existing_pods.samples_in(pod.namespace):
                 if peer.template is not None and _injection_settings(peer.pod, peer.namespace) == injection_settings:
                     common_additions = common_additions & peer.additions if first_peer else peer.additions
@@ -182,7 +183,8 @@ def _container_with_overrides(
 
 def _with_limit(container: Container, resource: str, amount: str, keeps_request: bool) -> Container:
     """Set a limit, or remove it if the amount is empty. A request that equaled it was probably defaulted from it."""
-    requests, limits = dict(container.resources.requests), dict(container.resources.limits)
+    requests = dict(container.resources.requests)
+    limits = dict(container.resources.limits)
     if not keeps_request and requests.get(resource) == limits.get(resource):
         requests.pop(resource, None)
     limits.pop(resource, None)

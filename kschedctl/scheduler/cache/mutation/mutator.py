@@ -42,8 +42,10 @@ class PodMutator:
     """
 
     def __init__(self, objects: Sequence[TopLevel], platform: Platform, *, learn: bool = True) -> None:
-        self.platform, self._learns_mutations = platform, learn
-        self._objects, self._existing_pods = objects, ExistingPodIndex(objects, platform)
+        self.platform = platform
+        self._learns_mutations = learn
+        self._objects = objects
+        self._existing_pods = ExistingPodIndex(objects, platform)
         self._mutation_learner = MutationLearner(self._existing_pods)
         self._cached_vpas: tuple[ObjectStore | None, _VpasByTarget] = None, {}
 

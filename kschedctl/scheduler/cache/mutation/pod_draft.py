@@ -58,7 +58,8 @@ def container_requests(container: Container) -> dict[str, RawQuantity]:
 
 def with_request(container: Container, resource: str, amount: RawQuantity) -> Container:
     """Set a request, and adjust the limit if the pod would otherwise be invalid."""
-    resources, limits = container.resources, container.resources.limits
+    resources = container.resources
+    limits = container.resources.limits
     must_be_equal = is_extended_resource(resource) or resource.startswith(HUGEPAGES_PREFIX)
     if must_be_equal or parse_quantity(limits.get(resource, amount)) < parse_quantity(amount):
         limits = limits | {resource: amount}

@@ -96,7 +96,10 @@ class WorkloadSample:
         store: ObjectStore,
         platform: Platform,
     ) -> None:
-        self.replicas, self.pod, self.template, self.owners = replicas, replicas[0], template, owners
+        self.replicas = replicas
+        self.pod = replicas[0]
+        self.template = template
+        self.owners = owners
         self._store = store
         self._platform = platform
 
@@ -116,7 +119,8 @@ class WorkloadSample:
     @cached_property
     def additions(self) -> AdmissionAdditions:
         """What the newest pod has beyond its template, unless a built-in plugin explains it."""
-        spec, template = self.pod.spec, self.template
+        spec = self.pod.spec
+        template = self.template
         container_names = frozenset(containers_by_name(spec))
         if template is None:
             return AdmissionAdditions(container_names & INJECTED_CONTAINERS, scheduler_name=self.scheduler_name)
@@ -141,7 +145,9 @@ class WorkloadSample:
     @cached_property
     def injected_constraints(self) -> frozenset[HardConstraint]:
         """The newest pod's hard constraints that neither its template nor Kubernetes itself explains."""
-        spec, owner, is_pinned = self.pod.spec, self.owners[0], is_daemon_set_pod(self.pod)
+        spec = self.pod.spec
+        owner = self.owners[0]
+        is_pinned = is_daemon_set_pod(self.pod)
         if self.template is None:
             return frozenset()
         priority_class = self._store.find(PriorityClass, spec.priority_class_name)

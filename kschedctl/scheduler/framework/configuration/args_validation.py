@@ -81,8 +81,10 @@ def validate_fit_args(args: NodeResourcesFitArgs, facts: VersionBehavior) -> lis
 
 
 def _validate_default_preemption_args(args: DefaultPreemptionArgs, path: str) -> list[str]:
-    min_percentage, min_absolute = args.min_candidate_nodes_percentage, args.min_candidate_nodes_absolute
-    percentage_path, absolute_path = (f"{path}.minCandidateNodesPercentage", f"{path}.minCandidateNodesAbsolute")
+    min_percentage = args.min_candidate_nodes_percentage
+    min_absolute = args.min_candidate_nodes_absolute
+    percentage_path = f"{path}.minCandidateNodesPercentage"
+    absolute_path = f"{path}.minCandidateNodesAbsolute"
     problems = []
     if not 0 <= min_percentage <= 100:
         problems.append(invalid(percentage_path, min_percentage, _PERCENT_RANGE_ERROR))
@@ -133,7 +135,8 @@ def _validate_balanced_allocation_args(args: NodeResourcesBalancedAllocationArgs
 
 def _validate_pod_topology_spread_args(args: PodTopologySpreadArgs, path: str) -> list[str]:
     problems = []
-    defaulting_type, field_path = args.defaulting_type, f"{path}.defaultingType"
+    defaulting_type = args.defaulting_type
+    field_path = f"{path}.defaultingType"
     if defaulting_type not in (SYSTEM_DEFAULTING, LIST_DEFAULTING):
         problems.append(unsupported(field_path, defaulting_type, (SYSTEM_DEFAULTING, LIST_DEFAULTING)))
     elif defaulting_type == SYSTEM_DEFAULTING and args.default_constraints:
@@ -153,7 +156,8 @@ def _validate_default_constraint(constraint: TopologySpreadConstraint, path: str
     problems = []
     if constraint.max_skew <= 0:
         problems.append(invalid(f"{path}.maxSkew", constraint.max_skew, "not in valid range (0, inf)"))
-    topology_key, when_unsatisfiable = constraint.topology_key, constraint.when_unsatisfiable
+    topology_key = constraint.topology_key
+    when_unsatisfiable = constraint.when_unsatisfiable
     if topology_key:
         problems += validate_label_name(f"{path}.topologyKey", topology_key)
     else:

@@ -81,7 +81,8 @@ def _registered_kinds(args_types: ArgsTypes) -> frozenset[str]:
 def _check_kind(raw_config: object, args_types: ArgsTypes) -> None:
     if not isinstance(raw_config, Mapping):
         raise ConfigurationError("a KubeSchedulerConfiguration must be a mapping", hint=_EXPECTED_KIND_HINT)
-    kind, api_version = raw_config.get("kind"), raw_config.get("apiVersion")
+    kind = raw_config.get("kind")
+    api_version = raw_config.get("apiVersion")
     if not kind:
         raise ConfigurationError("Object 'Kind' is missing", hint=_EXPECTED_KIND_HINT)
     if not api_version:

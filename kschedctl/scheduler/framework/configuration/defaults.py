@@ -72,7 +72,8 @@ def args_with_defaults(args: PluginArgs, gates: FeatureGates) -> PluginArgs:
 
 
 def _default_dynamic_resources_args(args: DynamicResourcesArgs, gates: FeatureGates) -> DynamicResourcesArgs:
-    filter_timeout, binding_timeout = args.filter_timeout, args.binding_timeout
+    filter_timeout = args.filter_timeout
+    binding_timeout = args.binding_timeout
     if filter_timeout is None and gates.enabled("DRASchedulerFilterTimeout"):
         filter_timeout = Duration.from_seconds(10)
     if binding_timeout is None and has_binding_timeout(gates):

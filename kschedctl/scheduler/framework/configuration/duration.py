@@ -33,7 +33,8 @@ class Duration(int):
 
     def __str__(self) -> str:
         """Format like Go: `10s`, `1m30s`, `1h0m0s`, `1.5ms`, `0s`."""
-        sign, abs_nanoseconds = ("-" if self < 0 else ""), abs(int(self))
+        sign = "-" if self < 0 else ""
+        abs_nanoseconds = abs(int(self))
         if abs_nanoseconds < 10**9:
             unit = next(name for name in ("s", "ns", "µs", "ms") if _is_printed_in_unit(name, abs_nanoseconds))
             return f"{sign}{_format_decimal(abs_nanoseconds, _NANOSECONDS_PER_UNIT[unit])}{unit}"

@@ -90,7 +90,8 @@ def load_configuration(
 
         config, typed_args = decode_configuration(data, version, registry.args_types)
     else:
-        config, typed_args = KubeSchedulerConfiguration(), ()
+        config = KubeSchedulerConfiguration()
+        typed_args = ()
     config = with_defaults(config)
     # A configuration without profiles gets a default profile, which has no arguments yet.
     profiles = [

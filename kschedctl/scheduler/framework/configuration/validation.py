@@ -85,7 +85,8 @@ def validate(config: KubeSchedulerConfiguration, profiles: Sequence[MergedProfil
     problems += _validate_common_queue_sort([profile.plugins.points[_P.QUEUE_SORT] for profile in profiles])
     problems += _validate_percentage(config.percentage_of_nodes_to_score, "percentageOfNodesToScore")
     problems += _validate_placement_percentage(config.percentage_of_placements_to_score, "", gates)
-    initial_backoff, max_backoff = config.pod_initial_backoff_seconds, config.pod_max_backoff_seconds
+    initial_backoff = config.pod_initial_backoff_seconds
+    max_backoff = config.pod_max_backoff_seconds
     if initial_backoff <= 0:
         problems.append(invalid("podInitialBackoffSeconds", initial_backoff, "must be greater than 0"))
     if max_backoff < initial_backoff:
@@ -129,7 +130,8 @@ def _validate_percentage(percentage: int | None, path: str) -> list[str]:
 
 
 def _validate_placement_percentage(percentage: int | None, path_prefix: str, gates: FeatureGates) -> list[str]:
-    name, gate = "percentageOfPlacementsToScore", "TopologyAwareWorkloadScheduling"
+    name = "percentageOfPlacementsToScore"
+    gate = "TopologyAwareWorkloadScheduling"
     if percentage is not None and not gates.enabled(gate):
         return [f"{path_prefix}{name}: Forbidden: {name} requires {gate} feature gate to be enabled"]
     return _validate_percentage(percentage, path_prefix + name)
@@ -170,7 +172,8 @@ def _validate_common_queue_sort(queue_sort_sets: Sequence[PluginSet]) -> list[st
         problems.append(invalid("profiles[0].plugins.queueSort.Enabled", enabled_count, error_detail))
     for i, plugin_set in enumerate(queue_sort_sets):
         if plugin_set != queue_sort_sets[0]:
-            path, plugin_set_json = f"profiles[{i}].plugins.queueSort", _format_plugin_set(plugin_set)
+            path = f"profiles[{i}].plugins.queueSort"
+            plugin_set_json = _format_plugin_set(plugin_set)
             problems.append(f"{path}: Invalid value: {plugin_set_json}: must be the same for all profiles")
     return problems
 

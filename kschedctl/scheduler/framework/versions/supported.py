@@ -70,10 +70,12 @@ def parse_version(text: str) -> Version:
         supported = ", ".join(map(str, SUPPORTED))
         hint = f"Use a version such as {DEFAULT} or v{DEFAULT}.1; supported versions are {supported}."
         raise UnsupportedError(f"{text!r} is not a Kubernetes version", hint=hint)
-    requested_minor, emulated_minor = int(version_match[2]), int(version_match[4] or version_match[2])
+    requested_minor = int(version_match[2])
+    emulated_minor = int(version_match[4] or version_match[2])
     if emulated_minor > requested_minor:
         raise UnsupportedError(f"Kubernetes 1.{requested_minor} cannot emulate 1.{emulated_minor}, which is newer")
-    version, emulated_version = _nearest_supported(requested_minor), _nearest_supported(emulated_minor)
+    version = _nearest_supported(requested_minor)
+    emulated_version = _nearest_supported(emulated_minor)
     if _minor_number(version.minor) == requested_minor and version_match[3] is not None:
         version = version.at_patch(int(version_match[3]))
     if emulated_version.minor != version.minor:

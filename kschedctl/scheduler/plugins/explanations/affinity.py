@@ -37,7 +37,8 @@ def affinity_details(state: AffinityFilterState, rows: Rows, row: int) -> Iterat
     domains = [
         _RowDomain(counter, single_row, delta) for counter, delta in zip(state.counters, count_deltas, strict=True)
     ]
-    affinity_end, anti_affinity_end = len(state.affinity), len(state.affinity) + len(state.anti_affinity)
+    affinity_end = len(state.affinity)
+    anti_affinity_end = len(state.affinity) + len(state.anti_affinity)
     yield from _unmet_affinity_details(state, domains[:affinity_end])
     blocked_by_existing = {
         domain.counter.topology_key: domain for domain in domains[anti_affinity_end:] if domain.count > 0
@@ -102,7 +103,8 @@ class _RowDomain:
 
     def pod(self) -> int | None:
         """Return a matching pod in the domain, preferring one on the node itself."""
-        pod_class, class_weights = self.cluster.pods.pod_class, self.counter.weights.amounts
+        pod_class = self.cluster.pods.pod_class
+        class_weights = self.counter.weights.amounts
         for pod in self.cluster.usage.pods[self.node]:
             if pod_class[pod] in class_weights:
                 return pod
@@ -246,7 +248,8 @@ def _domain_table(
     for domain_code in np.flatnonzero(term_counter.counts).tolist():
         pod = term_counter.example_pod(domain_code, cluster)
         assert pod is not None
-        domain, count = term_counter.column.values[domain_code], int(term_counter.counts[domain_code])
+        domain = term_counter.column.values[domain_code]
+        count = int(term_counter.counts[domain_code])
         cells: list[Cell] = [domain, count, effect_word, pod_text(pod, cluster)]
         if existing_terms is not None:
             cells.append(_format_matching_terms(existing_terms, cluster.pods.records[pod], term_counter.topology_key))

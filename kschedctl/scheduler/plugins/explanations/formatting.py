@@ -15,7 +15,8 @@ def selector_text(selector: Selector) -> str:
 
 
 def _requirement_text(requirement: Requirement) -> str:
-    label_key, values_text = requirement.key, ",".join(requirement.values)
+    label_key = requirement.key
+    values_text = ",".join(requirement.values)
     match requirement.operator:
         case "In" if len(requirement.values) == 1:
             return f"{label_key}={values_text}"

@@ -118,7 +118,8 @@ def _accepts(requirement: NodeSelectorRequirement, label_value: str | None) -> b
 
 
 def _format_condition(requirement: NodeSelectorRequirement) -> str:
-    operator, values = requirement.operator, requirement.values
+    operator = requirement.operator
+    values = requirement.values
     condition = f"{operator} [{', '.join(values)}]" if values else operator
     if operator in COMPARISON_OPERATORS and any(parse_int(value) is None for value in values):
         return f"{condition} (not an integer, so it never matches)"

@@ -96,7 +96,8 @@ def _minimum_note(hard_counts: HardConstraintCounts, unusable_nodes: Mask) -> st
 
 def _min_domains_shortfall(hard_counts: HardConstraintCounts) -> str | None:
     """Explain a minimum of 0 that is forced by minDomains."""
-    domain_count, min_domains = (int(hard_counts.eligible_domains.sum()), max(hard_counts.constraint.min_domains, 1))
+    domain_count = int(hard_counts.eligible_domains.sum())
+    min_domains = max(hard_counts.constraint.min_domains, 1)
     return f"minDomains is {min_domains}, but nodes exist in {domain_count}" if domain_count < min_domains else None
 
 

@@ -29,7 +29,9 @@ class AffinityHints:
         return (*interests, own_label_change) if self._version_behavior.repelled_pods_wake else interests
 
     def _is_schedulable_after_pod_change(self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
-        terms, old_pod, new_pod = pod.pod_class.terms, event.old, event.new
+        terms = pod.pod_class.terms
+        old_pod = event.old
+        new_pod = event.new
         if not (self._version_behavior.nominations_wake_by_topology or (new_pod or old_pod).pod.node_name):
             return False
         if terms.errors:

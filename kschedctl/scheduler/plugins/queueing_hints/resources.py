@@ -88,7 +88,8 @@ def _positive_requests(pod: PodRecord, cluster: ClusterState) -> dict[str, int]:
 
 def _is_schedulable_after_pod_scale_down(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether another pod lowered its request for a resource that this pod needs."""
-    old_requests, new_requests = event.old.pod_class.requests, event.new.pod_class.requests
+    old_requests = event.old.pod_class.requests
+    new_requests = event.new.pod_class.requests
     return any(old_requests.get(name, 0) > new_requests.get(name, 0) for name in _positive_requests(pod, cluster))
 
 

@@ -61,7 +61,8 @@ class SpreadHints:
             constraints, selectors = self._get_constraints(pod, cluster)
         except SelectorError:
             return True
-        old_pod, new_pod = event.old.pod, event.new.pod
+        old_pod = event.old.pod
+        new_pod = event.new.pod
         honors_taints = any(constraint.node_taints_policy == "Honor" for constraint in constraints)
         if honors_taints and old_pod.spec.tolerations != new_pod.spec.tolerations:
             return True
@@ -74,13 +75,16 @@ class SpreadHints:
         except SelectorError:
             return True
         topology_keys = [constraint.topology_key for constraint in constraints]
-        old_node, new_node = event.old, event.new
-        had_keys, has_keys = (_has_topology_keys(old_node, topology_keys), _has_topology_keys(new_node, topology_keys))
+        old_node = event.old
+        new_node = event.new
+        had_keys = _has_topology_keys(old_node, topology_keys)
+        has_keys = _has_topology_keys(new_node, topology_keys)
         if old_node is None or new_node is None:
             return had_keys or has_keys
         if had_keys != has_keys:
             return True
-        old_labels, new_labels = old_node.metadata.labels, new_node.metadata.labels
+        old_labels = old_node.metadata.labels
+        new_labels = new_node.metadata.labels
         changed_domain = any(old_labels.get(key) != new_labels.get(key) for key in topology_keys)
         return has_keys and (changed_domain or old_node.spec.taints != new_node.spec.taints)
 

@@ -69,7 +69,8 @@ def _is_schedulable_after_csi_storage_capacity_change(
     old_capacity: CsiStorageCapacity | None = event.old
     if old_capacity is None:
         return True
-    old_volume_limit, new_volume_limit = volume_limit(old_capacity), volume_limit(event.new)
+    old_volume_limit = volume_limit(old_capacity)
+    new_volume_limit = volume_limit(event.new)
     return new_volume_limit is not None and (old_volume_limit is None or new_volume_limit > old_volume_limit)
 
 
@@ -127,7 +128,8 @@ def _is_schedulable_after_volume_attachment_deleted(
 
 
 def _is_schedulable_after_csi_node_updated(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
-    old_attach_limits, new_attach_limits = _attach_limits(event.old), _attach_limits(event.new)
+    old_attach_limits = _attach_limits(event.old)
+    new_attach_limits = _attach_limits(event.new)
     return any(limit > old_attach_limits.get(driver, 0) for driver, limit in new_attach_limits.items())
 
 

@@ -66,9 +66,12 @@ class ClusterAutoscalerRules:
     name = AutoscalerName.CLUSTER_AUTOSCALER
 
     def __init__(self, api_state: ApiState, pdbs: DisruptionBudgets, cluster: ClusterState) -> None:
-        self._api_state, self._pdbs, self._cluster = api_state, pdbs, cluster
+        self._api_state = api_state
+        self._pdbs = pdbs
+        self._cluster = cluster
         self._autoscaler = discover_autoscaler(api_state)
-        self.flags, self._version_facts = self._autoscaler.flags, self._autoscaler.version_rules
+        self.flags = self._autoscaler.flags
+        self._version_facts = self._autoscaler.version_rules
         self._nodes_by_group = self._autoscaler.membership.nodes_by_group(api_state.all(Node))
         self._group_by_node = {node.name: group for group, nodes in self._nodes_by_group.items() for node in nodes}
         self._minimum_cluster_limits = [
@@ -86,7 +89,8 @@ class ClusterAutoscalerRules:
     def own_view(self) -> Iterator[None]:
         """Change the scheduler's cache to the autoscaler's model, in which pending pods take the nodes they fit."""
         assert self._api_state.session is not None
-        cluster, tracked_pods = self._cluster, self._api_state.tracked_by_key
+        cluster = self._cluster
+        tracked_pods = self._api_state.tracked_by_key
         pending_pods = (
             [tracked.record for tracked in unschedulable_pods(self._api_state) if tracked.record is not None]
             if tracked_pods
@@ -141,7 +145,8 @@ class ClusterAutoscalerRules:
             group_size = len(self._nodes_by_group[group.name]) + group.instances_without_node
             group_size -= sum(self._group_by_node.get(name) == group.name for name in removed_node_names)
             if group_size <= group.min_size:
-                subject, minimum_text = f"node group {group.name}", plural(group.min_size, "node")
+                subject = f"node group {group.name}"
+                minimum_text = plural(group.min_size, "node")
                 yield ScaleDownBlocker(BlockerCode.MINIMUM_SIZE, subject, "minSize", str(group_size), minimum_text)
         for limit in self._minimum_cluster_limits:
             removed_nodes = filter(None, (self._api_state.find(Node, name) for name in removed_node_names))
@@ -167,10 +172,12 @@ class ClusterAutoscalerRules:
         return has_devices and not _gpu_resource(node)
 
     def _utilization_blockers(self, node: Node) -> Iterator[ScaleDownBlocker]:
-        flag, threshold = ("--scale-down-utilization-threshold", self.flags.scale_down_utilization_threshold)
+        flag = "--scale-down-utilization-threshold"
+        threshold = self.flags.scale_down_utilization_threshold
         resources = ["cpu", "memory"]
         if gpu_resource := _gpu_resource(node):
-            flag, resources = "--scale-down-gpu-utilization-threshold", [gpu_resource]
+            flag = "--scale-down-gpu-utilization-threshold"
+            resources = [gpu_resource]
             threshold = self.flags.scale_down_gpu_utilization_threshold
         share, resource = max((self._utilization(node, resource), resource) for resource in resources)
         if share > threshold or (share == threshold and not self._version_facts.removes_at_threshold):
@@ -179,8 +186,10 @@ class ClusterAutoscalerRules:
             )
 
     def _utilization(self, node: Node, resource: str) -> float:
-        cluster, flags = self._cluster, self.flags
-        requested, allocatable = 0, node_allocatable(node).get(resource, 0)
+        cluster = self._cluster
+        flags = self.flags
+        requested = 0
+        allocatable = node_allocatable(node).get(resource, 0)
         for pod_index in cluster.usage.pods[cluster.nodes.row_of[node.name]]:
             record = cluster.pods.records[pod_index]
             if is_expendable(record.pod, flags):
@@ -203,7 +212,8 @@ class ClusterAutoscalerRules:
 
     def needed_after_others(self, nodes: Sequence[Node]) -> dict[str, str]:
         """Remove nodes one after another, inside `own_view`, and return why each of the rest stays."""
-        removed_names, reason_by_node = list[str](), dict[str, str]()
+        removed_names = list[str]()
+        reason_by_node = dict[str, str]()
         with self._trial.fork():
             for node in nodes:
                 if blocker := next(self.minimum_blockers(node, removed_names), None):
@@ -220,7 +230,8 @@ class ClusterAutoscalerRules:
 
     def _vacate(self, node: Node) -> list[PodRecord]:
         """Empty a node in the model, and return the pods that need another one, the largest first."""
-        cluster, row = self._cluster, self._cluster.nodes.row_of[node.name]
+        cluster = self._cluster
+        row = self._cluster.nodes.row_of[node.name]
         pods = [cluster.pods.records[index] for index in cluster.usage.pods[row]]
         pods_to_move = [
             as_unbound(pod)
@@ -238,7 +249,8 @@ class ClusterAutoscalerRules:
 
     def simulate_removal(self, node: Node) -> Removal:
         """Move a node's pods to the other nodes, inside `own_view` (upstream RemovalSimulator)."""
-        trial, row = self._trial, self._cluster.nodes.row_of[node.name]
+        trial = self._trial
+        row = self._cluster.nodes.row_of[node.name]
         pod_names_by_cause: dict[str, list[str]] = {}
         with trial.fork():
             pods_to_move = self._vacate(node)
@@ -301,7 +313,9 @@ class ClusterAutoscalerRules:
                     yield ScaleDownBlocker(BlockerCode.MINIMUM_REPLICAS, subject, flag, str(replicas), str(minimum))
 
     def _unsafe_pod_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
-        owner, annotations, pdbs = pod.metadata.controller, pod.metadata.annotations, self._pdbs.of(pod)
+        owner = pod.metadata.controller
+        annotations = pod.metadata.annotations
+        pdbs = self._pdbs.of(pod)
         if owner is None:
             yield ScaleDownBlocker(BlockerCode.BARE_POD)
         elif owner.kind not in _CONTROLLERS and self.flags.skip_nodes_with_custom_controller_pods:

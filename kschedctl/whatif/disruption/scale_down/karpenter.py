@@ -45,7 +45,9 @@ class KarpenterRules:
     name = AutoscalerName.KARPENTER
 
     def __init__(self, api_state: ApiState, pdbs: DisruptionBudgets, now: int | None) -> None:
-        self._api_state, self._pdbs, self._now = api_state, pdbs, now
+        self._api_state = api_state
+        self._pdbs = pdbs
+        self._now = now
         self._node_pools_by_name = {node_pool.name: node_pool for node_pool in api_state.all(NodePool)}
         nodes = [node for node in api_state.all(Node) if node.metadata.labels.get(INITIALIZED) == "true"]
         self._pool_sizes = Counter(map(self.node_pool_name, nodes))
@@ -70,7 +72,8 @@ class KarpenterRules:
         if (node_pool := self._node_pools_by_name.get(self.node_pool_name(node) or "")) is None:
             return
         is_empty = self._is_empty(node)
-        title, disruption = f"NodePool {node_pool.name}", node_pool.spec.disruption
+        title = f"NodePool {node_pool.name}"
+        disruption = node_pool.spec.disruption
         if node_pool.spec.replicas is not None:
             yield ScaleDownBlocker(BlockerCode.DISABLED, title, "spec.replicas", str(node_pool.spec.replicas))
         elif disruption.consolidate_after == "Never":

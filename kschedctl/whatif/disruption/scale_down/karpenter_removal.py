@@ -44,7 +44,8 @@ class KarpenterRemovals:
     """Runs a provisioning pass for each node as if it were being deleted."""
 
     def __init__(self, api_state: ApiState) -> None:
-        self._api_state, self._inputs = api_state, KarpenterInputs(api_state)
+        self._api_state = api_state
+        self._inputs = KarpenterInputs(api_state)
         self._pending_pods = _pending_pods(api_state)
         self._totals_by_pool: dict[str, tuple[float | None, float]] = {}
 
@@ -122,7 +123,8 @@ class KarpenterRemovals:
         if score >= MIN_BALANCED_SCORE:
             return removal
         field = "spec.disruption.consolidationPolicy"
-        value, limit = f"{int(score * 100) / 100:g}", f"{MIN_BALANCED_SCORE:g}"
+        value = f"{int(score * 100) / 100:g}"
+        limit = f"{MIN_BALANCED_SCORE:g}"
         return Removal([ScaleDownBlocker(BlockerCode.LOW_SAVINGS, f"NodePool {pool.name}", field, value, limit)])
 
     def _totals(self, pool: NodePool) -> tuple[float | None, float]:

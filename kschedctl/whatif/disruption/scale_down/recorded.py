@@ -25,7 +25,8 @@ def with_records(results: Sequence[NodeScaleDown], session: Session, *, is_chang
     """
     if not results:
         return results
-    loaded, options = session.autoscaling.loaded, session.scheduler.options
+    loaded = session.autoscaling.loaded
+    options = session.scheduler.options
     record_by_node: dict[str, Record] = {}
     for record in loaded.cached(Records, lambda: Records(loaded.objects, loaded.headers)).events(*_REASONS):
         if record.subject.kind == "Node":

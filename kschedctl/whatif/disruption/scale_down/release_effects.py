@@ -48,7 +48,8 @@ class DisruptedNodes(Struct):
 
 def disrupted_by_release(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> list[DisruptedNodes]:
     """Compare what the autoscalers do before and after a release. Nodes with no pods to evict do not count."""
-    before, after = state_after(session, options, SimulationSpec()), state_after(session, options, spec)
+    before = state_after(session, options, SimulationSpec())
+    after = state_after(session, options, spec)
     if before is None or after is None:
         return []
     old_results = {result.node: result for result in check_state(before)}
@@ -137,7 +138,8 @@ def _changed_paths(
 ) -> Iterator[str]:
     """Compare the given fields, and then the digests of the others. Older and redacted snapshots have none."""
     yield from (path for path, value in new_fields.items() if old_fields[path] != value)
-    old_digests, new_digests = old.metadata.kschedctl_digests, new.metadata.kschedctl_digests
+    old_digests = old.metadata.kschedctl_digests
+    new_digests = new.metadata.kschedctl_digests
     if old_digests is not None and new_digests is not None:
         paths = sorted({*old_digests, *new_digests} - {"spec.amiFamily"})  # an alias implies the family
         yield from (path for path in paths if old_digests.get(path) != new_digests.get(path))
@@ -174,7 +176,8 @@ def _class_fields(node_class: Ec2NodeClass) -> dict[str, object]:
 
 def _pins_current_amis(old: Ec2NodeClass, new: Ec2NodeClass) -> bool:
     """Return whether the new terms name the AMIs that are selected now, by their IDs or by their version."""
-    terms, amis = new.spec.ami_selector_terms, old.status.amis
+    terms = new.spec.ami_selector_terms
+    amis = old.status.amis
     versions = tuple(f"-{term.alias.partition('@')[2]}" for term in terms if term.alias)
     has_same_ids = {term.id for term in terms} == {ami.id for ami in amis}
     return bool(amis) and (has_same_ids or all(ami.name.endswith(versions) for ami in amis))

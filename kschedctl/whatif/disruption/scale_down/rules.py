@@ -39,7 +39,8 @@ class ScaleDownRules:
 
     def __init__(self, api_state: ApiState) -> None:
         assert api_state.session is not None
-        self._api_state, self._pdbs = api_state, DisruptionBudgets(api_state)
+        self._api_state = api_state
+        self._pdbs = DisruptionBudgets(api_state)
         cluster = api_state.session.cluster
         self._karpenter = KarpenterRules(api_state, self._pdbs, cluster.looked_at)
         is_present = has_cluster_autoscaler(api_state.autoscaling)
@@ -50,15 +51,18 @@ class ScaleDownRules:
 
         With `max_simulations`, the pods of only that many nodes are moved, and only if nothing else keeps them.
         """
-        results, simulation_count = list[NodeScaleDown](), 0
+        results = list[NodeScaleDown]()
+        simulation_count = 0
         with self._cluster_autoscaler.own_view() if self._cluster_autoscaler else nullcontext():
             for node in nodes:
                 if (rules := self._rules_for(node)) is None:
                     results += filter(None, [self._unmanaged(node)])
                     continue
-                blockers, removal = list(self._blockers(rules, node)), Removal()
+                blockers = list(self._blockers(rules, node))
+                removal = Removal()
                 if max_simulations is None or (not blockers and simulation_count < max_simulations):
-                    removal, simulation_count = rules.simulate_removal(node), simulation_count + 1
+                    removal = rules.simulate_removal(node)
+                    simulation_count = simulation_count + 1
                 elif not blockers:
                     removal = Removal(assumptions=[NOT_SIMULATED])
                 pods = self._api_state.pods_on([node.name])
@@ -91,9 +95,11 @@ class ScaleDownRules:
 
     def _unmanaged(self, node: Node) -> NodeScaleDown | None:
         if self._cluster_autoscaler is not None:
-            autoscaler_name, pool = AutoscalerName.CLUSTER_AUTOSCALER, "autoscaled node group"
+            autoscaler_name = AutoscalerName.CLUSTER_AUTOSCALER
+            pool = "autoscaled node group"
         elif self._api_state.all(NodePool):
-            autoscaler_name, pool = AutoscalerName.KARPENTER, "NodePool"
+            autoscaler_name = AutoscalerName.KARPENTER
+            pool = "NodePool"
         else:
             return None
         return NodeScaleDown(node.name, autoscaler_name, "", [ScaleDownBlocker(BlockerCode.NOT_MANAGED, pool)])
@@ -127,7 +133,8 @@ class ScaleDownRules:
 
     def keeps_minimum_sizes(self, node_name: str, removed_node_names: Sequence[str]) -> bool:
         """Return whether a node's group and the cluster stay at their minimums without it and some others."""
-        autoscaler_rules, node = self._cluster_autoscaler, self._api_state.find(Node, node_name)
+        autoscaler_rules = self._cluster_autoscaler
+        node = self._api_state.find(Node, node_name)
         if autoscaler_rules is None or node is None or self._rules_for(node) is not autoscaler_rules:
             return True
         return not any(autoscaler_rules.minimum_blockers(node, removed_node_names))

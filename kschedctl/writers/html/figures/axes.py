@@ -22,7 +22,8 @@ def ticks(
     raw_step = max(value_range / unit / _MAX_INTERVALS, 1)
     magnitude = 10 ** math.floor(math.log10(raw_step))
     tick_step = unit * next(factor * magnitude for factor in (1, 2, 5, 10) if factor * magnitude >= raw_step)
-    first, last = math.ceil(lower_bound / tick_step), math.floor(round(upper_bound / tick_step, 9))
+    first = math.ceil(lower_bound / tick_step)
+    last = math.floor(round(upper_bound / tick_step, 9))
     tick_values = (index * tick_step for index in range(first, last + 1))
     return [((value - lower_bound) / value_range, label(value)) for value in tick_values]
 

@@ -40,7 +40,9 @@ def stacked_bars(chart: StackedBars) -> Markup:
 
 def _bar(bar_segments: Sequence[tuple[str, int, int]], axis_max: int) -> Markup:
     """Render one bar from (name, color, size) segments."""
-    offset, segment_rects, segment_labels = 0, [], []
+    offset = 0
+    segment_rects = []
+    segment_labels = []
     for series_label, color, segment_value in bar_segments:
         if segment_value > 0:
             label = f"{series_label} {segment_value}"
@@ -56,7 +58,8 @@ def _bar(bar_segments: Sequence[tuple[str, int, int]], axis_max: int) -> Markup:
 def bars(chart: BarChart) -> Markup:
     """Render bars that extend right from zero, or left if negative."""
     axis_values = [0.0, chart.reference_line or 0.0, *(bar.value for bar in chart.bars)]
-    minimum, maximum = min(axis_values), max(axis_values)
+    minimum = min(axis_values)
+    maximum = max(axis_values)
     value_range = (maximum - minimum) or 1.0
 
     def to_x(value: float) -> float:

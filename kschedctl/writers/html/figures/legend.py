@@ -14,7 +14,8 @@ _GOOD_COLORS: Final = (0, 1)
 
 def category_colors(good_flags: Sequence[bool]) -> list[int]:
     """Assign greens to good categories and other colors to the rest. Extra categories share the last color."""
-    good_colors, bad_colors = iter(_GOOD_COLORS), iter(range(len(_GOOD_COLORS), COLOR_COUNT))
+    good_colors = iter(_GOOD_COLORS)
+    bad_colors = iter(range(len(_GOOD_COLORS), COLOR_COUNT))
     return [next(good_colors if is_good else bad_colors, COLOR_COUNT - 1) for is_good in good_flags]
 
 

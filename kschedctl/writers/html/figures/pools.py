@@ -23,7 +23,8 @@ def pool_chart(chart: PoolChart) -> Markup:
 def _cell(change: ShareChange | None) -> Markup:
     if change is None:
         return element("td")
-    shapes, share_texts = [], []
+    shapes = []
+    share_texts = []
     for top, css_class, share in ((0, "earlier", change.before), (6, "part", change.after)):
         share_texts.append("no nodes" if share is None else f"{share:.0%}")
         shapes += [

@@ -28,7 +28,8 @@ def utilization_chart(chart: UtilizationStrips) -> Markup:
 
 def _strip(strip: UtilizationStrip) -> Markup:
     node_count = max(len(strip.before), len(strip.after))
-    after_path, before_path = _step_path(strip.after, node_count), _step_path(strip.before, node_count)
+    after_path = _step_path(strip.after, node_count)
+    before_path = _step_path(strip.before, node_count)
     svg_shapes = [element("rect", class_="track", width=_WIDTH, height=_HEIGHT)]
     if after_path:
         svg_shapes.append(element("path", class_="part", d=f"M0 {_HEIGHT}{after_path}V{_HEIGHT}Z"))
@@ -40,7 +41,8 @@ def _strip(strip: UtilizationStrip) -> Markup:
 
 def _step_path(utilization_fractions: Sequence[float], node_count: int) -> str:
     """Build a stepped SVG path on an axis of `node_count` nodes, merging equal neighbors."""
-    path_commands, previous_y = [], ""
+    path_commands = []
+    previous_y = ""
     width = _WIDTH / node_count if utilization_fractions else 0.0
     for index, utilization_fraction in enumerate(utilization_fractions):
         top_y = f"{_HEIGHT * (1 - min(max(utilization_fraction, 0.0), 1.0)):.1f}"

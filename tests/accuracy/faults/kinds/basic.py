@@ -48,7 +48,8 @@ def selector_value(case: Case) -> Fault:
 
 
 def affinity_zone(case: Case) -> Fault:
-    item, zones = case.ship(), case.rng.choice([["us-east-1a", "us-east-1b"], ["eu-west1-a", "eu-west1-b"]])
+    item = case.ship()
+    zones = case.rng.choice([["us-east-1a", "us-east-1b"], ["eu-west1-a", "eu-west1-b"]])
     b.node_affinity(item, {"key": ZONE, "operator": "In", "values": zones})
     return own_fault(item, "/nodeAffinity", zones[0])
 
@@ -64,7 +65,8 @@ def topology_key(case: Case) -> Fault:
 
 
 def priority_class(case: Case) -> Fault:
-    item, name = case.ship(), case.rng.choice(["business-critcal", "businesscritical"])
+    item = case.ship()
+    name = case.rng.choice(["business-critcal", "businesscritical"])
     b.pod_spec(item)["priorityClassName"] = name
     return own_fault(item, "/priorityClassName", name)
 
@@ -170,7 +172,8 @@ def replicas_typo(case: Case) -> Fault:
 
 
 def daemonset_grew(case: Case) -> Fault:
-    item, cpu = case.ship("log-agent"), min(map(case.free_cpu, case.all_nodes())) // 100 * 100 + 300
+    item = case.ship("log-agent")
+    cpu = min(map(case.free_cpu, case.all_nodes())) // 100 * 100 + 300
     b.main_container(item)["resources"]["requests"]["cpu"] = f"{cpu}m"
     return own_fault(item, "/cpu", rf"\b{cpu}m")
 
@@ -247,7 +250,8 @@ def pdb_overlap(case: Case) -> Fault:
 
 def volume_zone_empty(case: Case) -> Fault:
     """Replace a data node with one in another zone."""
-    old, zone = case.nodes("data")[case.rng.choice([1, 2])], b.ZONES[0]
+    old = case.nodes("data")[case.rng.choice([1, 2])]
+    zone = b.ZONES[0]
     case.create(b.node(case.rng, "data", zone, 12))
     case.drain = [old["metadata"]["name"]]
     case.afterwards.append({"method": "DELETE", "path": object_path(old), "body": None})

@@ -36,21 +36,24 @@ def sidecar_without_requests(case: Case) -> Fault:
     """A new sidecar has no resources, but the namespace quota requires requests."""
     if not any(key(item) == f"{case.namespace}/ResourceQuota/compute" for item in case.objects):
         case.setup.append(b.quota(case.objects, case.namespace))
-    item, name = case.ship(), case.rng.choice(["otel-collector", "sql-proxy"])
+    item = case.ship()
+    name = case.rng.choice(["otel-collector", "sql-proxy"])
     b.pod_spec(item)["containers"].append(b.container(name))
     return own_fault(item, _POD + r"/containers/1/resources(/requests(/(cpu|memory))?)?$", name)
 
 
 def ephemeral_storage_digit(case: Case) -> Fault:
     """An extra zero makes the ephemeral storage request larger than any node's disk."""
-    item, size = case.ship(), case.rng.choice(["80Gi", "100Gi"])
+    item = case.ship()
+    size = case.rng.choice(["80Gi", "100Gi"])
     b.main_container(item)["resources"]["requests"]["ephemeral-storage"] = size
     return own_fault(item, _POD + r"/containers/0/resources/requests/ephemeral-storage$", f"ephemeral-storage|{size}")
 
 
 def gpu_resource_name(case: Case) -> Fault:
     """The manifest requests a GPU resource name that the device plugin does not advertise."""
-    item, name = case.ship("inference"), case.rng.choice(["nvidia.com/gpus", "nvidia.com/gpu.shared"])
+    item = case.ship("inference")
+    name = case.rng.choice(["nvidia.com/gpus", "nvidia.com/gpu.shared"])
     limits = b.main_container(item)["resources"]["limits"]
     limits[name] = limits.pop(b.GPU)
     escaped = name.replace(".", r"\.")
@@ -233,7 +236,8 @@ def pdb_percentage_rounds_up(case: Case) -> Fault:
     ]
     case.rng.shuffle(places)
     item, app = min(places, key=lambda place: risk(place[0]))
-    victim, share = case.get(app), case.rng.choice(["60%", "75%", "80%"])
+    victim = case.get(app)
+    share = case.rng.choice(["60%", "75%", "80%"])
     policy = b.pdb(victim, minAvailable="50%")
     case.setup.append(policy)
     case.patch(policy, {"spec": {"minAvailable": share}})

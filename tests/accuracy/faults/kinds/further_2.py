@@ -111,10 +111,8 @@ def runtime_overhead_unit(case: Case) -> Fault:
 def neighbor_anti_affinity_too_broad(case: Case) -> Fault:
     """Make a StatefulSet's anti-affinity select its whole Helm release. It then repels the release's exporter."""
     instance = {"app.kubernetes.io/instance": "events"}
-    brokers, exporter = (
-        b.stateful_set("kafka", "data", 200, 3),
-        b.workload("Deployment", "kafka-exporter", "data", 50, 128, replicas=1),
-    )
+    brokers = b.stateful_set("kafka", "data", 200, 3)
+    exporter = b.workload("Deployment", "kafka-exporter", "data", 50, 128, replicas=1)
     for item in (brokers, exporter):
         item["spec"]["template"]["metadata"]["labels"] |= instance
         b.on_pool(item, "data")

@@ -73,7 +73,8 @@ def affinity_instead_of_anti_affinity(case: Case) -> Fault:
 
 def gpu_limit_copied_to_sidecar(case: Case) -> Fault:
     """Copy the GPU limit to a metrics sidecar. The pod then needs two GPUs, and each node has one."""
-    item, sidecar = case.ship("inference"), b.container("gpu-metrics")
+    item = case.ship("inference")
+    sidecar = b.container("gpu-metrics")
     sidecar["resources"] = {"requests": {"cpu": "100m", "memory": "128Mi"}, "limits": {b.GPU: "1"}}
     b.pod_spec(item)["containers"].append(sidecar)
     return own_fault(item, POD + r"/containers/1/resources/(limits|requests)/nvidia\.com~1gpu$", r"gpu-metrics")
@@ -200,7 +201,8 @@ def volume_attach_limit_digit(case: Case) -> Fault:
     b.main_container(item)["volumeMounts"].append({"name": "logs", "mountPath": "/logs"})
     b.on_pool(item, "data")
     b.anti_affinity(item)
-    item, keys = case.ship_new(item), []
+    item = case.ship_new(item)
+    keys = []
     for name in (node["metadata"]["name"] for node in case.nodes("data")):
         driver = {"name": "ebs.csi.aws.com", "nodeID": name, "topologyKeys": [ZONE], "allocatable": {"count": 2}}
         csi_node = manifest("storage.k8s.io/v1", "CSINode", name, spec={"drivers": [driver]})
@@ -252,7 +254,8 @@ def device_class_driver_name(case: Case) -> Fault:
 
 def pdb_selects_job_pods(case: Case) -> Fault:
     """Drop the component label from a PDB's selector. It then selects a Job's pod, and allows no evictions."""
-    name, component = "app.kubernetes.io/name", "app.kubernetes.io/component"
+    name = "app.kubernetes.io/name"
+    component = "app.kubernetes.io/component"
     nodes = case.nodes("general")
     server = _deployment_spread_by_host("media", "batch", len(nodes))
     job = b.workload("Job", "media-reindex", "batch", 50, 128, parallelism=1) | {"apiVersion": "batch/v1"}

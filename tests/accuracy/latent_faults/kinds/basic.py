@@ -68,7 +68,8 @@ def limit_range_tightened(case):
 
 
 def pod_security_enforced(case):
-    victim, level = case.workload("web", "gateway", "ingress", "postgres"), "restricted"
+    victim = case.workload("web", "gateway", "ingress", "postgres")
+    level = "restricted"
     if victim["metadata"]["name"] == "ingress":  # it has a host port
         level = "baseline"
     yield victim
@@ -92,7 +93,8 @@ def admission_policy_enforced(case):
 
 
 def priority_class_deleted(case):
-    victim, priority_class = case.workload("web", "ledger", "postgres"), case.add(m.priority_class("tier-1", 1000))
+    victim = case.workload("web", "ledger", "postgres")
+    priority_class = case.add(m.priority_class("tier-1", 1000))
     b.pod_spec(victim)["priorityClassName"] = "tier-1"
     yield victim
     case.delete(priority_class)

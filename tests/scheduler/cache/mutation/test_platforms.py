@@ -115,7 +115,8 @@ def test_evicted_pods_of_platform_schedulers_are_rescheduled(ask, command, name)
     ids=["gke", "openshift", "aks"],
 )
 def test_platform_bin_packing_profile_picks_the_fullest_node(ask, objects):
-    cluster, candidate = [*nodes(), *objects], pod("p", cpu="1", namespace="new")
+    cluster = [*nodes(), *objects]
+    candidate = pod("p", cpu="1", namespace="new")
     assert explain(ask, cluster, candidate)[1]["selectedNode"] == "b"
     assert explain(ask, cluster, candidate, "--platform none")[1]["selectedNode"] != "b"
 

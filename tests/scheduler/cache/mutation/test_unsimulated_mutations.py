@@ -7,7 +7,8 @@ from tests.support.own_formats import caveats
 from tests.support.whatif import controlled, node, pod, workload
 
 RELEASE = "simulate -c c.json -f m.json --rollout recreate"
-REQUIRED, HOST = "requiredDuringSchedulingIgnoredDuringExecution", "kubernetes.io/hostname"
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+HOST = "kubernetes.io/hostname"
 TERM = {"topologyKey": HOST, "labelSelector": {"matchLabels": {"app": "web"}}}
 KEYED = TERM | {"matchLabelKeys": ["pod-template-hash"]}
 HASH = {"matchExpressions": [{"key": "pod-template-hash", "operator": "In", "values": ["abc"]}]}

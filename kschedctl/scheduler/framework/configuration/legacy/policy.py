@@ -141,7 +141,8 @@ class _PolicyTranslator:
         predicates = self._policy.predicates
         if predicates is None:
             predicates = tuple(Predicate(name) for name in DEFAULT_PREDICATES)
-        present_labels, absent_labels = list[str](), list[str]()
+        present_labels = list[str]()
+        absent_labels = list[str]()
         for index, predicate in enumerate(predicates):
             argument = predicate.argument
             if argument is not None and argument.labels_presence is not None:
@@ -199,7 +200,8 @@ class _PolicyTranslator:
             self.args[_SPREAD_PLUGIN] = {"defaultingType": "List"}
 
     def _translate_priority(self, priority: Priority, field_path: str) -> None:
-        priority_name, argument = priority.name, priority.argument
+        priority_name = priority.name
+        argument = priority.argument
         ratio_arguments = None if argument is None else argument.requested_to_capacity_ratio_arguments
         if argument is not None and argument.label_preference is not None:
             self.dropped.append(f"{field_path}: {REMOVED_PLUGINS['NodeLabel']}")

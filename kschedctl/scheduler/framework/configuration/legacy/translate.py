@@ -45,7 +45,8 @@ def translate(data: Mapping[str, Any], version: Version, gates: FeatureGates, re
         return translate_policy(data, default_plugins, version.available_points(registry.points))
     if _is_beta(data):
         return translate_beta(data)
-    kind, api_version = data.get("kind"), data.get("apiVersion")
+    kind = data.get("kind")
+    api_version = data.get("apiVersion")
     if (kind, api_version) == (KIND, API_VERSION):
         raise ConfigurationError(f"nothing to translate: this is already {KIND} {API_VERSION}")
     beta_kinds = f"{KIND} {', '.join(BETA_VERSIONS)}"
