@@ -13,16 +13,21 @@ def main(path: Path) -> int:
     if not text:
         print("== pip-audit: cannot reach its data")
         return 0
-    packages = [one for one in json.loads(text)["dependencies"] if "editable" not in one.get("skip_reason", "")]
-    unknown = [one for one in packages if "skip_reason" in one]
-    found = [(one, known) for one in packages for known in one.get("vulns", ())]
-    for one, known in found:
-        print(f"{one['name']} {one['version']}: {known['id']}, mended in {', '.join(known['fix_versions'])}")
+    packages = [
+        package for package in json.loads(text)["dependencies"] if "editable" not in package.get("skip_reason", "")
+    ]
+    unknown = [package for package in packages if "skip_reason" in package]
+    vulnerabilities = [(package, known) for package in packages for known in package.get("vulns", ())]
+    for affected, known in vulnerabilities:
+        print(f"{affected['name']} {affected['version']}: {known['id']}, mended in {', '.join(known['fix_versions'])}")
     if len(unknown) == len(packages):
         print(f"== pip-audit: cannot reach its data, of none of {len(packages)} packages")
     else:
-        print(f"== pip-audit: {len(found)} vulnerabilities; {len(unknown)} of {len(packages)} packages without data")
-    return 1 if found else 0
+        print(
+            f"== pip-audit: {len(vulnerabilities)} vulnerabilities; "
+            f"{len(unknown)} of {len(packages)} packages without data"
+        )
+    return 1 if vulnerabilities else 0
 
 
 if __name__ == "__main__":

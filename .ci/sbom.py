@@ -20,15 +20,15 @@ def main(path: Path) -> None:
     with ZipFile(path) as wheel:
         name = next(name for name in wheel.namelist() if name.endswith(".dist-info/METADATA"))
         metadata = wheel.read(name).decode().partition("\n\n")[0]
-    found = dict(re.findall(r"^(Name|Version|License-Expression): (.*)$", metadata, re.MULTILINE))
+    fields = dict(re.findall(r"^(Name|Version|License-Expression): (.*)$", metadata, re.MULTILINE))
     needed = re.findall(r"^Requires-Dist: (.*)$", metadata, re.MULTILINE)
     parts = {part.metadata["Name"].lower(): part for part in _needed(needed, set())}
     own = {
         "type": "application",
-        "name": found["Name"],
-        "version": found["Version"],
-        "purl": f"pkg:pypi/{found['Name']}@{found['Version']}",
-        "licenses": [{"expression": found["License-Expression"]}],
+        "name": fields["Name"],
+        "version": fields["Version"],
+        "purl": f"pkg:pypi/{fields['Name']}@{fields['Version']}",
+        "licenses": [{"expression": fields["License-Expression"]}],
         "hashes": [{"alg": "SHA-256", "content": hashlib.sha256(path.read_bytes()).hexdigest()}],
     }
     bill = {
@@ -50,11 +50,11 @@ def _needed(requirements: list[str], seen: set[str]) -> Iterator[Distribution]:
             continue
         seen.add(requirement.name.lower())
         try:
-            found = distribution(requirement.name)
+            installed = distribution(requirement.name)
         except PackageNotFoundError:
             continue
-        yield found
-        yield from _needed(found.requires or [], seen)
+        yield installed
+        yield from _needed(installed.requires or [], seen)
 
 
 def _component(part: Distribution) -> dict[str, Any]:

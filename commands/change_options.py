@@ -130,7 +130,7 @@ class ChangeOptions(Struct, frozen=True):
             InputError: A file that a change names is invalid.
         """
         groups = list(self.parse_groups(change_args, namespace))
-        return [each for changes, _ in groups for each in changes], [each for _, texts in groups for each in texts]
+        return [change for changes, _ in groups for change in changes], [text for _, texts in groups for text in texts]
 
     def parse_groups(
         self, change_args: Sequence[tuple[str, str]], namespace: str | None

@@ -32,20 +32,20 @@ def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) 
         findings += report.findings
     summary = reports.summary
     findings = list(dict.fromkeys([*findings, *summary.findings]))
-    findings.sort(key=lambda each: (not each.is_open, not each.blocks))  # `blocked` repeats most blockers
+    findings.sort(key=lambda finding: (not finding.is_open, not finding.blocks))  # `blocked` repeats most blockers
     answers.sort(key=lambda answer: ("unknown", "no", "yes").index(answer["verdict"]))
     result = {
         "verdict": summary.verdict,
-        "blockers": sorted({each.code for each in findings if each.blocks}),
-        "unknowns": sorted({each.code for each in findings if each.is_open}),
+        "blockers": sorted({finding.code for finding in findings if finding.blocks}),
+        "unknowns": sorted({finding.code for finding in findings if finding.is_open}),
         "cluster": {"source": shortened(", ".join(cluster.source)), "takenAt": cluster.taken_at},
     }
     details = {
         "answers": map(shortened, answers),
         "blocked": map(shortened, to_builtins(summary.blocked)),
-        "findings": (_part(each, "code", "weight", "message", "workloads", "nextStep") for each in findings),
+        "findings": (_part(finding, "code", "weight", "message", "workloads", "nextStep") for finding in findings),
         "fixes": map(_fix, summary.fixes),
-        "risks": (_part(each, "workload", "event", "effect", "targets", "likelihood", "cause") for each in risks),
+        "risks": (_part(risk, "workload", "event", "effect", "targets", "likelihood", "cause") for risk in risks),
         "warnings": map(shortened, warnings),
     }
     return _filled(result, details)
@@ -64,7 +64,7 @@ def _part(source: Any, *keys: str) -> dict[str, Any]:
 def shortened(value: Any) -> Any:
     """Drop empty fields, and cut long texts and lists with a mark that says so."""
     if isinstance(value, dict):
-        return {key: shortened(each) for key, each in value.items() if each not in (None, "", [])}
+        return {key: shortened(child) for key, child in value.items() if child not in (None, "", [])}
     if isinstance(value, list):
         mark = [f"[{len(value) - _MAX_ITEMS} more omitted]"] if value[_MAX_ITEMS:] else []
         return [*map(shortened, value[:_MAX_ITEMS]), *mark]

@@ -44,7 +44,9 @@ def serve(load: Callable[..., Cluster], default_namespace: str | None) -> None:
             call["namespace"] = call.get("namespace", "").strip() or default_namespace
             result = await anyio.to_thread.run_sync(_answer, request.name, call, load, limiter=one_at_a_time)
         except KschedError as error:
-            result = shortened({"errors": [{"message": str(each), "hint": each.hint} for each in problems_of(error)]})
+            result = shortened(
+                {"errors": [{"message": str(problem), "hint": problem.hint} for problem in problems_of(error)]}
+            )
         except Exception as error:  # its message is not masked, and could quote a credential
             result = {"errors": [{"message": f"internal error in kschedctl: {type(error).__name__}"}]}
         text = types.TextContent(text=msgspec.json.encode(result).decode())

@@ -63,12 +63,12 @@ def _names(options: Mapping[str, Any], kind_names: Iterable[str]) -> Iterator[tu
 
     kinds = {name: kind for name in kind_names if (kind := find_kind(name))}
     namespace = options.get("namespace")
-    for each in load([_expanded(path) for path in options.get("cluster") or ()]).objects:
+    for obj in load([_expanded(path) for path in options.get("cluster") or ()]).objects:
         if "namespace" in kinds:  # an export often has no Namespace objects
-            yield "namespace", each.metadata.namespace
+            yield "namespace", obj.metadata.namespace
         for name, kind in kinds.items():
-            if isinstance(each, kind.type) and (not kind.namespaced or each.namespace == (namespace or "default")):
-                yield name, each.name
+            if isinstance(obj, kind.type) and (not kind.namespaced or obj.namespace == (namespace or "default")):
+                yield name, obj.name
     if not selects_live_cluster(options):
         return
     from kschedctl.live import connect
@@ -83,7 +83,9 @@ def _names(options: Mapping[str, Any], kind_names: Iterable[str]) -> Iterator[tu
         environment=os.environ,
     )
     for name, kind in kinds.items():
-        yield from ((name, each) for each in names_of_kind(connection, kind, namespace, _REQUEST_SECONDS))
+        yield from (
+            (name, object_name) for object_name in names_of_kind(connection, kind, namespace, _REQUEST_SECONDS)
+        )
 
 
 def _expanded(path: object) -> str:

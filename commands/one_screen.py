@@ -38,7 +38,10 @@ def _fits(chunks: Sequence[str], reports: Sequence[Report]) -> bool:
     from kschedctl.writers.terminal.screen import FAILURE_LINES, SCREEN_LINES
 
     lines = "".join(chunks).splitlines()
-    if all(each.simulated_answer() == "yes" and not any(c.blocks for c in each.all_caveats()) for each in reports):
+    if all(
+        report.simulated_answer() == "yes" and not any(caveat.blocks for caveat in report.all_caveats())
+        for report in reports
+    ):
         return len(lines) <= SCREEN_LINES
     label = f"{NEXT_STEP_LABEL.capitalize()}:"
     step_lines = (index for index, line in enumerate(lines) if line.lstrip().startswith(label))

@@ -88,7 +88,9 @@ class SelectedPods(Struct, frozen=True):
     def evaluate(self, evaluate_pod: Callable[[PodEvaluationRequest], A]) -> Iterable[A]:
         """Evaluate the pods. Pending pods can number thousands, so they are evaluated lazily."""
         requests = [*self.requests, *self.resizes]
-        return _LazyResults(requests, evaluate_pod) if self.pending else [evaluate_pod(each) for each in requests]
+        return (
+            _LazyResults(requests, evaluate_pod) if self.pending else [evaluate_pod(request) for request in requests]
+        )
 
     def explain(self, explain_one: Callable[[PodEvaluationRequest], Explanation]) -> Iterable[Explanation]:
         """Explain the pods, and those that their workloads lack."""
@@ -395,14 +397,14 @@ def print_pod_results(
     if not is_default:
         emit_chunks(write_report(report_list, display, leading_documents), report)
         return finish()
-    reports = [each if index < MAX_REPORTS else each.outline() for index, each in enumerate(report_list)]
+    reports = [report if index < MAX_REPORTS else report.outline() for index, report in enumerate(report_list)]
     if shows_reports and stuck is not None and stuck.has_several_causes:
         explanations = cast("list[Explanation]", reports)
         leading_documents = [stuck.overview_document(headline, explanations, has_details=True)]
-        if len({each.kueue.cause if each.kueue else index for index, each in enumerate(explanations)}) == 1:
+        if len({report.kueue.cause if report.kueue else index for index, report in enumerate(explanations)}) == 1:
             # One queue holds them all for one reason, so the first report stands for the others.
-            held = [each.kueue.workload for each in explanations if each.kueue]
-            names = format_names([f"{each.namespace}/{each.kind}/{each.name}" for each in held])
+            held = [report.kueue.workload for report in explanations if report.kueue]
+            names = format_names([f"{report.namespace}/{report.kind}/{report.name}" for report in held])
             text = f"Kueue holds {len(held)} workloads for the same cause: {names}"
             reports = reports[:1]
             leading_documents = [ReportDocument(Headline(Tone.NO, text))]

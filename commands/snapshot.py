@@ -152,8 +152,8 @@ def info(report: Annotated[HtmlOutputOptions, output_formats(INFO_WRITERS)], inp
     from .output import print_report
 
     loaded_objects = load_paths(inputs)
-    found = snapshot_info(loaded_objects, inputs)
-    if found.pods.pending:
+    info = snapshot_info(loaded_objects, inputs)
+    if info.pods.pending:
         from kschedctl.advice.pending_events import simulated_messages
         from kschedctl.operations.cluster import Cluster
         from kschedctl.reports.snapshot.self_check import recorded_messages, self_check
@@ -162,14 +162,14 @@ def info(report: Annotated[HtmlOutputOptions, output_formats(INFO_WRITERS)], inp
         try:
             if recorded := recorded_messages(loaded_objects):
                 session = Cluster.of(loaded_objects, inputs, options=SchedulingOptions(preemption=False)).session
-                found = replace(found, self_check=self_check(recorded, simulated_messages(recorded, session)))
+                info = replace(info, self_check=self_check(recorded, simulated_messages(recorded, session)))
         except KschedError as error:  # the rest also describes an input that cannot be simulated
             print_stderr(f"skipped the comparison with the recorded messages: {error.message}", "warning")
     if report.includes_node_details:
         from kschedctl.operations.node_capacity import loaded_node_capacities
 
-        found = replace(found, rooms=loaded_node_capacities(loaded_objects, inputs))
-    print_report(INFO_WRITERS, found, report)
+        info = replace(info, rooms=loaded_node_capacities(loaded_objects, inputs))
+    print_report(INFO_WRITERS, info, report)
     return ExitCode.YES
 
 

@@ -63,7 +63,7 @@ class Place:
         if self.line is not None:
             parts.append(f"line {self.line}")
         head = ", ".join(parts) + (f" ({self.template})" if self.template else "")
-        return ": ".join(p for p in (head, self.field) if p)
+        return ": ".join(part for part in (head, self.field) if part)
 
 
 def printable_path(path: str) -> str:

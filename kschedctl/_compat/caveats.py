@@ -91,7 +91,9 @@ def refusal_caveats(self: Cluster, pod: Any) -> list[Caveat]:
 
 
 def scheduler_caveats(self: Cluster, pods: Any) -> list[Caveat]:
-    return [c for c in pod_caveats(self, self.session, pods, _NO_EFFECTS) if c.code == "scheduler-differs"]
+    return [
+        caveat for caveat in pod_caveats(self, self.session, pods, _NO_EFFECTS) if caveat.code == "scheduler-differs"
+    ]
 
 
 def version_caveats(self: Cluster, pods: Any, *, preempts: bool = False, rejected: Any = ()) -> list[Caveat]:
@@ -144,7 +146,8 @@ def texts_of(changes: Any, change_texts: Sequence[str] | None) -> Sequence[str]:
 
 def caveats_of(cluster: Any, configuration: Any, headers: Any = (), *, extenders_called: bool = False) -> list[Caveat]:
     loaded = Cluster(
-        [*cluster.nodes.objects, *(r.pod.source for r in cluster.pods.records if r.pod.source)], configuration
+        [*cluster.nodes.objects, *(record.pod.source for record in cluster.pods.records if record.pod.source)],
+        configuration,
     )
     return loaded.caveats(replace(loaded.input, headers=headers, calls_extenders=extenders_called))
 
@@ -164,8 +167,13 @@ def candidate_caveats(found: Any = None, objects: Any = (), *, manifests: Any = 
     applied = AppliedObjects(cluster.input, ManifestSet(candidates.other_objects), candidates)
     shared = cluster.caveats(applied)
     return [
-        (*cluster.caveats(AppliedWorkloads(applied, [c.workload or c.pod], c.unknown_fields)), *shared)
-        for c in candidates.candidates
+        (
+            *cluster.caveats(
+                AppliedWorkloads(applied, [candidate.workload or candidate.pod], candidate.unknown_fields)
+            ),
+            *shared,
+        )
+        for candidate in candidates.candidates
     ]
 
 
@@ -219,7 +227,9 @@ def namespace_selector_caveats(pods: Any, cluster: Any) -> list[Caveat]:
 
 def empty_cluster_caveat(cluster: Any, *, pods_absent: bool) -> Caveat | None:
     loaded = _part(session=_part(cluster=cluster), absent=[Pod] if pods_absent else [])
-    return _first(f for f in cluster_input.missing_pods_or_nodes(loaded) if f.check is cluster_input.NO_PODS)
+    return _first(
+        finding for finding in cluster_input.missing_pods_or_nodes(loaded) if finding.check is cluster_input.NO_PODS
+    )
 
 
 def multi_attach_caveat(pod: Any, node: int, cluster: Any, users: Any = None) -> Caveat | None:

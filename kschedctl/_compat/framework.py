@@ -69,7 +69,7 @@ def points_of(version: Version) -> PointsByPlugin:
 
 def default_plugins(version: Version, gates: FeatureGates) -> tuple[DefaultPlugin, ...]:
     """Return the plugins of the default profile."""
-    return tuple(DefaultPlugin(p.name, p.weight) for p in version.default_plugins(gates.enabled))
+    return tuple(DefaultPlugin(plugin.name, plugin.weight) for plugin in version.default_plugins(gates.enabled))
 
 
 class _PluginName:

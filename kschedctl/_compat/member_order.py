@@ -55,7 +55,11 @@ class MemberOrder:
         owner = cluster.objects.find(StatefulSet, reference.name, task.pod.namespace)
         if owner is None or not creates_in_order(owner):
             return ""
-        unscheduled = (t for t in self._tasks.values() if t.workload == task.workload and not t.placed)
+        unscheduled = (
+            tracked_pod
+            for tracked_pod in self._tasks.values()
+            if tracked_pod.workload == task.workload and not tracked_pod.placed
+        )
         unready = {pod_ordinal(other.name): other.pod.name for other in unscheduled}
         for ordinal, record in numbered(self._session, owner.namespace, owner.name):
             pod = record.pod.source

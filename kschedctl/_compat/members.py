@@ -25,9 +25,23 @@ from kschedctl.workloads import replacement_pods
 from kschedctl.workloads.claim_cleanup import owned_generated_claims
 from kschedctl.workloads.stateful_set import pod_ordinal
 
-created = property(lambda self: [Created(t.pod, t.origin) for t in self.watch.created if not t.running_on])
-came_from = property(lambda self: {pod_key(t.pod): t.running_on for t in self.tracked_pods if t.running_on})
-origins = property(lambda self: {pod_key(t.pod): t.origin for t in self.tracked_pods if t.running_on})
+created = property(
+    lambda self: [
+        Created(tracked_pod.pod, tracked_pod.origin)
+        for tracked_pod in self.watch.created
+        if not tracked_pod.running_on
+    ]
+)
+came_from = property(
+    lambda self: {
+        pod_key(tracked_pod.pod): tracked_pod.running_on for tracked_pod in self.tracked_pods if tracked_pod.running_on
+    }
+)
+origins = property(
+    lambda self: {
+        pod_key(tracked_pod.pod): tracked_pod.origin for tracked_pod in self.tracked_pods if tracked_pod.running_on
+    }
+)
 keeps_claims = False  # a replacement pod now gets its own claims
 
 

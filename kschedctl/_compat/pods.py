@@ -75,7 +75,7 @@ class QuotaQueue:
     def notes(self) -> list[str]:
         """Remarks on workloads that a quota delayed but did not block."""
         blocked = {task.workload for task in self._held}
-        return [f"{key}: a pod waited for {why}" for key, why in self._delays.items() if key not in blocked]
+        return [f"{key}: a pod waited for {reason}" for key, reason in self._delays.items() if key not in blocked]
 
 
 class Replacing:

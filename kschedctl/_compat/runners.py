@@ -109,7 +109,9 @@ class Runner:
 
     def successor(self, pod: int) -> TrackedPod | None:
         """Return the replacement of an evicted or preempted pod, if any."""
-        deletion = self._deletions.get(pod) or next((e.deletion for e in self.evictions if e.record.id == pod), None)
+        deletion = self._deletions.get(pod) or next(
+            (eviction.deletion for eviction in self.evictions if eviction.record.id == pod), None
+        )
         return deletion.replacement if deletion else None
 
     def _delete(self, pod: int, origin: PodOrigin | None) -> None:
@@ -218,13 +220,20 @@ def run(world: ApiState, runner: Runner) -> list[WorkloadRollout]:
     watch.objects = {}
     watch.pods = []
     watch.terminating = {}
-    existing = [r for r in session.loaded_pods if (r.namespace, r.name) not in world.uncreated_pods]
+    existing = [
+        record for record in session.loaded_pods if (record.namespace, record.name) not in world.uncreated_pods
+    ]
     session.quotas = QuotaLedger(session.cluster, existing)
     for pod in filter(None, map(world.pod, terminating)):
         world.evict_pod(pod)
     runner.submit(task for task in pending_tasks(session, world) if task.was_pending)
     runner.settle()
-    return [r for c in simulator.controllers if isinstance(c, WorkloadController) for r in c.rollouts]
+    return [
+        rollout
+        for controller in simulator.controllers
+        if isinstance(controller, WorkloadController)
+        for rollout in controller.rollouts
+    ]
 
 
 def pending_tasks(session: Session, world: ApiState) -> list[TrackedPod]:

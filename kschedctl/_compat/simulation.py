@@ -154,7 +154,7 @@ def wants_daemon(world: ApiState, pod: Pod, node: Node) -> bool:
 
 def stays(pod: Pod, taint: Taint) -> bool:
     """Return whether a running pod can stay on a tainted node indefinitely."""
-    first = next((t for t in pod.spec.tolerations if tolerates(t, taint)), None)
+    first = next((toleration for toleration in pod.spec.tolerations if tolerates(toleration, taint)), None)
     return taint.effect != "NoExecute" or (first is not None and first.toleration_seconds is None)
 
 

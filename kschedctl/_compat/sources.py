@@ -21,7 +21,11 @@ def _subclasses(base: type[KubeObject]) -> Iterator[type[KubeObject]]:
         yield from (type_, *_subclasses(type_))
 
 
-UNREAD = {t: frozenset(t.unread_fields.split()) for t in _subclasses(KubeObject) if t.unread_fields}
+UNREAD = {
+    object_type: frozenset(object_type.unread_fields.split())
+    for object_type in _subclasses(KubeObject)
+    if object_type.unread_fields
+}
 KEPT_KINDS = frozenset(kind.kind for kind in KINDS if kind.redacted_as is RedactedName.KEPT)
 
 

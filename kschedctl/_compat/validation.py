@@ -113,7 +113,7 @@ def validate_label_key(path: str, key: str) -> Problems:
 
 def validate_label_values(path: str, values: Sequence[str]) -> Problems:
     """Validate label values."""
-    return (p for value in _field(path, values).items for p in _labels.validate_label_value(value, _GATES))
+    return (problem for value in _field(path, values).items for problem in _labels.validate_label_value(value, _GATES))
 
 
 def validate_labels(path: str, labels: Mapping[str, str]) -> Problems:
@@ -155,7 +155,7 @@ def validate_pod_resources(path: str, spec: PodSpec) -> Problems:
     """Validate pod-level resources."""
     if spec.resources is not None:
         yield from _resources.validate_pod_resources(
-            _field(path, spec.resources), spec, {c.name for c in spec.resource_claims}, _GATES
+            _field(path, spec.resources), spec, {claim.name for claim in spec.resource_claims}, _GATES
         )
 
 

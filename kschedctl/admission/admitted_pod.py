@@ -83,7 +83,7 @@ class AdmittedPod(Struct, frozen=True, eq=False):
         """Whether the pod is bound and its in-place resize is deferred until the node has capacity."""
         if not self.node_name:
             return False
-        pending = next((each for each in self.status.conditions if each.type == RESIZE_PENDING), None)
+        pending = next((condition for condition in self.status.conditions if condition.type == RESIZE_PENDING), None)
         return pending is not None and pending.reason == "Deferred"
 
     @property

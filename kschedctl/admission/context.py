@@ -52,17 +52,19 @@ class AdmissionContext(Struct, frozen=True):
         If several PriorityClasses set `globalDefault`, the lowest value wins. The API server's choice among
         equal values, and among LimitRanges, is arbitrary; here the first by name wins.
         """
-        sorted_classes = sorted((*SYSTEM_PRIORITY_CLASSES, *priority_classes), key=lambda c: c.name)
-        default_classes = [c for c in sorted_classes if c.global_default]
+        sorted_classes = sorted(
+            (*SYSTEM_PRIORITY_CLASSES, *priority_classes), key=lambda priority_class: priority_class.name
+        )
+        default_classes = [priority_class for priority_class in sorted_classes if priority_class.global_default]
         ranges_by_namespace: dict[str, tuple[LimitRange, ...]] = {}
-        for limit_range in sorted(limit_ranges, key=lambda r: r.name):
+        for limit_range in sorted(limit_ranges, key=lambda limit_range: limit_range.name):
             namespace = limit_range.namespace
             ranges_by_namespace[namespace] = (*ranges_by_namespace.get(namespace, ()), limit_range)
         return cls(
             gates,
-            priority_classes={c.name: c for c in sorted_classes},
-            default_priority_class=min(default_classes, key=lambda c: c.value, default=None),
-            runtime_classes={c.name: c for c in runtime_classes},
+            priority_classes={priority_class.name: priority_class for priority_class in sorted_classes},
+            default_priority_class=min(default_classes, key=lambda priority_class: priority_class.value, default=None),
+            runtime_classes={runtime_class.name: runtime_class for runtime_class in runtime_classes},
             limit_ranges=ranges_by_namespace,
             missing_classes_refuse=missing_classes_refuse,
         )

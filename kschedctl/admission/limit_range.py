@@ -89,9 +89,14 @@ def limit_range_violations(spec: PodSpec, limit_ranges: Sequence[LimitRange]) ->
 
 def _subjects(item_type: str, spec: PodSpec) -> Iterator[tuple[str, str, Resources, Resources]]:
     """Yield what an item applies to: in words, as a path, and with its requests and limits."""
-    for path, each in containers_by_path(spec).items() if item_type == "Container" else ():
-        resources = each.resources
-        yield f"container {each.name}", path, parse_quantities(resources.requests), parse_quantities(resources.limits)
+    for path, container in containers_by_path(spec).items() if item_type == "Container" else ():
+        resources = container.resources
+        yield (
+            f"container {container.name}",
+            path,
+            parse_quantities(resources.requests),
+            parse_quantities(resources.limits),
+        )
     if item_type == "Pod":
         requests = container_totals(spec, container_requests)
         limits = container_totals(spec, container_limits)
@@ -137,12 +142,19 @@ def default_limit_problem(
     problem: FieldProblem, container: str, resource: str, request: str, limit_ranges: Sequence[LimitRange]
 ) -> FieldProblem:
     """Name the LimitRange that supplies the limit which a request exceeds."""
-    items = [(each, item) for each in limit_ranges for item in each.spec.limits if item.type == "Container"]
+    items = [
+        (limit_range, item)
+        for limit_range in limit_ranges
+        for item in limit_range.spec.limits
+        if item.type == "Container"
+    ]
     for limit_range, item in (pair for pair in items if resource in _item_defaults(pair[1])[0]):
         field = "default" if resource in item.default else "max"
         setting = f"{field}.{resource} of LimitRange {limit_range.full_name}"
         hint = f"Set resources.limits.{resource} on container {container} to at least {request}, or raise {setting}"
-        for other, maximum in ((other, each.max[resource]) for other, each in items if resource in each.max):
+        for other, maximum in (
+            (other, other_item.max[resource]) for other, other_item in items if resource in other_item.max
+        ):
             if parse_quantity(maximum) < parse_quantity(request):
                 hint = (
                     f"Set the {resource} request and limit of container {container} to at most {maximum}, or raise "
@@ -177,10 +189,10 @@ def _violations(
         for name, bound in bounds.items():
             text = f"{kind}imum {name} usage per {item.type} is {bound}"
             required = next(iter(sides))
-            amounts = ((side, each[name]) for side, each in sides.items() if name in each)
+            amounts = ((side, side_amounts[name]) for side, side_amounts in sides.items() if name in side_amounts)
             if name not in sides[required]:
                 yield kind, name, f"{required}s", None, f"{text}.  No {required} is specified"
-            elif broken := next((each for each in amounts if breaks(each[1], parse_quantity(bound))), None):
+            elif broken := next((amount for amount in amounts if breaks(amount[1], parse_quantity(bound))), None):
                 yield kind, name, f"{broken[0]}s", broken[1], f"{text}, but {broken[0]} is {broken[1]}"
     for name, bound in item.max_limit_request_ratio.items():
         kind = "maxLimitRequestRatio"

@@ -38,7 +38,7 @@ def merge_label_keys(
         return spec
     constraints = spec.topology_spread_constraints
     if merges_spread:
-        constraints = tuple(_merge_term(c, labels, skip_merged) for c in constraints)
+        constraints = tuple(_merge_term(constraint, labels, skip_merged) for constraint in constraints)
     affinity = spec.affinity and _merge_affinity(spec.affinity, labels, skip_merged)
     return replace(spec, topology_spread_constraints=constraints, affinity=affinity)
 

@@ -142,10 +142,12 @@ class _Policy:
 
     def _added_capabilities(self, allowed: Iterable[str]) -> _Violations:
         field = "securityContext.capabilities.add"
-        who, names, paths = self._offenders(field, lambda container: set(container.at(field).strings) - {*allowed})
-        if who:
+        offenders, names, paths = self._offenders(
+            field, lambda container: set(container.at(field).strings) - {*allowed}
+        )
+        if offenders:
             yield BrokenControl(
-                "non-default capabilities", f"{who} must not include {_quoted(names)} in {field}", paths
+                "non-default capabilities", f"{offenders} must not include {_quoted(names)} in {field}", paths
             )
 
     def violations(self) -> _Violations:
@@ -154,15 +156,15 @@ class _Policy:
         if not self._replaces("drop-capabilities"):
             yield from self._added_capabilities(_BASELINE_CAPABILITIES)
         yield from self._host_access()
-        who, _, paths = self._setting("privileged", bool)
-        if who:
+        offenders, _, paths = self._setting("privileged", bool)
+        if offenders:
             yield BrokenControl(
-                "privileged", f"{who} must not set securityContext.privileged=true", paths, is_host_access=True
+                "privileged", f"{offenders} must not set securityContext.privileged=true", paths, is_host_access=True
             )
-        who, values, paths = self._setting("procMount", lambda value: value not in (None, "Default"))
-        if who and (self._is_restricted or not self._allows_root):
+        offenders, values, paths = self._setting("procMount", lambda value: value not in (None, "Default"))
+        if offenders and (self._is_restricted or not self._allows_root):
             yield BrokenControl(
-                "procMount", f"{who} must not set securityContext.procMount to {_quoted(values)}", paths
+                "procMount", f"{offenders} must not set securityContext.procMount to {_quoted(values)}", paths
             )
         yield from self._selinux()
         if not self._replaces("seccomp-field"):
@@ -171,16 +173,16 @@ class _Policy:
         sysctls = [sysctl["name"].text for sysctl in self._spec.at("securityContext.sysctls").items]
         if forbidden := [name for name in sysctls if name not in allowed]:
             yield BrokenControl("forbidden sysctls", ", ".join(forbidden), ["/spec/securityContext/sysctls"])
-        who, _, paths = self._setting("windowsOptions.hostProcess", bool, with_pod=True)
-        if who:
+        offenders, _, paths = self._setting("windowsOptions.hostProcess", bool, with_pod=True)
+        if offenders:
             yield BrokenControl(
-                "hostProcess", f"{who} must not set securityContext.windowsOptions.hostProcess=true", paths
+                "hostProcess", f"{offenders} must not set securityContext.windowsOptions.hostProcess=true", paths
             )
         if self._is_restricted:
             yield from self._restricted()
 
     def _apparmor(self) -> _Violations:
-        who, values, paths = self._setting(
+        offenders, values, paths = self._setting(
             "appArmorProfile.type", lambda v: v not in (None, *_PROFILE_TYPES), with_pod=True
         )
         annotations = [
@@ -189,8 +191,10 @@ class _Policy:
             if key.startswith(_APPARMOR_PREFIX) and not re.match("$|runtime/default$|localhost/", value.text)
         ]
         if values := values + annotations:
-            who = " and ".join(filter(None, (who, _plural("annotation", annotations) if annotations else "")))
-            detail = f"{who} must not set AppArmor profile type to {_quoted(values)}"
+            offenders = " and ".join(
+                filter(None, (offenders, _plural("annotation", annotations) if annotations else ""))
+            )
+            detail = f"{offenders} must not set AppArmor profile type to {_quoted(values)}"
             yield BrokenControl(
                 _plural("forbidden AppArmor profile", values), detail, paths or ["/metadata/annotations"]
             )
@@ -210,10 +214,10 @@ class _Policy:
                 "hostPath volumes", _listed("volume", volumes), self._volume_paths(volumes), is_host_access=True
             )
         port_field = "containerPort" if spec["hostNetwork"].is_true else "hostPort"
-        who, ports, paths = self._offenders(
-            "", lambda c: filter(None, (port[port_field].number for port in c["ports"].items))
+        offenders, ports, paths = self._offenders(
+            "", lambda container: filter(None, (port[port_field].number for port in container["ports"].items))
         )
-        if who:
+        if offenders:
             paths = [
                 f"{path}/ports/{index}/hostPort"
                 for path in paths
@@ -221,16 +225,19 @@ class _Policy:
                 if port["hostPort"].number
             ]
             yield BrokenControl(
-                "hostPort", f"{_uses(who)} {_plural('hostPort', ports)} {', '.join(ports)}", paths, is_host_access=True
+                "hostPort",
+                f"{_uses(offenders)} {_plural('hostPort', ports)} {', '.join(ports)}",
+                paths,
+                is_host_access=True,
             )
         handlers = ("livenessProbe", "readinessProbe", "startupProbe", "lifecycle.postStart", "lifecycle.preStop")
         fields = [f"{handler}.{action}.host" for handler in handlers for action in ("httpGet", "tcpSocket")]
-        who, hosts, paths = self._offenders(
+        offenders, hosts, paths = self._offenders(
             "", lambda container: filter(None, (container.at(path).text for path in fields))
         )
-        if who and "no-probe-host" in self._rules:
+        if offenders and "no-probe-host" in self._rules:
             yield BrokenControl(
-                "probe or lifecycle host", f"{_uses(who)} {_listed('probe or lifecycle host', hosts)}", paths
+                "probe or lifecycle host", f"{_uses(offenders)} {_listed('probe or lifecycle host', hosts)}", paths
             )
 
     def _selinux(self) -> _Violations:
@@ -242,22 +249,24 @@ class _Policy:
                 yield f"type {quote(options['type'].text)}"
             yield from (f"{name} may not be set" for name in ("user", "role") if options[name].text)
 
-        who, details, paths = self._offenders("securityContext.seLinuxOptions", bad_values, with_pod=True)
-        if who:
+        offenders, details, paths = self._offenders("securityContext.seLinuxOptions", bad_values, with_pod=True)
+        if offenders:
             details.sort(key=lambda detail: detail.startswith("role"))
             yield BrokenControl(
-                "seLinuxOptions", f"{who} set forbidden securityContext.seLinuxOptions: {'; '.join(details)}", paths
+                "seLinuxOptions",
+                f"{offenders} set forbidden securityContext.seLinuxOptions: {'; '.join(details)}",
+                paths,
             )
 
     def _seccomp(self) -> _Violations:
         if "seccomp-field" in self._rules:
-            who, types, paths = self._setting(
+            offenders, types, paths = self._setting(
                 "seccompProfile.type", lambda v: v not in (None, *_PROFILE_TYPES), with_pod=True
             )
-            if who:
+            if offenders:
                 yield BrokenControl(
                     "seccompProfile",
-                    f"{who} must not set securityContext.seccompProfile.type to {_quoted(types)}",
+                    f"{offenders} must not set securityContext.seccompProfile.type to {_quoted(types)}",
                     paths,
                 )
         elif annotations := [
@@ -274,16 +283,16 @@ class _Policy:
     def _restricted(self) -> _Violations:
         rules = set() if self._is_windows else self._rules
         pod_context = self._spec["securityContext"]
-        who, _, paths = self._setting("allowPrivilegeEscalation", lambda value: value is not False)
-        if who and "no-escalation" in rules:
+        offenders, _, paths = self._setting("allowPrivilegeEscalation", lambda value: value is not False)
+        if offenders and "no-escalation" in rules:
             yield BrokenControl(
                 "allowPrivilegeEscalation != false",
-                f"{who} must set securityContext.allowPrivilegeEscalation=false",
+                f"{offenders} must set securityContext.allowPrivilegeEscalation=false",
                 paths,
                 required=False,
             )
-        who, _, paths = self._setting("capabilities.drop", lambda value: "ALL" not in Field("", value).strings)
-        details = [f'{who} must set securityContext.capabilities.drop=["ALL"]'] if who else []
+        offenders, _, paths = self._setting("capabilities.drop", lambda value: "ALL" not in Field("", value).strings)
+        details = [f'{offenders} must set securityContext.capabilities.drop=["ALL"]'] if offenders else []
         if added := next(self._added_capabilities(["NET_BIND_SERVICE"]), None):
             details.append(added.detail)
             paths += added.paths
@@ -308,12 +317,12 @@ class _Policy:
             yield from self._root()
         if "seccomp-field" in rules:
             yield from (unconfined := list(self._seccomp()))
-            who = self._setting("seccompProfile", lambda value: value is None)[0]
-            if who and not unconfined and not pod_context["seccompProfile"].is_set:
+            offenders = self._setting("seccompProfile", lambda value: value is None)[0]
+            if offenders and not unconfined and not pod_context["seccompProfile"].is_set:
                 profiles = '"RuntimeDefault" or "Localhost"'
                 yield BrokenControl(
                     "seccompProfile",
-                    f"pod or {who} must set securityContext.seccompProfile.type to {profiles}",
+                    f"pod or {offenders} must set securityContext.seccompProfile.type to {profiles}",
                     ["/spec/securityContext/seccompProfile/type"],
                     required="RuntimeDefault",
                 )
@@ -321,19 +330,19 @@ class _Policy:
     def _root(self) -> _Violations:
         control = "runAsNonRoot != true"
         is_inherited = self._spec.at("securityContext.runAsNonRoot").is_true
-        who, _, paths = self._setting("runAsNonRoot", lambda value: value is False, with_pod=True)
-        if who:
-            yield BrokenControl(control, f"{who} must not set securityContext.runAsNonRoot=false", paths)
-        elif not is_inherited and (who := self._setting("runAsNonRoot", lambda value: value is None)[0]):
+        offenders, _, paths = self._setting("runAsNonRoot", lambda value: value is False, with_pod=True)
+        if offenders:
+            yield BrokenControl(control, f"{offenders} must not set securityContext.runAsNonRoot=false", paths)
+        elif not is_inherited and (offenders := self._setting("runAsNonRoot", lambda value: value is None)[0]):
             yield BrokenControl(
                 control,
-                f"pod or {who} must set securityContext.runAsNonRoot=true",
+                f"pod or {offenders} must set securityContext.runAsNonRoot=true",
                 ["/spec/securityContext/runAsNonRoot"],
                 required=True,
             )
-        who, _, paths = self._setting("runAsUser", lambda value: value == 0, with_pod=True)
-        if who and "no-root-user" in self._rules:
-            yield BrokenControl("runAsUser=0", f"{who} must not set runAsUser=0", paths)
+        offenders, _, paths = self._setting("runAsUser", lambda value: value == 0, with_pod=True)
+        if offenders and "no-root-user" in self._rules:
+            yield BrokenControl("runAsUser=0", f"{offenders} must not set runAsUser=0", paths)
 
 
 def _plural(noun: str, items: list[str]) -> str:

@@ -23,12 +23,15 @@ def changed_pod_fields(old: PodSpec, new: PodSpec, *, is_complete: bool) -> Iter
     if (new.active_deadline_seconds or 0) > (old.active_deadline_seconds or float("inf")):
         yield "spec.activeDeadlineSeconds"
     old_tolerations, new_tolerations = (
-        {(each.key, each.operator or "Equal", each.value, each.effect) for each in spec.tolerations}
+        {
+            (toleration.key, toleration.operator or "Equal", toleration.value, toleration.effect)
+            for toleration in spec.tolerations
+        }
         for spec in (old, new)
     )
     if {key for key, *_ in old_tolerations - new_tolerations} & {key for key, *_ in new_tolerations - old_tolerations}:
         yield "spec.tolerations"
-    new = replace(new.map_containers(lambda each: replace(each, image="")), active_deadline_seconds=None)
+    new = replace(new.map_containers(lambda container: replace(container, image="")), active_deadline_seconds=None)
     if old.scheduling_gates:
         new = replace(new, node_selector=None, affinity=new.affinity and replace(new.affinity, node_affinity=None))
     old_fields = _stored_fields(default_pod_spec(old))
@@ -60,10 +63,10 @@ def _is_part(new: Any, old: Any, name: str, *, is_complete: bool) -> bool:
     if isinstance(new, dict):
         if name in ("requests", "limits", "overhead"):
             new, old = (
-                {key: parse_quantity(amount).rounded_up_to_milli() for key, amount in each.items()}
-                for each in (new, old)
+                {key: parse_quantity(amount).rounded_up_to_milli() for key, amount in fields.items()}
+                for fields in (new, old)
             )
         return all(_is_part(value, old.get(key), key, is_complete=is_complete) for key, value in new.items())
     if isinstance(new, tuple):
-        return all(any(_is_part(item, each, name, is_complete=is_complete) for each in old) for item in new)
+        return all(any(_is_part(item, old_item, name, is_complete=is_complete) for old_item in old) for item in new)
     return bool(new == old)

@@ -88,7 +88,7 @@ def _pod_matches_scope(spec: PodSpec, scope: str, operator: str, values: tuple[s
 
 
 def _is_best_effort(spec: PodSpec) -> bool:
-    resource_requirements = [c.resources for c in spec.all_containers]
+    resource_requirements = [container.resources for container in spec.all_containers]
     resource_requirements += [spec.resources] if spec.resources is not None else []
     return not any(
         parse_quantity(raw_quantity) != ZERO

@@ -34,14 +34,14 @@ def field_tokens(field_path: str) -> list[str | int]:
 def containers_by_path(spec: PodSpec) -> dict[str, Container]:
     """Return the containers of a pod by their JSON Pointers."""
     lists = {"containers": spec.containers, "initContainers": spec.init_containers}
-    return {pointer("spec", field, i): each for field, items in lists.items() for i, each in enumerate(items)}
+    return {pointer("spec", field, i): item for field, items in lists.items() for i, item in enumerate(items)}
 
 
 def resource_setting(spec: PodSpec, side: str, resource: str) -> Setting:
     """Return the largest of a pod's `requests` or `limits` for a resource."""
     amounts = {
-        path: parse_quantity(getattr(each.resources, side).get(resource, 0))
-        for path, each in containers_by_path(spec).items()
+        path: parse_quantity(getattr(container.resources, side).get(resource, 0))
+        for path, container in containers_by_path(spec).items()
     }
     return Setting(path=max(amounts, key=amounts.__getitem__, default="") + pointer("resources", side, resource))
 
@@ -62,7 +62,7 @@ def _counted_fields(entry: str, spec: PodSpec, owner: object, *, are_unset: bool
     side = "limits" if entry.startswith("limits.") else "requests"
     resource = entry.removeprefix(f"{side}.")
     containers = containers_by_path(spec)
-    lacking = [path for path, each in containers.items() if resource not in getattr(each.resources, side)]
+    lacking = [path for path, container in containers.items() if resource not in getattr(container.resources, side)]
     if are_unset:
         yield from (Setting(path=path + pointer("resources", side, resource)) for path in lacking[:1])
         return
@@ -74,7 +74,7 @@ def _counted_fields(entry: str, spec: PodSpec, owner: object, *, are_unset: bool
         yield from [*overhead, largest] if is_mostly_overhead else [largest, *overhead]
     elif entry.endswith("requests.storage") and isinstance(owner, StatefulSet) and owner.spec.volume_claim_templates:
         claims = owner.spec.volume_claim_templates
-        sizes = [parse_quantity(each.spec.resources.requests.get("storage", 0)) for each in claims]
+        sizes = [parse_quantity(claim.spec.resources.requests.get("storage", 0)) for claim in claims]
         yield Setting(path=f"/spec/volumeClaimTemplates/{sizes.index(max(sizes))}/spec/resources/requests/storage")
     yield Setting(path="/spec/replicas")
 
@@ -86,22 +86,24 @@ def recorded_settings(message: str, namespace: str, spec: PodSpec, owner: object
         rest = message[match.end() :]
         are_unset = "specify" in match[2]
         parts = rest.split("; ") if are_unset else rest.partition(", ")[0].split(",")
-        entries = (each.partition(" for:" if are_unset else "=")[0] for each in parts)
+        entries = (part.partition(" for:" if are_unset else "=")[0] for part in parts)
         return quota_settings(quota, entries, spec, owner, are_unset=are_unset)
-    details = (each.partition(")")[0] for each in message.partition("violates PodSecurity")[2].split("(")[1:])
-    return tuple(Setting(path=path) for each in details for path in _insecure_fields(each, spec))
+    details = (part.partition(")")[0] for part in message.partition("violates PodSecurity")[2].split("(")[1:])
+    return tuple(Setting(path=path) for detail in details for path in _insecure_fields(detail, spec))
 
 
 def _insecure_fields(detail: str, spec: PodSpec) -> Iterator[str]:
     """Read a detail such as `container "app" must not set securityContext.privileged=true`."""
     names = re.split(r" must | uses? | set ", detail)[0].split('"')[1::2]
     if detail.startswith("volume"):
-        paths = [pointer("spec", "volumes", i) for i, each in enumerate(spec.volumes) if each.name in names]
+        paths = [pointer("spec", "volumes", i) for i, volume in enumerate(spec.volumes) if volume.name in names]
         yield from paths or ["/spec/volumes"]  # a snapshot has only the volumes that affect scheduling
-    containers = {path: each for path, each in containers_by_path(spec).items() if each.name in names}
+    containers = {path: container for path, container in containers_by_path(spec).items() if container.name in names}
     for field in dict.fromkeys(_SECURITY_FIELD.findall(detail)):
         if field == "hostPort":
-            ports = ((path, i, port) for path, each in containers.items() for i, port in enumerate(each.ports))
+            ports = (
+                (path, i, port) for path, container in containers.items() for i, port in enumerate(container.ports)
+            )
             yield from (f"{path}/ports/{i}/hostPort" for path, i, port in ports if port.host_port)
         else:
             tokens = ("securityContext", field) if field == "runAsUser" else field.split(".")

@@ -90,9 +90,9 @@ class AdmissionRejection(Struct, frozen=True):
     def settings(self) -> tuple[Setting, ...]:
         """The fields behind the errors."""
         return tuple(
-            each
+            setting
             for error in self.errors
-            for each in error.settings or ([Setting(path=pointer(*field_tokens(error.path)))] if error.path else ())
+            for setting in error.settings or ([Setting(path=pointer(*field_tokens(error.path)))] if error.path else ())
         )
 
     @property

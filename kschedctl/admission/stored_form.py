@@ -102,11 +102,11 @@ def _stored(value: Any, kind: str, parent: str, name: str) -> Any:
         return value
     if name in _QUANTITY_MAPS:
         return {key: _quantity(amount) for key, amount in value.items()}
-    fields = {key: each for key, each in value.items() if not _is_omitted(key, each)}
+    fields = {key: child for key, child in value.items() if not _is_omitted(key, child)}
     keys = (f"{parent or kind}.{name}", f"{kind}.{name}" if name != "spec" else "", name)
     fields = {**_implied(fields, kind, parent, name), **fields}
     fields = {**next((_DEFAULTS[key] for key in keys if key in _DEFAULTS), {}), **fields}
-    return {key: _stored(each, kind, name, key) for key, each in fields.items()}
+    return {key: _stored(child, kind, name, key) for key, child in fields.items()}
 
 
 def _quantity(amount: object) -> object:

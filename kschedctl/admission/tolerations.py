@@ -20,7 +20,7 @@ def with_default_tolerations(tolerations: Sequence[Toleration]) -> tuple[Tolerat
     A default is skipped if the pod already tolerates NoExecute for that key or for all keys, whatever the
     operator and value.
     """
-    tolerated_keys = {t.key for t in tolerations if t.effect in ("", _NO_EXECUTE)}
+    tolerated_keys = {toleration.key for toleration in tolerations if toleration.effect in ("", _NO_EXECUTE)}
     default_tolerations = [
         Toleration(key=key, operator="Exists", effect=_NO_EXECUTE, toleration_seconds=_DEFAULT_TOLERATION_SECONDS)
         for key in _DEFAULT_TOLERATED_KEYS
@@ -32,7 +32,9 @@ def with_default_tolerations(tolerations: Sequence[Toleration]) -> tuple[Tolerat
 def extended_resource_tolerations(spec: PodSpec) -> list[Toleration]:
     """Return the tolerations that the ExtendedResourceToleration admission plugin gives a pod."""
     containers = (*spec.containers, *spec.init_containers)
-    resource_names = {name for c in containers for name in (*c.resources.requests, *c.resources.limits)}
+    resource_names = {
+        name for container in containers for name in (*container.resources.requests, *container.resources.limits)
+    }
     return [
         Toleration(key=name, operator="Exists", effect="NoSchedule")
         for name in sorted(resource_names)

@@ -170,7 +170,11 @@ def limit_range_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     """
     bounds: dict[tuple[Reference, Tokens], tuple[BrokenBound, Quantity | None]] = {}
     for key, _, workload in _refused_workloads(failures):
-        ranges = [each for each in failures.results[0].api_state.all(LimitRange) if each.namespace == key.namespace]
+        ranges = [
+            limit_range
+            for limit_range in failures.results[0].api_state.all(LimitRange)
+            if limit_range.namespace == key.namespace
+        ]
         cluster = failures.definitions.cluster
         spec = apply_limit_ranges(pod_template(workload).spec, ranges)
         for violation in limit_range_violations(spec, ranges):
@@ -214,7 +218,7 @@ def _minimum_step(trials: Trials, key: WorkloadKey, violation: BrokenBound, spec
         minimum = f"{ceil(units)}m" if name == "cpu" else f"{ceil(units / 2**20)}Mi"
         side = "requests"
     tokens = (*parents, side, name)
-    path = (*template_path(key.kind), *(int(each) if each.isdecimal() else each for each in tokens))
+    path = (*template_path(key.kind), *(int(token) if token.isdecimal() else token for token in tokens))
     operation = add_with_parents(question.what_changed.document(key), minimum, *path)
     return ChangeStep(
         FixKind.REQUEST,

@@ -93,9 +93,10 @@ def _combined(fixes: Sequence[Fix]) -> Fix:
     """Leave out the changes that an earlier fix already makes."""
     parts: list[Fix] = []
     for fix in fixes:
-        made = changes_of(step for part in parts for step in part.steps)
+        changes = changes_of(step for part in parts for step in part.steps)
         steps = (
-            replace(step, changes=tuple(change for change in step.changes if change not in made)) for step in fix.steps
+            replace(step, changes=tuple(change for change in step.changes if change not in changes))
+            for step in fix.steps
         )
         if new_steps := tuple(step for step in steps if step.changes):
             parts.append(replace(fix, steps=new_steps))

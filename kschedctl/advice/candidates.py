@@ -169,7 +169,11 @@ class CandidateGenerator:
         }
         if not self._limits.allow_disruptive:
             candidates_by_generator = {
-                fix_generator: [c for c in generator_candidates if c and highest_risk(c) < Risk.DISRUPTIVE]
+                fix_generator: [
+                    candidate
+                    for candidate in generator_candidates
+                    if candidate and highest_risk(candidate) < Risk.DISRUPTIVE
+                ]
                 for fix_generator, generator_candidates in candidates_by_generator.items()
             }
         if pvc_fixes in candidates_by_generator and attach_limit_fixes in candidates_by_generator:
@@ -193,4 +197,6 @@ def _consistent_steps(fix_steps: Steps) -> Steps | None:
     if len(node_rows) > 1 or not fix_steps:
         return None
     step_by_text = {step.text: step for step in fix_steps}
-    return tuple(sorted(step_by_text.values(), key=lambda c: not any(isinstance(edit, PodPatch) for edit in c.edits)))
+    return tuple(
+        sorted(step_by_text.values(), key=lambda step: not any(isinstance(edit, PodPatch) for edit in step.edits))
+    )

@@ -151,7 +151,10 @@ class Definitions(Struct, frozen=True, dict=True):
                 return [kubectl.delete_pending(target)]
             case Delete(reference):
                 # Waiting can hang if a controller recreates the object under the same name.
-                is_replaced = any(isinstance(each, AddObject) and each.reference == reference for each in later)
+                is_replaced = any(
+                    isinstance(later_change, AddObject) and later_change.reference == reference
+                    for later_change in later
+                )
                 flags = [] if is_replaced else ["--wait=false"]
                 return [kubectl.after_backup(target, kubectl.kubectl("delete", target, *flags))]
             case EvictPod():
@@ -190,15 +193,17 @@ class Definitions(Struct, frozen=True, dict=True):
         kind = find_kind(target.kind)
         api_version = kind.api_versions[0] if kind else "v1"
         if not self.has(target):  # it may be a custom resource, for which the cluster has only a stand-in
-            owners = (obj.metadata.controller for each in WORKLOAD_TYPES for obj in self.cluster.all(each))
-            matches = (each for each in owners if each and (each.kind, each.name) == (target.kind, target.name))
-            api_version = next((each.api_version for each in matches), api_version)
+            owners = (
+                obj.metadata.controller for workload_type in WORKLOAD_TYPES for obj in self.cluster.all(workload_type)
+            )
+            matches = (owner for owner in owners if owner and (owner.kind, owner.name) == (target.kind, target.name))
+            api_version = next((match.api_version for match in matches), api_version)
         return "" if is_upstream_group(api_version) else api_version.rpartition("/")[0]
 
     @cached_property
     def _unpatchable_files(self) -> set[str | None]:
         """The inputs that `kubectl patch --local` cannot read again, or in which it would patch several objects."""
-        places = (*self.release.source_locations, *(each.place for each in self.release.skipped_objects))
+        places = (*self.release.source_locations, *(skipped.place for skipped in self.release.skipped_objects))
         return {
             file
             for file, count in Counter(place.file or "" for place in places).items()
@@ -219,7 +224,7 @@ class Definitions(Struct, frozen=True, dict=True):
             return [kubectl.recreate(target, change.operations)]
         # A Job's template and a StatefulSet's claim templates are immutable, and an owner reverts what it controls.
         is_immutable = (target.kind, target.group) == ("Job", "") or any(
-            "/volumeClaimTemplates" in each["path"] for each in change.operations
+            "/volumeClaimTemplates" in operation["path"] for operation in change.operations
         )
         if is_immutable or (obj and obj.metadata.controller):
             return []

@@ -242,7 +242,7 @@ class Confirmation:
             first = judged(fix.steps[0], step.changes, {key: self.blocked.pod}, self._definitions.cluster, result)
             fix = replace(fix, steps=(first, *fix.steps[1:]))
         if result is None or not (own_pods := [pod for pod in result.tasks if pod.workload == key]):
-            return self._unconfirmed(fix, evicts=any(each.kind in _EVICTING_KINDS for each in fix.steps))
+            return self._unconfirmed(fix, evicts=any(step.kind in _EVICTING_KINDS for step in fix.steps))
         screened = fix.verification
         moved = {pod.pod for pod in screened.evicted_pods if pod.target_node}
         unplaced = [pod for pod in result.tasks if not pod.placed and (pod.workload == key or pod.name in moved)]
@@ -268,16 +268,18 @@ def _rollout_outcome(result: SimulationResult, key: WorkloadKey) -> tuple[int, b
 def _with_own_pods(screened: Verification, pods: Sequence[TrackedPod], result: SimulationResult) -> Verification:
     """Add where some pods run and what they preempt. A preemption that the fix is not for counts as a failure."""
     names = {pod.name for pod in pods}
-    victims = [each for each in result.evictions if each.preemptor in names]
+    victims = [eviction for eviction in result.evictions if eviction.preemptor in names]
     nodes = screened.nodes or tuple(dict.fromkeys(pod.node for pod in pods if pod.node))
     placed = replace(screened, node=screened.node or next(iter(nodes), ""), nodes=nodes)
     if not screened.victims:
         return replace(placed, unscheduled_replicas=len(victims), stranded_victims=0, rescheduled_victims=0)
-    replacements = [each.successor.placed for each in victims if each.successor]
+    replacements = [eviction.successor.placed for eviction in victims if eviction.successor]
     return replace(
         placed,
-        victims=tuple(each.victim for each in victims) or screened.victims,
-        unscheduled_replicas=sum(each.violates_pdb and each.victim not in screened.victims for each in victims),
+        victims=tuple(eviction.victim for eviction in victims) or screened.victims,
+        unscheduled_replicas=sum(
+            eviction.violates_pdb and eviction.victim not in screened.victims for eviction in victims
+        ),
         stranded_victims=replacements.count(False),
         rescheduled_victims=replacements.count(True),
     )

@@ -74,7 +74,7 @@ def group_suggestions(
         members = (
             list(other_members)
             if isinstance(pod, Pod)
-            else [as_unbound_pod(r) for r in pending_records if r.pod.source]
+            else [as_unbound_pod(record) for record in pending_records if record.pod.source]
         )
         required_pod = as_unbound_pod(pod)
         if all(member.full_name != required_pod.full_name for member in members):
@@ -155,7 +155,9 @@ def _candidate_fixes(
             return [], []
         context = FixContext(session, verifier.pod, decision, _bound_pod_ids(session) - bound_before)
         fixes = [
-            fix for fix in new_generator(context).for_any_node() if all(c.kind not in _EXCLUDED_KINDS for c in fix)
+            fix
+            for fix in new_generator(context).for_any_node()
+            if all(step.kind not in _EXCLUDED_KINDS for step in fix)
         ]
         fixes += _combine_across_nodes(fixes)
         for domain, domain_rows in best_domains(context, group_summary):

@@ -130,6 +130,6 @@ def patch_target_for_pod(pod: PodRecord | Pod, ownership: Ownership) -> PatchTar
 def patch_target_for_pods(pods: Sequence[Pod | PodRecord], ownership: Ownership) -> PatchTarget:
     """Return the objects that define some equivalent pods."""
     first, *others = targets = [patch_target_for_pod(pod, ownership) for pod in pods]
-    other_targets = dict.fromkeys(each.target for each in others if each.target != first.target)
-    templates = {target: template for each in targets for target, template in each.templates.items()}
+    other_targets = dict.fromkeys(other.target for other in others if other.target != first.target)
+    templates = {target: template for patch_target in targets for target, template in patch_target.templates.items()}
     return replace(first, other_targets=tuple(other_targets), templates=templates)

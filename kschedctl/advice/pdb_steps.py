@@ -86,9 +86,9 @@ def pdb_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     """Unblock the PDBs that allow no eviction although their pods would fit elsewhere."""
     steps = group_pairs((step.subject, step) for fix in pdb_fixes(trials, failures) for step in fix.steps)
     if steps:
-        yield tuple(each[0] for each in steps.values())
+        yield tuple(step[0] for step in steps.values())
     if len(steps) == 1:
-        yield from ((step,) for each in steps.values() for step in each[1:2])
+        yield from ((step,) for listed_step in steps.values() for step in listed_step[1:2])
 
 
 def overlap_steps(_: Trials, failures: Failures) -> Iterator[Steps]:

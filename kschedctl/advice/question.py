@@ -276,7 +276,9 @@ class Failures(Struct, frozen=True, dict=True):
     @cached_property
     def closed_zones(self) -> set[str | None]:
         """The zones that have failed, or that the question evacuates or fails."""
-        failed = {c.value for c in self.spec.changes if isinstance(c, FailDomain) and c.key in ZONE_KEYS}
+        failed = {
+            change.value for change in self.spec.changes if isinstance(change, FailDomain) and change.key in ZONE_KEYS
+        }
         failed |= failed_zones(self.session.cluster.nodes.objects)
         return {*failed, *filter(None, [self.emptied(lambda node: node.metadata.labels.get(ZONE))])}
 

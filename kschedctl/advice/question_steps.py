@@ -65,7 +65,9 @@ def stale_pod_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 
     def is_stale(pod: Pod) -> bool:
         name = pod.spec.runtime_class_name or ""
-        old, new = ((each.limit_ranges.get(pod.namespace), each.runtime_classes.get(name)) for each in (before, after))
+        old, new = (
+            (context.limit_ranges.get(pod.namespace), context.runtime_classes.get(name)) for context in (before, after)
+        )
         return old != new
 
     pods = (pod for pod in failures.pods if pod.was_pending and pod.workload.kind in _CONTROLLER_KINDS)
@@ -85,7 +87,7 @@ def binding_mode_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     open_classes = (name for _, result in failures.failing for name in result.api_state.immediate_volumes.open_classes)
     targets = [Reference("StorageClass", "", name) for name in dict.fromkeys(open_classes)]
     if targets and all(map(failures.definitions.has, targets)):
-        names = format_names([each.name for each in targets])
+        names = format_names([target.name for target in targets])
         operations = (add_op(WAIT_FOR_FIRST_CONSUMER, "volumeBindingMode"),)
         yield (
             ChangeStep(
@@ -231,7 +233,7 @@ def surge_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             ChangeStep(
                 FixKind.ROLLOUT,
                 f"Set maxSurge: 0 and maxUnavailable: 1 in {format_names(list(map(str, keys)))}",
-                changes=tuple(JsonPatch(each.target.path, each.operations) for each in patches),
+                changes=tuple(JsonPatch(patch.target.path, patch.operations) for patch in patches),
                 consequence=single_replicas and f"{replica_text} stops first, which causes an outage",
                 workloads=frozenset(keys),
             ),
@@ -259,11 +261,13 @@ def node_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 def _planned_types(spec: SimulationSpec) -> list[NodeType]:
     """Return the named types of the nodes that a question adds, such as those of a plan."""
     node_types: dict[str, NodeType] = {}
-    for each in (each for each in spec.changes if isinstance(each, AddNode) and each.name and not each.csi_node):
-        zone = each.labels.get(ZONE, "")
-        name = each.name.removesuffix(f"-{zone}")
+    for addition in (
+        change for change in spec.changes if isinstance(change, AddNode) and change.name and not change.csi_node
+    ):
+        zone = addition.labels.get(ZONE, "")
+        name = addition.name.removesuffix(f"-{zone}")
         zones = {*(node_types[name].zones if name in node_types else ()), zone} - {""}
-        node_types[name] = NodeType(name, each.like, each.template, zones=tuple(sorted(zones)))
+        node_types[name] = NodeType(name, addition.like, addition.template, zones=tuple(sorted(zones)))
     return list(node_types.values())
 
 
@@ -308,7 +312,7 @@ def headroom_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
                 count = ceil(missing_capacity(headroom, result) / node_usage.allocatable)
                 zones = node_type.zones or ("",)
                 counts = Counter(zones[index % len(zones)] for index in range(count))
-                yield (_add_nodes_step(failures, [(node_type, zone, n) for zone, n in counts.items()]),)
+                yield (_add_nodes_step(failures, [(node_type, zone, count) for zone, count in counts.items()]),)
 
 
 def _node_types(failures: Failures, nodes: Sequence[Node]) -> list[NodeType]:

@@ -94,7 +94,7 @@ def preferences_for_node(
     node = session.cluster.nodes.objects[node_row]
     fixes = []
     for steps in preference_fixes(
-        to_document(unbound_pod), node, [session.cluster.nodes.objects[r] for r in competing_rows]
+        to_document(unbound_pod), node, [session.cluster.nodes.objects[row] for row in competing_rows]
     ):
         verification = verifier.verify(steps)
         if verification is not None and verification.node == node.name:
@@ -117,7 +117,10 @@ class Screen:
         self._search_limits = search_limits
         self._cost_by_fix_kind = costs
         self._required_node = node
-        ranked = (((highest_risk(each) is Risk.DISRUPTIVE, fix_cost(each, costs)), each) for each in candidates)
+        ranked = (
+            ((highest_risk(candidate) is Risk.DISRUPTIVE, fix_cost(candidate, costs)), candidate)
+            for candidate in candidates
+        )
         self._candidates = sorted(ranked, key=lambda pair: pair[0])
 
     def run(self, confirm: Confirm | None = None, known: Iterable[Fix] = ()) -> list[Fix]:
@@ -140,7 +143,7 @@ class Screen:
             if fix and ((fix := self._rated(fix)).risk is not Risk.DISRUPTIVE or limits.allow_disruptive):
                 key = _dedup_key(tuple(step for step in fix.steps if step.kind != FixKind.ROLLOUT))
                 fixes[key] = min(
-                    fixes.get(key, fix), fix, key=lambda each: each.verification.unscheduled_replicas or 0
+                    fixes.get(key, fix), fix, key=lambda rival: rival.verification.unscheduled_replicas or 0
                 )
         return self._best(fixes.values())
 
@@ -215,7 +218,7 @@ class Screen:
 
 def _dedup_key(steps: Steps) -> object:
     """Return a key that is equal for the same fix on different nodes."""
-    return tuple((c.kind, "" if c.node_row is not None else c.dedup_key or c.text) for c in steps)
+    return tuple((step.kind, "" if step.node_row is not None else step.dedup_key or step.text) for step in steps)
 
 
 def _includes_steps(steps: Steps, required_steps: Steps) -> bool:

@@ -136,14 +136,14 @@ class FixSearch:
         own = list(filter(None, map(confirmation.confirm, confirmation.own_candidates())))
         if blocked.screen is None:
             return own
-        found = list(culprit_candidates(self.trials, confirmation.part, blocked.workload, blocked.pod))
+        candidates = list(culprit_candidates(self.trials, confirmation.part, blocked.workload, blocked.pod))
         # A change that looks meant may rank too low for the list, but the cause names it.
-        fixes = _distinct([*blocked.screen.run(confirmation.confirm, [*found, *own]), *found], confirmation)
+        fixes = _distinct([*blocked.screen.run(confirmation.confirm, [*candidates, *own]), *candidates], confirmation)
         slips = [fix for fix in fixes[:1] if fix.steps[0].kind in (FixKind.REVERT, FixKind.TYPO)]
         for candidate in self._autoscaler_candidates(confirmation, scale_up):
             if (fix := confirmation.confirm(candidate)) and not fix.verification.unscheduled_replicas:
                 fix = replace(fix, cost=fix_cost(fix.steps))
-                others = (each for each in fixes[len(slips) :] if FixKind.NEW_NODE not in each.kinds)
+                others = (fix for fix in fixes[len(slips) :] if FixKind.NEW_NODE not in fix.kinds)
                 return [*slips, fix, *others]
         return fixes
 
@@ -312,11 +312,11 @@ def _distinct(fixes: Sequence[Fix], confirmation: Confirmation) -> list[Fix]:
     by_effect: dict[object, Fix] = {}
     for fix in fixes:
         changes = step.changes if (step := confirmation.step(fix)) else ()
-        patches = [each for each in changes if isinstance(each, JsonPatch)]
+        patches = [change for change in changes if isinstance(change, JsonPatch)]
         edits = frozenset(
-            (each.reference, op["path"], repr(op.get("value"))) for each in patches for op in each.operations
+            (patch.reference, op["path"], repr(op.get("value"))) for patch in patches for op in patch.operations
         )
-        is_patch = patches and all(isinstance(each, JsonPatch | Delete) for each in changes)
+        is_patch = patches and all(isinstance(change, JsonPatch | Delete) for change in changes)
         by_effect.setdefault(edits if is_patch else repr(changes or fix.text), fix)
     return list(by_effect.values())
 

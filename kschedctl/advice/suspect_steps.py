@@ -96,7 +96,9 @@ def passing_suspects(
     def is_possible(suspect: Suspect) -> bool:
         if id(suspect) not in is_allowed:
             step = suspect_step(suspect, key, question)
-            reopens = any(isinstance(c, Cordon) and c.nodes in question.closed_nodes for c in step.changes)
+            reopens = any(
+                isinstance(change, Cordon) and change.nodes in question.closed_nodes for change in step.changes
+            )
             is_allowed[id(suspect)] = (
                 question.definitions.can_make(step.changes)
                 and not question.what_changed.copies_typo(key, step.changes, step.evidence)
@@ -107,7 +109,12 @@ def passing_suspects(
 
     def joined(differences: Sequence[Suspect]) -> Suspect:
         is_mixed = any(suspect.evidence[0].owner != key for suspect in differences)
-        return together([naming_owner(s) if is_mixed and s.evidence[0].owner == key else s for s in differences])
+        return together(
+            [
+                naming_owner(suspect) if is_mixed and suspect.evidence[0].owner == key else suspect
+                for suspect in differences
+            ]
+        )
 
     def pass_together(differences: Sequence[Suspect]) -> bool:
         possible = list(filter(is_possible, differences))
@@ -115,7 +122,9 @@ def passing_suspects(
 
     for are_differences, group in groupby(suspects, key=attrgetter("is_difference")):
         if not are_differences:
-            yield from (s for s, _ in zip(group, guesses, strict=False) if is_possible(s) and passes(s))
+            yield from (
+                suspect for suspect, _ in zip(group, guesses, strict=False) if is_possible(suspect) and passes(suspect)
+            )
             continue
         differences = list(group)
         needed = smallest_set([*differences, *failed], pass_together)
@@ -211,7 +220,7 @@ def _steps(trials: Trials, failures: Failures, *, meant: bool) -> Iterator[Steps
     for part, _ in failures.failing:
         part_of = dict.fromkeys(sorted(trials.failures([part], failures.steps).blocked), part) | part_of
     keys = list(dict.fromkeys([*(pod.workload for pod in failures.pods), *part_of]))
-    suspected = (key for key in keys if any(each.looks_meant == meant for each in what_changed.suspects(key)))
+    suspected = (key for key in keys if any(suspect.looks_meant == meant for suspect in what_changed.suspects(key)))
     for key in islice(suspected, 1 if meant else _MAX_WORKLOADS):
         for step, _ in islice(culprits(trials, part_of[key], key, failures.steps, meant=meant), 1):
             yield from for_cause(step, key, keys, failures, alone=True)

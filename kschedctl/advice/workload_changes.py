@@ -62,7 +62,9 @@ def change_step(fix: Fix, target: PatchTarget, definitions: Definitions) -> Chan
         *(target.targets if target.owner else ()),
     } - {None}
     name = str(WorkloadKey(target.target.kind, target.target.namespace, target.target.name))
-    is_own_change = any((each := change_target(change)) and each.path == target.target.path for change in changes)
+    is_own_change = any(
+        (changed_object := change_target(change)) and changed_object.path == target.target.path for change in changes
+    )
     return ChangeStep(
         fix.steps[0].kind,
         fix.text,
@@ -75,7 +77,7 @@ def change_step(fix: Fix, target: PatchTarget, definitions: Definitions) -> Chan
         harms=frozenset(fix.harms),
         is_assumed=any(step.is_assumed for step in fix.steps),
         places=(name,) if is_own_change else (),
-        evidence=tuple(each for step in fix.steps if step.changes for each in step.evidence),
+        evidence=tuple(evidence for step in fix.steps if step.changes for evidence in step.evidence),
         manual=tuple(change for change in changes if change in manual or change_target(change) in manual_targets),
     )
 
@@ -86,10 +88,10 @@ def _all_changes(fix: Fix, target: PatchTarget, definitions: Definitions) -> tup
     manual = list[Change]()
     nodes: dict[Reference, Node] = {}  # as the steps so far leave them
     targets = target.targets if target.can_apply(fix.steps) else ()
-    patches = {each: iter(target.patches(fix.steps, each) or ()) for each in targets}
+    patches = {listed_target: iter(target.patches(fix.steps, listed_target) or ()) for listed_target in targets}
     for step in fix.steps if patches or not pod_patches(fix.steps) else ():
         own = list(step.changes) or [
-            each for edit in step.edits for each in _changes(edit, patches, nodes, definitions)
+            change for edit in step.edits for change in _changes(edit, patches, nodes, definitions)
         ]
         if step.kind == FixKind.DEVICES:  # a pod keeps its generated claims
             own += _renewals(target, definitions)
@@ -100,10 +102,10 @@ def _all_changes(fix: Fix, target: PatchTarget, definitions: Definitions) -> tup
 
 def _unsafe_alone(changes: Sequence[Change], definitions: Definitions) -> list[Change]:
     """If a patch has no command, return the deletions and recreations, which would do harm or nothing without it."""
-    live = [each for each in changes if _is_live(each, definitions)]
-    if all(definitions.commands(each) for each in live if isinstance(each, JsonPatch)):
+    live = [change for change in changes if _is_live(change, definitions)]
+    if all(definitions.commands(live_change) for live_change in live if isinstance(live_change, JsonPatch)):
         return []
-    return [each for each in live if isinstance(each, Delete) or is_recreated_by(each)]
+    return [live_change for live_change in live if isinstance(live_change, Delete) or is_recreated_by(live_change)]
 
 
 def _changes(
@@ -187,7 +189,9 @@ def patch_changes(target: Reference, operations: Sequence[Operation], definition
 
 def _job_changes(cron_job: Reference, operations: Sequence[Operation], definitions: Definitions) -> Iterator[Change]:
     """Repeat a CronJob's patch for its Jobs with pending pods, which have their own copies of the template."""
-    job_operations = [{**each, "path": each["path"].removeprefix("/spec/jobTemplate")} for each in operations]
+    job_operations = [
+        {**operation, "path": operation["path"].removeprefix("/spec/jobTemplate")} for operation in operations
+    ]
     for owner in filter(None, dict.fromkeys(pod.metadata.controller for pod in definitions.pending_pods(cron_job))):
         yield from patch_changes(Reference(owner.kind, cron_job.namespace, owner.name), job_operations, definitions)
 
@@ -198,7 +202,7 @@ def _node_changes(
     """Name the labels, taints and cordon that a patch changes, because list indexes do not outlast a snapshot."""
     node = nodes.get(target) or definitions.live_object(target)
     if not isinstance(node, Node) or not all(
-        each["path"].startswith(("/metadata/labels", "/spec/")) for each in operations
+        operation["path"].startswith(("/metadata/labels", "/spec/")) for operation in operations
     ):
         return []
     try:
@@ -246,7 +250,7 @@ def _consequences(fix: Fix, target: PatchTarget, changes: Sequence[Change]) -> l
 
 def deletion_clause(changes: Sequence[Change]) -> str:
     """Name the pending pods that must be deleted after a patch, if there are any."""
-    count = sum(map(_is_pod_deletion, changes)) if any(isinstance(each, JsonPatch) for each in changes) else 0
+    count = sum(map(_is_pod_deletion, changes)) if any(isinstance(change, JsonPatch) for change in changes) else 0
     return f"then delete its {plural(count, 'pending pod')}, which would keep the old spec" if count else ""
 
 

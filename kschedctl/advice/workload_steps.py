@@ -74,7 +74,7 @@ def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tu
     result, pod = failures.workloads[key]
     if (blocked := trials.question.blocked_pod(result, pod, True)) is None:
         return []
-    part = next(part for part, each in failures.failing if each is result)
+    part = next(part for part, failure in failures.failing if failure is result)
     confirmation = Confirmation(trials, part, blocked, failures.steps)
     own = confirmation.own_candidates()
     return [(fix, confirmation) for fix in (blocked.screen.run(known=own) if blocked.screen else own)]
@@ -104,7 +104,7 @@ def _for_same_setting(
     """Return one step that makes the patch of workload `key` in all of `keys` that have the same setting."""
     patches = [change for change in step.changes if not isinstance(change, Delete)]
     if len(keys) < 2 or not all(
-        isinstance(each, JsonPatch) and each.reference == Reference(*key).path for each in patches
+        isinstance(patch, JsonPatch) and patch.reference == Reference(*key).path for patch in patches
     ):
         return None
     operations = [operation for patch in patches if isinstance(patch, JsonPatch) for operation in patch.operations]
@@ -123,14 +123,16 @@ def _for_same_setting(
     restarts = "the rollouts restart their pods" if None in map(definitions.file_of, references) else ""
     return replace(
         step,
-        changes=tuple(each for other in sharing for each in patch_changes(Reference(*other), operations, definitions)),
+        changes=tuple(
+            change for other in sharing for change in patch_changes(Reference(*other), operations, definitions)
+        ),
         subject="",
         harms=frozenset(),  # the search judges it for all of them
         consequence="; ".join(filter(None, [step.kind.consequence, restarts])),
         change_in=format_names(sorted(filter(None, sources)), 2),
         workloads=frozenset(sharing),
         places=tuple(map(str, sharing)),
-        evidence=tuple(replace(each, owner=other) for other in sharing for each in step.evidence),
+        evidence=tuple(replace(evidence, owner=other) for other in sharing for evidence in step.evidence),
     )
 
 

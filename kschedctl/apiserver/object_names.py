@@ -87,7 +87,7 @@ def _stands_for_pods(workload: Workload, has_pods: bool) -> bool:
     """Return whether a workload has pods that the input lacks. A CronJob has none between its runs."""
     status = getattr(workload, "status", None)
     count = getattr(status, "replicas", 0) or getattr(status, "current_number_scheduled", 0)
-    is_failing = any(each.type == "ReplicaFailure" for each in getattr(status, "conditions", ()))
+    is_failing = any(condition.type == "ReplicaFailure" for condition in getattr(status, "conditions", ()))
     return type(workload) is CronJob or (count > 0 and not (has_pods or is_failing or is_status_outdated(workload)))
 
 
@@ -97,8 +97,8 @@ class ClusterNames:
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
         records = cluster.store.all(ObjectNames).values()
-        self._listed = {each.namespace: set(each.names) for each in records}
-        self.managed_by_helm = {each.namespace: each.managed_by_helm for each in records}
+        self._listed = {record.namespace: set(record.names) for record in records}
+        self.managed_by_helm = {record.namespace: record.managed_by_helm for record in records}
         self.is_redacted = any(header.redacted for header in cluster.headers)
         self.is_old = any(ObjectNames in unstored_kinds(header) for header in cluster.headers)
 
@@ -157,14 +157,14 @@ class Suppliers:
         base_records = names_of(manifests.base_objects or ())
         owned = _generated_secrets(manifests.base_objects or (), only_owned=True)
         lost = [record for record in owned if _key(record) not in kept and not self._is_still_generated(record)]
-        removed = [each for each in base_records if _key(each) not in kept] + lost
+        removed = [record for record in base_records if _key(record) not in kept] + lost
         release = Release([*manifests.objects, *records], cluster.objects, removed)
         self._steps = release.steps
         self.pruned = {_key(obj) for step in self._steps for obj in step.pruned if type(obj) is ObjectNames}
         self._lasting = {
-            _key(each)
-            for each in (records if manifests.base_objects is None else base_records)
-            if not release.has_option(each, Option.DELETE_SUCCEEDED)
+            _key(record)
+            for record in (records if manifests.base_objects is None else base_records)
+            if not release.has_option(record, Option.DELETE_SUCCEEDED)
         }
         self._history: dict[tuple[str, str], list[tuple[int, bool]]] = defaultdict(list)
         """The first step in which each object exists, and the first in which it is gone again."""
@@ -182,7 +182,7 @@ class Suppliers:
         """Return why a reference may be missing. `manifest` is the workload that needs it."""
         if reference in AUTOMATIC_NAMES or id(manifest) in self._ignored_ids:
             return None
-        history = [event for each in {namespace, ""} for event in self._history.get((each, reference), ())]
+        history = [event for scope in {namespace, ""} for event in self._history.get((scope, reference), ())]
         for step, is_awaited in self._starts.get(id(manifest)) or [(len(self._steps), False)]:
             states = [exists for index, exists in sorted(history) if index <= step]
             later = [index for index, exists in history if exists and index > step and not is_awaited]
@@ -214,7 +214,7 @@ class Suppliers:
         reason = names.list_failure(kind, (UNAVAILABLE, TOO_MANY) if manifest else (UNAVAILABLE,))
         if reason and not names.is_redacted:
             return MissingName(f"no pod uses {{}}, and its namespace's {kind}s could not be listed ({reason})")
-        if reason or kind == "ServiceAccount" or any(each.startswith(f"{kind}/") for each in listed):
+        if reason or kind == "ServiceAccount" or any(listed_name.startswith(f"{kind}/") for listed_name in listed):
             gap = "is redacted" if names.is_redacted else f"does not list all {kind}s of its namespace"
             return MissingName(f"no pod uses {{}}, and the input {gap}")
         return (
@@ -245,8 +245,10 @@ class Suppliers:
         """Return whether a custom resource has the name, as a Certificate or an ExternalSecret does for its Secret."""
         documents = self._manifests.raw_input.documents if self._manifests.raw_input else ()
         return kind != "ServiceAccount" and any(
-            not each.object_indexes and not is_upstream_group(each.data["apiVersion"]) and _has_value(each.data, name)
-            for each in documents
+            not document.object_indexes
+            and not is_upstream_group(document.data["apiVersion"])
+            and _has_value(document.data, name)
+            for document in documents
         )
 
 

@@ -54,12 +54,14 @@ def lost_zone(attempt: FailedAttempt) -> LostZone | None:
     """Detect a pod whose nodes were all in a lost zone."""
     zones, lost_count, total = _lost_share(attempt)
     origins = attempt.origins.by_cause
-    selecting = [each for each in attempt.reasons if each.cause.code in SELECTING_CAUSES and each.cause in origins]
-    needs_one_node = any(each.cause.key == HOSTNAME for each in selecting)
+    selecting = [
+        reason for reason in attempt.reasons if reason.cause.code in SELECTING_CAUSES and reason.cause in origins
+    ]
+    needs_one_node = any(reason.cause.key == HOSTNAME for reason in selecting)
     if not 0 < lost_count == total or needs_one_node or not selecting:
         return None
-    pins = [each for each in selecting if each.cause.code == CauseCode.VOLUME_TOPOLOGY]
-    pins = pins or [each for each in selecting if each.cause.key in _ZONE_KEYS]
+    pins = [reason for reason in selecting if reason.cause.code == CauseCode.VOLUME_TOPOLOGY]
+    pins = pins or [reason for reason in selecting if reason.cause.key in _ZONE_KEYS]
     reason = (pins or selecting)[0]
     origin = origins[reason.cause]
     return LostZone(
@@ -87,14 +89,14 @@ def zone_share(attempt: FailedAttempt) -> Iterator[Remark]:
 def growth(attempt: FailedAttempt) -> Iterator[Remark]:
     """Yield how the pod's workload grew, and whether its nodes lack the resource even without its old pods."""
     is_sole_shortage = attempt.is_shortage and len(attempt.nodes) == len(attempt.eligible_nodes)
-    if not is_sole_shortage or any(each.code == "DaemonOverhead" for each in attempt.remarks):
+    if not is_sole_shortage or any(remark.code == "DaemonOverhead" for remark in attempt.remarks):
         return
     if (versions := _versions(attempt.owner_of(attempt.decision.pod), attempt.cluster)) is None:
         return
     resource = attempt.main.cause.key
     increases = []
-    requests = [_request(each, resource) for each in versions]
-    counts = [_replicas(each) for each in versions]
+    requests = [_request(version, resource) for version in versions]
+    counts = [_replicas(version) for version in versions]
     if requests[0] < requests[1]:
         new_text, old_text = format_request(resource, requests[1], requests[0])
         increases.append(f"the {resource} request from {old_text} to {new_text}")
@@ -155,12 +157,12 @@ class _Baseline:
     """The nodes that were up in the input, and its workloads."""
 
     def __init__(self, objects: Sequence[TopLevel]) -> None:
-        self.nodes = [each for each in objects if isinstance(each, Node) and _is_up(each)]
+        self.nodes = [obj for obj in objects if isinstance(obj, Node) and _is_up(obj)]
         self.zones = {node.metadata.first_label(_ZONE_KEYS) for node in self.nodes}
         self.workloads = {
-            WorkloadKey(type(each).__name__, each.namespace, each.name): each
-            for each in objects
-            if isinstance(each, Deployment | StatefulSet)
+            WorkloadKey(type(obj).__name__, obj.namespace, obj.name): obj
+            for obj in objects
+            if isinstance(obj, Deployment | StatefulSet)
         }
 
 
@@ -203,7 +205,7 @@ def _lost_share(attempt: FailedAttempt) -> tuple[str, int, int]:
     if not (lost_zones := _lost_zones(cluster)):
         return "", 0, 0
     nodes = [node for node in _baseline(cluster).nodes if should_run_on(attempt.decision.pod.pod.spec, node)]
-    for cause in (each.cause for each in attempt.reasons if each.cause.code == CauseCode.VOLUME_TOPOLOGY):
+    for cause in (reason.cause for reason in attempt.reasons if reason.cause.code == CauseCode.VOLUME_TOPOLOGY):
         if (required := bound_volume_affinity(cause, cluster.objects)) is None:
             return "", 0, 0
         terms = lenient_node_terms(required)

@@ -68,32 +68,34 @@ def undone_differences(
         is_exact: Whether a number that only one side has, and a removed entry with a name, are differences too.
     """
     groups: dict[object, list[_Difference]] = {}
-    for each in _differences(old, new, (), is_exact):
+    for difference in _differences(old, new, (), is_exact):
         # A request and its limit often change together, and so do the old and the new name of a key.
-        is_entry = isinstance(each.path[-1], str) and (each.old is None) != (each.new is None)
-        value = value_text(each.new if each.old is None else each.old)
-        key = (each.path[:-1], value) if is_entry else (each.path[-1], value, value_text(each.new))
-        groups.setdefault(key if isinstance(each.path[-1], str) else each.path, []).append(each)
+        is_entry = isinstance(difference.path[-1], str) and (difference.old is None) != (difference.new is None)
+        value = value_text(difference.new if difference.old is None else difference.old)
+        key = (difference.path[:-1], value) if is_entry else (difference.path[-1], value, value_text(difference.new))
+        groups.setdefault(key if isinstance(difference.path[-1], str) else difference.path, []).append(difference)
     return [
         Suspect(
             _undo_text(group),
             tuple(
                 SuspectField(
                     owner,
-                    pointer(*each.path),
-                    field_label(each.path),
-                    value_text(each.new),
-                    value_text(each.old),
+                    pointer(*difference.path),
+                    field_label(difference.path),
+                    value_text(difference.new),
+                    value_text(difference.old),
                     source,
                 )
-                for each in sorted(group, key=lambda each: each.new is None)
+                for difference in sorted(group, key=lambda difference: difference.new is None)
             ),
             tuple(chain(*((_undo(change, written), *_unmounts(change, written)) for change in group))),
-            looks_meant=all(_looks_meant(each, is_known) for each in group),
+            looks_meant=all(_looks_meant(difference, is_known) for difference in group),
             is_difference=True,
         )
         for group in groups.values()
-        if all(each.new is None or value_at(written, pointer(*each.path)) is not None for each in group)
+        if all(
+            difference.new is None or value_at(written, pointer(*difference.path)) is not None for difference in group
+        )
     ]
 
 
@@ -150,22 +152,22 @@ def _added_entries(added: Any, path: Tokens) -> Iterator[_Difference]:
     elif len(children) == 1:
         yield from _added_entries(children[0][1], (*path, children[0][0]))
     elif isinstance(added, list):
-        yield from (_Difference((*path, index), None, each) for index, each in reversed(children))
+        yield from (_Difference((*path, index), None, child) for index, child in reversed(children))
 
 
 def _list_differences(old: list[Any], new: list[Any], path: Tokens, is_exact: bool) -> Iterator[_Difference]:
     """Pair the entries by name or position."""
     if _is_partial(old, path, is_exact) and _is_named(new):
-        old_by_name = {each["name"]: each for each in old}
-        for index, each in enumerate(new):
-            if (earlier := old_by_name.get(each["name"])) is None:
-                yield from _added_entries(each, (*path, index))
-                yield _Difference((*path, index), None, each)
+        old_by_name = {old_item["name"]: old_item for old_item in old}
+        for index, new_item in enumerate(new):
+            if (earlier := old_by_name.get(new_item["name"])) is None:
+                yield from _added_entries(new_item, (*path, index))
+                yield _Difference((*path, index), None, new_item)
             else:
-                yield from _differences(earlier, each, (*path, index), is_exact)
+                yield from _differences(earlier, new_item, (*path, index), is_exact)
         return
-    removed = [each for each in old if each not in new]
-    added = [i for i, each in enumerate(new) if each not in old]
+    removed = [old_item for old_item in old if old_item not in new]
+    added = [i for i, new_item in enumerate(new) if new_item not in old]
     if len(removed) == len(added):
         for earlier, index in zip(removed, added, strict=True):
             yield from _differences(earlier, new[index], (*path, index), is_exact)
@@ -175,7 +177,7 @@ def _list_differences(old: list[Any], new: list[Any], path: Tokens, is_exact: bo
             removed.remove(earlier)
             added.remove(index)
             yield from _differences(earlier, new[index], (*path, index), is_exact)
-    yield from (_Difference((*path, "-"), each, None) for each in removed)
+    yield from (_Difference((*path, "-"), removed_item, None) for removed_item in removed)
     yield from (_Difference((*path, index), None, new[index]) for index in added)
 
 
@@ -190,7 +192,7 @@ def _is_edited(old: Any, new: Any) -> bool:
 
 
 def _is_named(value: Any) -> bool:
-    return isinstance(value, list) and all(isinstance(each, dict) and "name" in each for each in value)
+    return isinstance(value, list) and all(isinstance(item, dict) and "name" in item for item in value)
 
 
 def _is_default(value: Any, is_exact: bool) -> bool:
@@ -259,18 +261,21 @@ def _unmounts(difference: _Difference, written: Any) -> Iterator[Operation]:
 
 
 def _undo_text(group: Sequence[_Difference]) -> str:
-    path, old, new = max(group, key=lambda each: each.old is not None)
+    path, old, new = max(group, key=lambda difference: difference.old is not None)
     label = " and ".join(
-        dict.fromkeys(field_label(each.path[:-1] if each.path[-1] == "-" else each.path) for each in group)
+        dict.fromkeys(
+            field_label(difference.path[:-1] if difference.path[-1] == "-" else difference.path)
+            for difference in group
+        )
     )
     if old is None:
         label += " and volumeMounts" * (label == "volumes")
         if new and _is_named(new):
-            return f"Remove {format_names([each['name'] for each in new])} from {label}"
+            return f"Remove {format_names([new_item['name'] for new_item in new])} from {label}"
         entry = new["name"] if _is_named([new]) else value_text(new)
         return f"Remove {entry} from {label}" if isinstance(path[-1], int) else f"Remove {label}"
     if new is not None:
         return f"Set {label} back to {value_text(old)}"
-    if renamed := next((each for each in group if each.old is None), None):
+    if renamed := next((difference for difference in group if difference.old is None), None):
         return f"Change the key {renamed.path[-1]} in {field_label(path[:-1])} back to {path[-1]}"
     return f"Restore {value_text(old)} in {label}" if path[-1] == "-" else f"Restore {label}: {value_text(old)}"

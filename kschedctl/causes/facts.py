@@ -132,7 +132,7 @@ class FailedAttempt(Struct, frozen=True):
         """Whether the cluster's own scheduler has failed to place the pod."""
         source = self.decision.pod.pod.source
         conditions = source.status.conditions if source else ()
-        return any((each.type, each.status) == ("PodScheduled", "False") for each in conditions)
+        return any((condition.type, condition.status) == ("PodScheduled", "False") for condition in conditions)
 
     def node(self, name: str) -> Node:
         """Return a node."""
@@ -227,9 +227,11 @@ class PodFacts(Struct, frozen=True, dict=True):
         """The nodes where a pod that could move belongs, if the main reason alone rules out all of them."""
         cluster = self.session.cluster
         cause = self.main.cause
-        others = (each for each in self.reasons if each.cause != cause and each.cause.code in NODE_EXCLUDING_CAUSES)
-        excluded = {node for each in others for node in each.nodes}
-        rejected = {node for each in self.reasons if each.cause.code == cause.code for node in each.nodes}
+        others = (
+            reason for reason in self.reasons if reason.cause != cause and reason.cause.code in NODE_EXCLUDING_CAUSES
+        )
+        excluded = {node for other in others for node in other.nodes}
+        rejected = {node for reason in self.reasons if reason.cause.code == cause.code for node in reason.nodes}
         present = (node for row, node in enumerate(cluster.nodes.objects) if cluster.present.mask[row])
         nodes = [node for node in present if node.name not in excluded]
         is_sole_reason = rejected.issuperset(node.name for node in nodes)

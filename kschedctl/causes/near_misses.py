@@ -63,7 +63,7 @@ class Vocabulary:
     def taints(self) -> _Values:
         """The values of each taint."""
         return _by_key(
-            (each.key, each.value) for node in self._session.cluster.nodes.objects for each in node.spec.taints
+            (taint.key, taint.value) for node in self._session.cluster.nodes.objects for taint in node.spec.taints
         )
 
     @cached_property
@@ -71,7 +71,10 @@ class Vocabulary:
         """The values of each label of PersistentVolumes."""
         volumes = (*self._session.cluster.objects.all(PersistentVolume).values(), *self._added)
         return _by_key(
-            item for each in volumes if isinstance(each, PersistentVolume) for item in each.metadata.labels.items()
+            item
+            for volume in volumes
+            if isinstance(volume, PersistentVolume)
+            for item in volume.metadata.labels.items()
         )
 
     @cached_property
@@ -79,11 +82,13 @@ class Vocabulary:
         """The values of each label of pods, pod templates and namespaces."""
         cluster = self._session.cluster
         pods = (cluster.pods.classes[index].pod for index in range(len(cluster.pods.classes)))
-        templates = (pod_template(each) for each in self._added if isinstance(each, WORKLOAD_TYPES))
+        templates = (pod_template(obj) for obj in self._added if isinstance(obj, WORKLOAD_TYPES))
         objects = (*self._added, *cluster.objects.all(Namespace).values())
-        metadata = [each.metadata for each in pods] + [each.metadata for each in templates]
+        metadata = [pod.metadata for pod in pods] + [template.metadata for template in templates]
         return _by_key(
-            item for each in (*metadata, *(obj.metadata for obj in objects)) for item in each.labels.items()
+            item
+            for object_metadata in (*metadata, *(obj.metadata for obj in objects))
+            for item in object_metadata.labels.items()
         )
 
     @cached_property
@@ -111,26 +116,26 @@ class Vocabulary:
         if noun == "serviceAccount":
             return {
                 name.partition("/")[2]
-                for each in (*self._session.cluster.objects.all(ObjectNames).values(), *self._added)
-                if isinstance(each, ObjectNames) and each.metadata.namespace in ("", namespace)
-                for name in each.names
+                for obj in (*self._session.cluster.objects.all(ObjectNames).values(), *self._added)
+                if isinstance(obj, ObjectNames) and obj.metadata.namespace in ("", namespace)
+                for name in obj.names
                 if name.startswith("ServiceAccount/")
             }
         if (kind := find_kind(_KIND_BY_NOUN.get(noun, noun)) if noun else None) is None:
             return None
         objects = (*self._session.cluster.objects.all(kind.type).values(), *self._added)
         return {
-            each.name
-            for each in objects
-            if isinstance(each, kind.type) and (each.namespace == namespace or not kind.namespaced)
-            if not (isinstance(each, PriorityClass) and each.name.startswith("system-"))  # it preempts any other pod
+            obj.name
+            for obj in objects
+            if isinstance(obj, kind.type) and (obj.namespace == namespace or not kind.namespaced)
+            if not (isinstance(obj, PriorityClass) and obj.name.startswith("system-"))  # it preempts any other pod
         }
 
     def has(self, value: str) -> bool:
         """Return whether any node has a label, taint or resource with this key or value."""
         tables = (self.node_labels, self.taints)
         return value in self.largest_amounts or any(
-            value == key or value in values for each in tables for key, values in each.items()
+            value == key or value in values for table in tables for key, values in table.items()
         )
 
 
@@ -212,17 +217,18 @@ class _Walk(Struct, frozen=True):
         fields = msgspec.to_builtins(resources)
         sides = {side: fields[side] for side in _AMOUNT_MAPS if fields.get(side)}
         for name in dict.fromkeys(chain(*sides.values())):
-            amounts = {side: str(each[name]) for side, each in sides.items() if name in each}
+            amounts = {side: str(amount[name]) for side, amount in sides.items() if name in amount}
             first = SuspectField(self.owner, pointer(*path, next(iter(amounts)), name), name, name)
             if right := _closest_key(name, largest):
                 edits = (
-                    (remove_op(*path, side, name), add_op(each, *path, side, right)) for side, each in amounts.items()
+                    (remove_op(*path, side, name), add_op(amount, *path, side, right))
+                    for side, amount in amounts.items()
                 )
                 yield Suspect(f"Change resource {name} to {right}", (replace(first, before=right),), sum(edits, ()))
             elif name in largest and (smaller := _in_smaller_unit(amounts, largest[name])):
                 now = next(iter(amounts.values()))
                 side = next(iter(amounts))
-                operations = tuple(add_op(each, *path, side, name) for side, each in smaller.items())
+                operations = tuple(add_op(amount, *path, side, name) for side, amount in smaller.items())
                 text = f"Change the {name} {side.removesuffix('s')} from {now} to {smaller[side]}"
                 yield Suspect(text, (replace(first, now=now, before=smaller[side]),), operations)
 
@@ -255,7 +261,11 @@ def _closest_value(value: str, known: Collection[str]) -> str | None:
         return None
     if (architecture := _GO_ARCHITECTURES.get(value)) in known:
         return architecture
-    same = [each for each in known if _letters(each) == _letters(value) or _is_same_host(each, value)]
+    same = [
+        known_name
+        for known_name in known
+        if _letters(known_name) == _letters(value) or _is_same_host(known_name, value)
+    ]
     return same[0] if len(same) == 1 else closest_name(value, known)
 
 
@@ -273,8 +283,10 @@ def _closest_key(key: str, known: Collection[str]) -> str | None:
     siblings = [other for other in known if other.startswith(f"{prefix}/") and is_similar(key, other)]
     if len(siblings) == 1:
         return siblings[0]
-    same_name = [each for each in known if "/" in each and each.rpartition("/")[2] == name]
-    stable = [each for each in same_name if each in (HOSTNAME, ZONE, REGION, INSTANCE_TYPE)] or same_name
+    same_name = [known_name for known_name in known if "/" in known_name and known_name.rpartition("/")[2] == name]
+    stable = [
+        known_name for known_name in same_name if known_name in (HOSTNAME, ZONE, REGION, INSTANCE_TYPE)
+    ] or same_name
     # Vendors use the same names for different hardware.
     is_other_vendor = "/" in key and names_accelerator(key)
     return _closest_value(key, known) or (stable[0] if len(stable) == 1 and not is_other_vendor else None)

@@ -91,15 +91,18 @@ def narrow(reasons: Sequence[ReasonGroup]) -> Narrowing:
     """Apply the requirements that select nodes one after another, until one would leave no node."""
     all_nodes, nodes, limits, obstacles = _narrow_by_position(
         tuple(
-            _Rejection(each.cause.code, _taint_order(each), _difficulty(each), tuple(each.nodes)) for each in reasons
+            _Rejection(reason.cause.code, _taint_order(reason), _difficulty(reason), tuple(reason.nodes))
+            for reason in reasons
         )
     )
-    return Narrowing(all_nodes, nodes, [reasons[i] for i in limits], [(reasons[i], each) for i, each in obstacles])
+    return Narrowing(
+        all_nodes, nodes, [reasons[i] for i in limits], [(reasons[i], obstacle) for i, obstacle in obstacles]
+    )
 
 
 def only_rejected_by(reason: ReasonGroup, reasons: Sequence[ReasonGroup]) -> list[str]:
     """Return the nodes that would take the pod without one of the reasons."""
-    rejected = {node for each in reasons if each is not reason for node in each.nodes}
+    rejected = {node for other_reason in reasons if other_reason is not reason for node in other_reason.nodes}
     return [node for node in reason.nodes if node not in rejected]
 
 

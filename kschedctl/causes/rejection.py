@@ -83,7 +83,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
     @property
     def traced_hint(self) -> str:
         """The advice that follows from the surroundings or the origin."""
-        return next((each.hint for each in reversed(self.surroundings) if each.hint), self.origin.hint)
+        return next((remark.hint for remark in reversed(self.surroundings) if remark.hint), self.origin.hint)
 
     @property
     def is_comparison(self) -> bool:
@@ -113,7 +113,10 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         obstacles = self.narrowing.obstacles
-        yield from (Remark(each.cause.code, self._clause(each, nodes)) for each, nodes in obstacles[1:_MAX_OBSTACLES])
+        yield from (
+            Remark(obstacle.cause.code, self._clause(obstacle, nodes))
+            for obstacle, nodes in obstacles[1:_MAX_OBSTACLES]
+        )
         if obstacles[_MAX_OBSTACLES:]:
             yield Remark("OtherReasons", "other nodes fail for other reasons")
         yield from self._limit_remarks()
@@ -125,10 +128,10 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         all_nodes, nodes, limits, _ = self.narrowing
         if not self.limit_origins:
             return
-        rejected = {node for each in limits if _origin_of(each, self.origins).requirement for node in each.nodes}
+        rejected = {node for reason in limits if _origin_of(reason, self.origins).requirement for node in reason.nodes}
         allowed = nodes_phrase([node for node in all_nodes if node not in rejected])
         yield Remark("Selection", f"{self.limit_text} allow{'' if self.limit_origins[1:] else 's'} only {allowed}")
-        if others := [_limit_name(each.cause) for each in limits if not rejected.issuperset(each.nodes)]:
+        if others := [_limit_name(reason.cause) for reason in limits if not rejected.issuperset(reason.nodes)]:
             leave = "leave" if others[1:] else "leaves"
             yield Remark("Selection", f"of those, {format_names(others, 2)} {leave} only {nodes_phrase(nodes)}")
 
@@ -137,8 +140,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         template = wording_of(reason)[0]
         values = placeholders(reason) | {"requirement": origin.requirement} | self._node_phrases(nodes)
         if reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
-            shortages = (each for each in self.reasons if each.cause.code == reason.cause.code)
-            resources = sorted(each.cause.key for each in shortages if set(each.nodes).issuperset(nodes))
+            shortages = (other_reason for other_reason in self.reasons if other_reason.cause.code == reason.cause.code)
+            resources = sorted(shortage.cause.key for shortage in shortages if set(shortage.nodes).issuperset(nodes))
             if reason.too_large:
                 template += " (requests {needs}, {largest} allocatable)" * bool(reason.max_allocatable)
             elif resources[1:]:
@@ -189,7 +192,9 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         largest = self.main.max_allocatable
         if self.main.too_large and largest and self.origin.overhead >= largest:
             return f"Correct overhead.podFixed.{cause.key} in the pod's RuntimeClass, because it alone fills a node"
-        follows_pod = any((each.cause.code, each.cause.key) == (CauseCode.POD_AFFINITY, HOSTNAME) for each in limits)
+        follows_pod = any(
+            (reason.cause.code, reason.cause.key) == (CauseCode.POD_AFFINITY, HOSTNAME) for reason in limits
+        )
         if follows_pod and self.main.too_large and not self.traced_hint:
             return (
                 f"Move the pod that the pod affinity matches from {self._values['first']} to a node with enough "
@@ -199,7 +204,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     def _local_volume_hint(self) -> str:
         cause = self.main.cause
-        if self.main.too_large or not any(each.is_on_one_host for each in (self.origin, *self.limit_origins)):
+        if self.main.too_large or not any(origin.is_on_one_host for origin in (self.origin, *self.limit_origins)):
             return ""
         is_own_cordon = cause.code == CauseCode.CORDONED and not self.origin.clause
         if self.traced_hint and (is_own_cordon or cause.code == CauseCode.VOLUME_TOPOLOGY):
@@ -261,12 +266,12 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
     @property
     def is_split(self) -> bool:
         """Whether all requirements are those of bound volumes."""
-        return all(each.bound_claim for each in self._origins)
+        return all(origin.bound_claim for origin in self._origins)
 
     @property
     def misplaced(self) -> Origin | None:
         """The volume that its StorageClass placed where the pod cannot run. The next one may be misplaced too."""
-        return None if self.is_split else next((each for each in self._origins if each.immediate_class), None)
+        return None if self.is_split else next((origin for origin in self._origins if origin.immediate_class), None)
 
     def text(self) -> str:
         """See `BlockCause.text`."""
@@ -371,7 +376,7 @@ def _on_own_node(reasons: Sequence[ReasonGroup]) -> Sequence[ReasonGroup]:
     own_nodes = set(narrowing.all_nodes).difference(reason.nodes)
     if reason.cause.code != CauseCode.NODE_AFFINITY or len(own_nodes) != 1:
         return reasons
-    return [replace(each, nodes=[*own_nodes]) for each in reasons if own_nodes.issubset(each.nodes)]
+    return [replace(reason, nodes=[*own_nodes]) for reason in reasons if own_nodes.issubset(reason.nodes)]
 
 
 def _origin_of(reason: ReasonGroup, origins: Origins) -> Origin:

@@ -120,13 +120,13 @@ class OldPods(Remark, frozen=True, kw_only=True):
 
 def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
     """Name the old-revision pods without which the pod fits, verified by scheduling it again."""
-    if facts.main.too_large or facts.main.cause.code in NODE_EXCLUDING_CAUSES or not (found := _in_the_way(facts)):
+    if facts.main.too_large or facts.main.cause.code in NODE_EXCLUDING_CAUSES or not (blocking := _in_the_way(facts)):
         return cause
-    key, pods, node = found
+    key, pods, node = blocking
     workload = facts.ownership.workload(key)
-    names = sorted(each.name for each in pods)
+    names = sorted(record.name for record in pods)
     max_surge, max_unavailable = _surge_limits(workload)
-    are_terminating = all(each.pod.is_terminating for each in pods)
+    are_terminating = all(record.pod.is_terminating for record in pods)
     if facts.is_settled and (are_terminating or max_unavailable):
         return cause  # the rollout has removed what it may
     noun, verb = ("predecessors", "are") if pods[1:] else ("predecessor", "is")
@@ -176,12 +176,14 @@ def _in_the_way(facts: PodFacts) -> tuple[WorkloadKey, list[PodRecord], str] | N
     pod = facts.pod.pod.source
     if pod is None or (owner := pod.metadata.controller) is None or owner.kind not in ("ReplicaSet", "DaemonSet"):
         return None
-    key = next((each for each in facts.ownership.owner_chain(pod) if each.kind in ("Deployment", "DaemonSet")), None)
+    key = next(
+        (owner for owner in facts.ownership.owner_chain(pod) if owner.kind in ("Deployment", "DaemonSet")), None
+    )
     if key is None or not (pods := _old_pods(facts, pod, key)) or (node := node_without(facts, pods)) is None:
         return None
-    on_node = [each for each in pods if each.pod.node_name == node]
-    singles = ([each] for each in (on_node or pods)[:_MAX_SINGLE_TRIALS])
-    for subset in ([each for each in pods if each.pod.is_terminating], *singles, on_node):
+    on_node = [record for record in pods if record.pod.node_name == node]
+    singles = ([record] for record in (on_node or pods)[:_MAX_SINGLE_TRIALS])
+    for subset in ([record for record in pods if record.pod.is_terminating], *singles, on_node):
         if 0 < len(subset) < len(pods) and (other_node := node_without(facts, subset)) is not None:
             return key, subset, other_node
     return key, pods, node
@@ -198,20 +200,22 @@ def _old_pods(facts: PodFacts, pod: Pod, key: WorkloadKey) -> list[PodRecord]:
     ownership = facts.ownership
     groups = table.classes.groups.in_namespaces(pod.namespace.__eq__)
     siblings = [
-        (each, _revision(source) != _revision(pod))
-        for each in map(table.records.__getitem__, groups[table.classes.group[table.pod_class]].nonzero()[0].tolist())
-        if each is not facts.pod
-        if (source := each.pod.source) is not None and key in ownership.owner_chain(source)
+        (record, _revision(source) != _revision(pod))
+        for record in map(
+            table.records.__getitem__, groups[table.classes.group[table.pod_class]].nonzero()[0].tolist()
+        )
+        if record is not facts.pod
+        if (source := record.pod.source) is not None and key in ownership.owner_chain(source)
     ]
     if facts.is_extra_replica and all(differs for _, differs in siblings):
         return []  # the workload is not being rolled out
-    others = [each for each, differs in siblings if differs and table.node[each.id] >= 0]
+    others = [record for record, differs in siblings if differs and table.node[record.id] >= 0]
     workload = ownership.workload(key)
     replica_set = ownership.workload(ownership.owner_chain(pod)[0])
     if isinstance(workload, Deployment) and isinstance(replica_set, ReplicaSet):
         return others if is_same_template(workload.spec.template, replica_set.spec.template) else []
     created = pod.metadata.creation_timestamp
-    return [each for each in others if not created or (each.pod.metadata.creation_timestamp or "") <= created]
+    return [record for record in others if not created or (record.pod.metadata.creation_timestamp or "") <= created]
 
 
 def node_without(facts: PodFacts, records: Sequence[PodRecord]) -> str | None:

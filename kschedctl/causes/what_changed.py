@@ -79,8 +79,8 @@ class WhatChanged:
         self._release = release
         self._vocabulary = Vocabulary(session, (*release.objects, *names_of(release.skipped_objects)))
         self._node_changes = NodeChanges(Witnesses.of(session, with_handwritten=True))
-        self._manifests = {_key(each): each for each in release.objects}
-        self._base = {_key(each): each for each in base.objects} if base else {}
+        self._manifests = {_key(obj): obj for obj in release.objects}
+        self._base = {_key(obj): obj for obj in base.objects} if base else {}
         self._edits = MismatchEdits(
             cluster, cache(self.document), self._vocabulary, Spellings(cluster, release.objects)
         )
@@ -92,13 +92,15 @@ class WhatChanged:
         if key not in self._suspects:
             obj = self._manifests.get(key) or self._cluster.ownership.workload(key)
             own = self._own_suspects(key, obj) if obj is not None and embedded_template_path(obj) is None else []
-            others = (each for each in self._changes_to_others if each.evidence[0].owner != key)
+            others = (suspect for suspect in self._changes_to_others if suspect.evidence[0].owner != key)
             unique: dict[object, Suspect] = {}
             for suspect in (*own, *others):
                 unique.setdefault(_effect(suspect), suspect)
             self._suspects[key] = sorted(unique.values(), key=_rank)
         unproven = (
-            each for each in self._suspects[key] if with_images or not each.evidence[0].path.endswith("/image")
+            suspect
+            for suspect in self._suspects[key]
+            if with_images or not suspect.evidence[0].path.endswith("/image")
         )
         return [*self.proven(key), *unproven]
 
@@ -189,7 +191,7 @@ class WhatChanged:
             return []
         spec = obj.spec if isinstance(obj, Pod) else pod_template(obj).spec
         differences = [
-            each for old, source in self._versions(key, obj) for each in self._undone(key, old, obj, source)
+            suspect for old, source in self._versions(key, obj) for suspect in self._undone(key, old, obj, source)
         ]
         running = [pod for pod in self._cluster.descendant_pods(key) if pod.spec.node_name]
         failed = compare_running_pods(running, obj, spec, self._cluster)
@@ -202,19 +204,19 @@ class WhatChanged:
             differences = [suspect for suspect in differences if suspect.evidence[0].path != REPLICAS.path]
         references = chain(self._references(spec, key.namespace, obj), self._demanding_objects(mismatches, key))
         in_others = [
-            each
+            suspect
             for other in islice(references, _MAX_REFERENCES)
-            for each in near_misses(_key(other), other, (), self._vocabulary)
+            for suspect in near_misses(_key(other), other, (), self._vocabulary)
         ]
         return [
-            *(each for each in differences if not each.looks_meant and _replaces_values(each)),
+            *(suspect for suspect in differences if not suspect.looks_meant and _replaces_values(suspect)),
             *self._edits.corrections(mismatches, running),
-            *(each for each in witnessed if not each.looks_meant),
+            *(suspect for suspect in witnessed if not suspect.looks_meant),
             *near_misses(key, spec, (*template_path(key.kind), "spec"), self._vocabulary),
-            *(replace(each, text=f"{each.text} in {each.evidence[0].owner}") for each in in_others),
+            *(replace(suspect, text=f"{suspect.text} in {suspect.evidence[0].owner}") for suspect in in_others),
             *self._edits.adaptations(mismatches, key),
             *differences,
-            *(each for each in witnessed if each.looks_meant),
+            *(suspect for suspect in witnessed if suspect.looks_meant),
         ]
 
     def _with_runtime_class(self, spec: PodSpec) -> PodSpec:
@@ -245,17 +247,21 @@ class WhatChanged:
 
     def _references(self, spec: PodSpec, namespace: str, obj: TopLevel) -> Iterator[TopLevel]:
         """Yield the RuntimeClass and the unbound PVCs of a workload, with their StorageClasses and available PVs."""
-        sources = filter(None, (each.persistent_volume_claim for each in spec.volumes))
-        found = (self._find(PersistentVolumeClaim, each.claim_name, namespace) for each in sources)
-        claims = [each for each in found if each and each.status.phase != "Bound"]
+        sources = filter(None, (volume.persistent_volume_claim for volume in spec.volumes))
+        existing_claims = (self._find(PersistentVolumeClaim, source.claim_name, namespace) for source in sources)
+        claims = [claim for claim in existing_claims if claim and claim.status.phase != "Bound"]
         templates = obj.spec.volume_claim_templates if isinstance(obj, StatefulSet) else ()
         classes = dict.fromkeys(map(claim_class_name, (*claims, *templates)))
         volumes = (*self._cluster.all(PersistentVolume), *self._manifests.values()) if classes else ()
         yield from filter(None, [self._find(RuntimeClass, spec.runtime_class_name or ""), *claims])
         yield from filter(None, (self._find(StorageClass, name) for name in classes))
-        for each in volumes:
-            if isinstance(each, PersistentVolume) and not each.spec.claim_ref and volume_class_name(each) in classes:
-                yield each
+        for bound_volume in volumes:
+            if (
+                isinstance(bound_volume, PersistentVolume)
+                and not bound_volume.spec.claim_ref
+                and volume_class_name(bound_volume) in classes
+            ):
+                yield bound_volume
 
     def _find(self, kind: type[T], name: str, namespace: str = "") -> T | None:
         applied = self._manifests.get(WorkloadKey(kind.__name__, namespace, name))
@@ -271,8 +277,11 @@ class WhatChanged:
             for old, source in islice(self._stored_versions(key, obj), 1)
             if old != _fields(obj)
         )
-        suspects = (each for arguments in changed for each in self._undone(*arguments))
-        return [replace(each, text=f"{each.text} in {each.evidence[0].owner}", looks_meant=True) for each in suspects]
+        suspects = (suspect for arguments in changed for suspect in self._undone(*arguments))
+        return [
+            replace(suspect, text=f"{suspect.text} in {suspect.evidence[0].owner}", looks_meant=True)
+            for suspect in suspects
+        ]
 
     def _undone(self, key: WorkloadKey, old: Any, obj: TopLevel, source: str) -> list[Suspect]:
         return undone_differences(key, old, _fields(obj), source, self._vocabulary.has, self.document(key))
@@ -358,7 +367,7 @@ def _field(suspect: Suspect) -> tuple[WorkloadKey, str]:
 
 
 def _effect(suspect: Suspect) -> object:
-    edits = sorted((each["path"], repr(each.get("value"))) for each in suspect.operations)
+    edits = sorted((operation["path"], repr(operation.get("value"))) for operation in suspect.operations)
     return suspect.evidence[0].owner, *edits, repr(suspect.changes)
 
 
@@ -375,6 +384,8 @@ def _as_template(pod_spec: Any, template_spec: Any, kind: str) -> Any:
     own = template_spec.get("tolerations", [])
     tolerations = pod_spec.get("tolerations", [])
     spec["tolerations"] = [
-        each for each in tolerations if each in own or not each.get("key", "").startswith("node.kubernetes.io/")
+        toleration
+        for toleration in tolerations
+        if toleration in own or not toleration.get("key", "").startswith("node.kubernetes.io/")
     ]
     return {name: value for name, value in spec.items() if value != []}

@@ -63,7 +63,10 @@ class NodeChanges:
         names = sorted(node.name for node in hosts)
         shapes = {_shape(node, key) for node in hosts} if key != HOSTNAME else set()
         nodes = self._witnesses.store.nodes
-        twins = sorted((n for n in nodes if n.name not in names and _shape(n, key) in shapes), key=lambda n: n.name)
+        twins = sorted(
+            (node for node in nodes if node.name not in names and _shape(node, key) in shapes),
+            key=lambda node: node.name,
+        )
         are_reserved = all(node.spec.taints for node in twins)
         yield _label_suspect(key, value, hosts, [])
         if twins:
@@ -111,7 +114,8 @@ def _label_suspect(key: str, value: str, hosts: Sequence[Node], others: Sequence
     names = sorted(node.name for node in hosts)
     text = f"Restore label {key}={value} on {nodes_text(names)}, where pods that select it still run"
     if others:
-        text += f", and set it on {plural(len(others), 'similar node')} ({format_names([n.name for n in others], 2)})"
+        other_names = format_names([node.name for node in others], 2)
+        text += f", and set it on {plural(len(others), 'similar node')} ({other_names})"
     nodes = [*sorted(hosts, key=lambda node: node.name), *others]
     path = add_op(value, "metadata", "labels", key)["path"]
     evidence = (

@@ -90,7 +90,11 @@ class Witnesses:
         A label that the pool does not set at all may come from an agent on the node.
         """
         pods = filter(self._counts, self.store.pods_on([node.name]))
-        keys = {key for pod in pods for key in (*_selected_keys(pod.spec), *(t.key for t in pod.spec.tolerations))}
+        keys = {
+            key
+            for pod in pods
+            for key in (*_selected_keys(pod.spec), *(toleration.key for toleration in pod.spec.tolerations))
+        }
         is_shown = mismatch.has is not None and mismatch.key in keys and mismatch.distance < Distance.UNRELATED
         before = UNSET if isinstance(mismatch.required, dict) else mismatch.required  # a wider rule is no old value
         return replace(_with_changed_side(mismatch, before), required=mismatch.required) if is_shown else mismatch

@@ -143,8 +143,8 @@ def _decode_semver(encoded_version: bytes) -> semver.Semver:
     return semver.parse(bytes(encoded_version).decode())
 
 
-def _compare(a: Any, b: Any) -> int:
-    return int(a > b) - int(a < b)
+def _compare(left: Any, right: Any) -> int:
+    return int(left > right) - int(left < right)
 
 
 def _quantity(text: str) -> dict[int, str]:
@@ -161,8 +161,16 @@ def _as_integer(encoded_quantity: dict[int, str]) -> int:
 def _quantity_functions() -> list[Any]:
     def comparisons(compare: Callable[[Any, Any], Any], result_type: Any = _Type.BOOL) -> Overloads:
         return [
-            (result_type, [_QUANTITY, _QUANTITY], lambda a, b: compare(_decode_quantity(a), _decode_quantity(b))),
-            (result_type, [_SEMVER, _SEMVER], lambda a, b: compare(_decode_semver(a), _decode_semver(b))),
+            (
+                result_type,
+                [_QUANTITY, _QUANTITY],
+                lambda left, right: compare(_decode_quantity(left), _decode_quantity(right)),
+            ),
+            (
+                result_type,
+                [_SEMVER, _SEMVER],
+                lambda left, right: compare(_decode_semver(left), _decode_semver(right)),
+            ),
         ]
 
     def sum_overloads(sign: int) -> Overloads:
@@ -170,8 +178,8 @@ def _quantity_functions() -> list[Any]:
             return {0: str(_decode_quantity(quantity) + sign * nano)}
 
         return [
-            (_QUANTITY, [_QUANTITY, _QUANTITY], lambda a, b: add(a, _decode_quantity(b))),
-            (_QUANTITY, [_QUANTITY, _Type.INT], lambda a, b: add(a, _to_nano(b))),
+            (_QUANTITY, [_QUANTITY, _QUANTITY], lambda left, right: add(left, _decode_quantity(right))),
+            (_QUANTITY, [_QUANTITY, _Type.INT], lambda left, right: add(left, _to_nano(right))),
         ]
 
     return [
@@ -183,8 +191,8 @@ def _quantity_functions() -> list[Any]:
         _declare_sign(),
         _declare("add", sum_overloads(1)),
         _declare("sub", sum_overloads(-1)),
-        _declare("isLessThan", comparisons(lambda a, b: a < b)),
-        _declare("isGreaterThan", comparisons(lambda a, b: a > b)),
+        _declare("isLessThan", comparisons(lambda left, right: left < right)),
+        _declare("isGreaterThan", comparisons(lambda left, right: left > right)),
         _declare("compareTo", comparisons(_compare, _Type.INT)),
     ]
 
@@ -195,7 +203,9 @@ def _declare_sign() -> Any:
     def sign(quantity: dict[int, str]) -> int:
         return _compare(_decode_quantity(quantity), 0)
 
-    overloads = [cel.Overload(f"k8s_sign_{each}", _Type.INT, [_QUANTITY], each, sign) for each in (False, True)]
+    overloads = [
+        cel.Overload(f"k8s_sign_{is_member}", _Type.INT, [_QUANTITY], is_member, sign) for is_member in (False, True)
+    ]
     return cel.FunctionDecl("sign", overloads)
 
 
@@ -397,7 +407,7 @@ def _other_functions() -> list[Any]:
         _declare("sets.intersects", [(_Type.BOOL, two_lists, _intersects)], is_member_function=False),
         _declare(
             "sets.equivalent",
-            [(_Type.BOOL, two_lists, lambda a, b: _contains(a, b) and _contains(b, a))],
+            [(_Type.BOOL, two_lists, lambda left, right: _contains(left, right) and _contains(right, left))],
             is_member_function=False,
         ),
     ]

@@ -100,7 +100,7 @@ def _timeline_expectations(events: Sequence[Mapping[str, Any]]) -> dict[Expectat
         expectations.setdefault(("events", event["pod"]), []).append(_normalize_value(event_fields))
     decisions = (event for event in events if event["event"] in _DECISION_EVENTS)
     expectations["order", "decisions"] = [
-        (each["at"], each["event"], each["pod"], each.get("node", "")) for each in decisions
+        (decision["at"], decision["event"], decision["pod"], decision.get("node", "")) for decision in decisions
     ]
     return expectations
 

@@ -147,7 +147,7 @@ class _CycleRecorder(Struct, frozen=True):
             "order": [member.pod.full_name for member in verdict.members],
             "preemption": decision.preemption_message or "",
             "victims": self._pod_names(self.effects.evicted) if is_root else [],
-            "nominated": {m.pod.full_name: m.nomination for m in verdict.members if m.nomination},
+            "nominated": {member.pod.full_name: member.nomination for member in verdict.members if member.nomination},
         }
         if verdict.members:
             fields["pods"] = {member.pod.full_name: self._bound_node(member) for member in verdict.members}

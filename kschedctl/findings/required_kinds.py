@@ -216,7 +216,9 @@ def _default_spread_dependencies(pod: PodRecord, scheduler: Scheduler, cluster: 
         return
     if not spread_args.default_constraints and spread_args.defaulting_type != SYSTEM_DEFAULTING:
         return
-    is_required = any(each.when_unsatisfiable == "DoNotSchedule" for each in spread_args.default_constraints)
+    is_required = any(
+        constraint.when_unsatisfiable == "DoNotSchedule" for constraint in spread_args.default_constraints
+    )
     rejection_sources = frozenset({PodTopologySpread.spec.name} if is_required else ())
     yield Reading(Service, is_required, rejection_sources)
     owner = pod.pod_class.controller

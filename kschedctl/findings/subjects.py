@@ -318,7 +318,11 @@ class SettledCluster(Subject, frozen=True):
     def _unreadable(self) -> dict[str, str]:
         tracked_pods = () if self.is_preparation else self.result.unscheduled
         if self.cluster.lacks_nodes(self.result.session) and not self.further.new_nodes:
-            return {each.name: NO_NODES for each in tracked_pods if each.outcome is Outcome.UNSCHEDULABLE}
+            return {
+                tracked_pod.name: NO_NODES
+                for tracked_pod in tracked_pods
+                if tracked_pod.outcome is Outcome.UNSCHEDULABLE
+            }
         return unevaluated_pods(self.cluster.gaps, self.result.session, tracked_pods)
 
     def parts(self) -> Iterator[Subject]:
@@ -439,7 +443,7 @@ class Disruptions(Subject, frozen=True):
     @cached_property
     def displaced(self) -> list[PodRecord]:
         """The pods that one of the disruptions would have to move."""
-        return [each for each in self._affected_pods if not is_daemon_set_pod(each.pod)]
+        return [record for record in self._affected_pods if not is_daemon_set_pod(record.pod)]
 
     @cached_property
     def _affected_pods(self) -> list[PodRecord]:
@@ -448,10 +452,14 @@ class Disruptions(Subject, frozen=True):
         nodes = api_state.nodes if self.survival.is_required else self.drained_nodes
         rows = (cluster.nodes.row_of[node.name] for node in nodes)
         bound_pods = (cluster.pods.records[pod_id] for row in rows for pod_id in cluster.usage.pods[row])
-        pods = [each for each in bound_pods if not (each.pod.is_terminating or is_static_pod(each.pod))]
+        pods = [record for record in bound_pods if not (record.pod.is_terminating or is_static_pod(record.pod))]
         if self.restarted is None:
             return pods
-        return [each for each in pods if each.pod.source and api_state.workload_of(each.pod.source) in self.restarted]
+        return [
+            record
+            for record in pods
+            if record.pod.source and api_state.workload_of(record.pod.source) in self.restarted
+        ]
 
     def parts(self) -> Iterator[Subject]:
         """Yield one replacement for each kind of displaced pod."""

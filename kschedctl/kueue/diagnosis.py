@@ -52,7 +52,12 @@ def quota_holders(manager: QueueManager, workload: WorkloadInfo) -> list[QuotaHo
             users = [node for node in queues if node is queue or node.borrows_with(key)]
             if problem.requested > queue.nominal[key]:
                 users = queues  # it has to borrow, so any use in the cohort is in the way
-            uses = (QuotaHolder(w, *key, w.usage[key]) for node in users for w in node.admitted if w.usage.get(key))
+            uses = (
+                QuotaHolder(workload, *key, workload.usage[key])
+                for node in users
+                for workload in node.admitted
+                if workload.usage.get(key)
+            )
             holders += sorted(uses, key=lambda holder: -holder.amount)
     return holders
 
@@ -83,7 +88,9 @@ def describe_wait(manager: QueueManager, workload: WorkloadInfo) -> str:
 
 def _describe_waiting(waiting: Waiting, workload: WorkloadInfo) -> str:
     if waiting.problems:
-        problems = sorted(waiting.problems, key=lambda p: 2 if isinstance(p, FlavorMismatch) else int(p.is_maximum))
+        problems = sorted(
+            waiting.problems, key=lambda problem: 2 if isinstance(problem, FlavorMismatch) else int(problem.is_maximum)
+        )
         more = f"; and {len(problems) - 3} more" if len(problems) > 3 else ""
         return "; ".join(f"flavor {problem.flavor}: {describe_problem(problem)}" for problem in problems[:3]) + more
     return {

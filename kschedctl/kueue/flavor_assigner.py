@@ -129,7 +129,9 @@ class FlavorAssigner:
                     assignment.contested.append(key)
                 if choice.stopped_at is not None:
                     assignment.last_tried[index, resource] = choice.stopped_at
-        assignment.pod_sets.append(AssignedPodSet(pod_set.name, count, flavors, {r: requests[r] for r in flavors}))
+        assignment.pod_sets.append(
+            AssignedPodSet(pod_set.name, count, flavors, {resource: requests[resource] for resource in flavors})
+        )
         if problems := [problem for choice in choices for problem in choice.problems]:
             assignment.waiting = waiting_for_flavor(pod_set.name, problems)
         return True

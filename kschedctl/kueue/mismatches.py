@@ -79,7 +79,9 @@ def _pod_set_mismatches(manager: QueueManager, workload: WorkloadInfo, queue: Cl
     if waiting.code is WaitCode.UNCOVERED_RESOURCE:
         groups = queue.spec.resource_groups
         similar = (
-            i for i, group in enumerate(groups) if any(is_similar(r, waiting.detail) for r in group.covered_resources)
+            i
+            for i, group in enumerate(groups)
+            if any(is_similar(resource, waiting.detail) for resource in group.covered_resources)
         )
         index = next(similar, 0 if len(groups) == 1 else None)
         has = field_of(queue, "spec", "resourceGroups", *(() if index is None else (index, "coveredResources")))

@@ -67,8 +67,12 @@ def _container_with_requests(container: Container) -> Container:
 def _problems(spec: PodSpec, pod_total: Amounts, limit_ranges: list[LimitRange]) -> Iterator[Waiting]:
     """Follow ValidateResources, then ValidateLimitRange."""
     containers = [
-        (f"container {c.name}", to_amounts(c.resources.requests), to_amounts(c.resources.limits))
-        for c in spec.all_containers
+        (
+            f"container {container.name}",
+            to_amounts(container.resources.requests),
+            to_amounts(container.resources.limits),
+        )
+        for container in spec.all_containers
     ]
     pod_level = spec.resources or ResourceRequirements()
     pod = ("the pod", to_amounts(pod_level.requests), to_amounts(pod_level.limits))

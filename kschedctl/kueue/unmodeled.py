@@ -82,12 +82,14 @@ class UnmodeledFeatures:
             yield from pod_set.template.metadata.annotations
             if pod_set.template.spec.resource_claims:
                 yield "claims"
-        device_resources = {each.spec.extended_resource_name for each in objects.all(DeviceClass)}
+        device_resources = {device_class.spec.extended_resource_name for device_class in objects.all(DeviceClass)}
         if any(device_resources.intersection(pod_set.requests) for pod_set in workload.pod_sets):
             yield "devices"
-        conditions = (each for admitted in queue.admitted for each in admitted.source.status.conditions)
+        conditions = (condition for admitted in queue.admitted for condition in admitted.source.status.conditions)
         is_waiting = workload.assigned is None and workload.waiting.code.is_temporary
-        if is_waiting and any((each.type, each.status) == ("PodsReady", "False") for each in conditions):
+        if is_waiting and any(
+            (condition.type, condition.status) == ("PodsReady", "False") for condition in conditions
+        ):
             yield "waits for unready pods"
         default_class = objects.find(WorkloadPriorityClass, "default")
         has_priority = source.status.conditions or PRIORITY_CLASS_LABEL in source.metadata.labels
@@ -138,7 +140,9 @@ def _transformed_resource(queue: QueueNode) -> str:
     for workload in queue.admitted:
         if workload.source.status.admission is None or workload.preemptions:
             continue
-        containers = [c for pod_set in workload.source.spec.pod_sets for c in pod_set.template.spec.containers]
+        containers = [
+            container for pod_set in workload.source.spec.pod_sets for container in pod_set.template.spec.containers
+        ]
         written = {
             name for container in containers for name in container.resources.limits | container.resources.requests
         }

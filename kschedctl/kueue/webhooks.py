@@ -55,5 +55,7 @@ def _shape(spec: PodSpec) -> PodSpec:
     """Keep only the requests and ports of the containers, as `SpecShape` does."""
     spec = replace(spec, resources=spec.resources and ResourceRequirements(spec.resources.requests))
     return spec.map_containers(
-        lambda each: Container(resources=ResourceRequirements(each.resources.requests), ports=each.ports)
+        lambda container: Container(
+            resources=ResourceRequirements(container.resources.requests), ports=container.ports
+        )
     )

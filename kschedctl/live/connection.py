@@ -86,7 +86,9 @@ class Connection:
     def _authorization(self) -> str:
         with self._lock:  # the client renews an expiring token here
             settings = self._client.configuration.auth_settings().values()
-            header = next((str(each["value"]) for each in settings if each["in"] == "header" and each["value"]), "")
+            header = next(
+                (str(setting["value"]) for setting in settings if setting["in"] == "header" and setting["value"]), ""
+            )
             self._secret_mask.add(header.split(" ", 1)[-1])
         return header
 

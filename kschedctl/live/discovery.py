@@ -47,7 +47,7 @@ def unsupported_versions(reader: RetryingReader, kind: Kind) -> tuple[str, ...]:
     """Return the served API versions of a kind that kschedctl does not support."""
     api_group = _get_and_decode(reader, f"/apis/{kind.group}", GROUP_DECODER, ApiGroup(), optional=True)
     served_versions = []
-    for version in (each.version for each in api_group.versions if each.version not in kind.versions):
+    for version in (served.version for served in api_group.versions if served.version not in kind.versions):
         path = f"/apis/{kind.group}/{version}"
         resources = _get_and_decode(reader, path, RESOURCES_DECODER, Resources(), optional=True)
         if any(resource.name == kind.plural for resource in resources.resources):

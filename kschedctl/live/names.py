@@ -89,12 +89,14 @@ def _requests(objects: Sequence[TopLevel], scope: NameScope | None, own_namespac
     namespaces = sorted(counts, key=lambda name: (name != own_namespace, -counts[name], name))
     if scope is None:
         return [_Request(namespace, NAMED_KINDS, True) for namespace in namespaces]
-    asked = scope.namespaces
-    if scope.has_manifests and not asked <= counts.keys():
-        asked |= _SAMPLE_NAMESPACES
-    requests = [_Request(name, NAMED_KINDS, scope.has_manifests) for name in namespaces if name in asked]
+    requested_namespaces = scope.namespaces
+    if scope.has_manifests and not requested_namespaces <= counts.keys():
+        requested_namespaces |= _SAMPLE_NAMESPACES
+    requests = [
+        _Request(name, NAMED_KINDS, scope.has_manifests) for name in namespaces if name in requested_namespaces
+    ]
     referenced = set(_referenced_kinds(objects)) if scope.is_cluster_wide else set()
-    for namespace in (name for name in namespaces if name not in asked):
+    for namespace in (name for name in namespaces if name not in requested_namespaces):
         kinds = [kind for kind in NAMED_KINDS if (namespace, kind.kind) in referenced]
         requests.append(_Request(namespace, kinds, False))
     return [request for request in requests if request.kinds]

@@ -131,7 +131,7 @@ def _values(value: object, path: tuple[object, ...]) -> Iterator[tuple[object, .
         for name in value.keys() - set(_REMOVABLE):
             yield from _values(value[name], (*path, str(value.get("name")), name))
     elif isinstance(value, list):
-        yield from (found for item in value for found in _values(item, path))
+        yield from (nested_value for item in value for nested_value in _values(item, path))
     elif value is not None:
         yield *path, value
 
@@ -185,7 +185,9 @@ def _unread_fields(obj: TopLevel, spec: Mapping[str, Any]) -> dict[str, object] 
             return None
         case StatefulSet() if claims := spec.get("volumeClaimTemplates"):
             return {
-                "spec.volumeClaimTemplates": [{key: each.get(key) for key in ("metadata", "spec")} for each in claims]
+                "spec.volumeClaimTemplates": [
+                    {key: claim.get(key) for key in ("metadata", "spec")} for claim in claims
+                ]
             }
         case Job():
             rules = (spec.get("podFailurePolicy") or {}).get("rules") or ()
@@ -209,9 +211,9 @@ def _pod_fields(spec: Mapping[str, Any]) -> dict[str, object]:
             }
     for key, entries in fields.items():
         if key.endswith(("volumes", "volumeMounts")):
-            fields[key] = [each for each in entries or () if not each.get("name", "").startswith(_TOKEN_VOLUME)]
+            fields[key] = [entry for entry in entries or () if not entry.get("name", "").startswith(_TOKEN_VOLUME)]
     return fields
 
 
 def _unordered(value: object) -> object:
-    return sorted(value, key=lambda each: _digest(normalized(each))) if isinstance(value, list) else value
+    return sorted(value, key=lambda item: _digest(normalized(item))) if isinstance(value, list) else value

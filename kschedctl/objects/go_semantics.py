@@ -73,7 +73,14 @@ def parse_int(text: str, bits: int = 64) -> int | None:
 
 def quote(text: str) -> str:
     """Quote a string like Go's `%q`."""
-    return '"' + "".join(_ESCAPES.get(c) or (c if c.isprintable() else _escaped(c)) for c in text) + '"'
+    return (
+        '"'
+        + "".join(
+            _ESCAPES.get(character) or (character if character.isprintable() else _escaped(character))
+            for character in text
+        )
+        + '"'
+    )
 
 
 def _escaped(char: str) -> str:

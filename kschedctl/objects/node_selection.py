@@ -156,9 +156,9 @@ def _nodes_matching(nodes: Sequence[Node], selector: str) -> list[Node]:
         raise UsageError(f"expected one node or a label selector, got the list {selector!r}", hint=hint)
     requirements = parse_selector(selector)
     matching_nodes = [
-        n
-        for n in nodes
-        if all(requirement.accepts(n.metadata.labels.get(requirement.key)) for requirement in requirements)
+        node
+        for node in nodes
+        if all(requirement.accepts(node.metadata.labels.get(requirement.key)) for requirement in requirements)
     ]
     if not matching_nodes:
         raise UsageError(f"no node matches {selector!r}", hint=_label_values_hint(nodes, selector))
@@ -174,7 +174,7 @@ def did_you_mean(name: str, valid_names: Sequence[str]) -> str | None:
 def _label_values_hint(nodes: Sequence[Node], target: str) -> str | None:
     """Return a hint that lists the values of a selector's first label."""
     label_key = parse_selector(target)[0].key
-    label_values = sorted({n.metadata.labels[label_key] for n in nodes if label_key in n.metadata.labels})
+    label_values = sorted({node.metadata.labels[label_key] for node in nodes if label_key in node.metadata.labels})
     if not label_values:
         return f"No node has the label {label_key}."
     return f"The values of {label_key} are {', '.join(label_values[:10])}."

@@ -294,7 +294,11 @@ def _max_of_pod_totals(
         candidate_totals += _status_totals(spec, status, rules)
     elif statuses or is_infeasible:
         running_spec = _with_removed_containers(spec, status) if rules.counts_removed_containers else spec
-        spec_names = None if running_spec is spec else {c.name for c in (*spec.containers, *spec.init_containers)}
+        spec_names = (
+            None
+            if running_spec is spec
+            else {container.name for container in (*spec.containers, *spec.init_containers)}
+        )
         candidate_totals += [
             container_totals(running_spec, _with_default_requests(requests_for, defaults, spec_names))
             for requests_for in (allocated_requests, actuated_requests)
@@ -377,7 +381,7 @@ def _resized_pod_level(spec: PodSpec, status: PodStatus, resize_rules: ResizeRul
 
 
 def _is_resize_infeasible(status: PodStatus) -> bool:
-    pending_condition = next((c for c in status.conditions if c.type == RESIZE_PENDING), None)
+    pending_condition = next((condition for condition in status.conditions if condition.type == RESIZE_PENDING), None)
     return pending_condition is not None and pending_condition.reason == "Infeasible"
 
 
@@ -387,8 +391,10 @@ def _with_default_requests(
     only_containers: set[str] | None = None,
 ) -> Callable[[Container], Resources]:
     """Add `defaults` to each container, or only to those named in `only_containers`."""
-    return lambda c: (
-        {**defaults, **requests(c)} if only_containers is None or c.name in only_containers else requests(c)
+    return lambda container: (
+        {**defaults, **requests(container)}
+        if only_containers is None or container.name in only_containers
+        else requests(container)
     )
 
 

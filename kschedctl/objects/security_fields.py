@@ -58,7 +58,8 @@ def security_template(template: PodTemplateSpec) -> dict[str, Any] | None:
             ("initContainers", template.spec.init_containers),
         ):
             spec[key] = [
-                fields | {"name": each.name} for fields, each in zip(spec.get(key, ()), containers, strict=True)
+                fields | {"name": container.name}
+                for fields, container in zip(spec.get(key, ()), containers, strict=True)
             ]
     except (TypeError, ValueError):  # an older snapshot, or a change has added a container
         return None

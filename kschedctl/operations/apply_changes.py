@@ -37,7 +37,9 @@ def with_change_groups_applied(
     texts = list[str]()
     for own_changes, own_texts in groups:
         # A copy of a node that the last group removed can only be made together with that group.
-        copied = {each.like for each in own_changes if isinstance(each, AddNode) and each.first and each.like}
+        copied = {
+            change.like for change in own_changes if isinstance(change, AddNode) and change.first and change.like
+        }
         if not copied or copied <= set(cluster.session.cluster.nodes.names):
             before = cluster
             changes = []
@@ -82,7 +84,9 @@ def with_changes_applied(
     priority_changes = [change for change in changes if may_target_manifests and isinstance(change, Prioritize)]
     if priority_changes:
         original = ApiState(cluster.objects)
-        changes = [each for each in changes if each not in priority_changes or object_exists(original, each.reference)]
+        changes = [
+            change for change in changes if change not in priority_changes or object_exists(original, change.reference)
+        ]
     spec = prepared.plan(changes=cluster_changes(manifests, changes))
     simulator = start_simulator(cluster.session, prepared.scheduling, spec, pending=False)
     simulator.settle()

@@ -44,7 +44,8 @@ def with_drain_advice(
         with ExitStack() as fork_stack:
             drain_result = _repeat_drain(simulation_result, nodes, upgrade, fork_stack)
             violations = tuple(
-                _with_explained_pod(each, drain_result) if each.drained == nodes else each for each in violations
+                _with_explained_pod(violation, drain_result) if violation.drained == nodes else violation
+                for violation in violations
             )
             # Pods without a controller always get the same advice, which must not crowd out other fixes.
             only_unmanaged = bool(drain_result.unmanaged_pods) and not (

@@ -203,7 +203,7 @@ def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: O
         target=target_result,
         group=None if pod_group is None else "/".join(pod_group),
     )
-    fixes = node_fixes(additions, (each.key for each in sources), summary.caveats, Store(()))
+    fixes = node_fixes(additions, (source.key for source in sources), summary.caveats, Store(()))
     if report.verdict == "no":
         report = _with_blocked(report, prepared, sources, filled, next_pod)
     report = replace(report, autoscalers=reaches, fixes=fixes)
@@ -245,26 +245,28 @@ def _with_blocked(
     from kschedctl.causes.facts import PodFacts
     from kschedctl.operations import blocked
 
-    found = []
+    blocked_workloads = []
     if (index := filled.fill_result.blocking_supply) is not None:
         source = sources[index]
         pod = filled.source_pods[index]
         count = source.pods_per_set * (report.target.missing if report.target else 1)
         if (reason := filled.fill_result.reason) is not None:
-            found.append(blocked.blocked_by_reason(reason, source.key, count, pod))
+            blocked_workloads.append(blocked.blocked_by_reason(reason, source.key, count, pod))
         elif next_pod is not None and report.reasons:
             record, symptom = next_pod
             pool_reasons = next((pod.no_scale_up_reasons for pod in filled.pods_without_new_node), ())
             cause = diagnose(
                 PodFacts(filled.session, record, report.reasons, symptom, pool_reasons, is_extra_replica=True)
             )
-            found.append(BlockedWorkload(source.key, Stage.SCHEDULE, cause, count, pod, reasons=report.reasons))
+            blocked_workloads.append(
+                BlockedWorkload(source.key, Stage.SCHEDULE, cause, count, pod, reasons=report.reasons)
+            )
         else:
             reason = outcome_reason(filled.fill_result.outcome, pod, report.message)
             entry = blocked.blocked_by_reason(reason, source.key, count, pod)
-            found.append(replace(entry, general_code=BlockCode.UNSCHEDULABLE))
+            blocked_workloads.append(replace(entry, general_code=BlockCode.UNSCHEDULABLE))
     settled = blocked.blocked_cluster(prepared.cluster, filled.session, prepared.release)
-    return blocked.with_blocked(report, settled, blocked.as_unschedulable(found))
+    return blocked.with_blocked(report, settled, blocked.as_unschedulable(blocked_workloads))
 
 
 def _refused_workloads(cluster: Cluster, release: ManifestSet) -> dict[WorkloadKey, AdmissionRejection]:
@@ -286,15 +288,15 @@ def _autoscaler_reaches(replica_sources: Sequence[ReplicaSource], filled: Filled
     if (api_state := filled.api_state) is None:
         return
     bounds_by_workload = replica_bounds_by_workload(api_state)
-    for each in replica_sources:
-        if bounds := bounds_by_workload.get(workload_key(each.source)) or bounds_by_workload.get(each.key):
+    for source in replica_sources:
+        if bounds := bounds_by_workload.get(workload_key(source.source)) or bounds_by_workload.get(source.key):
             pods = api_state.descendant_pods(scale_target_key(bounds.source))
             running_pod_count = sum(bool(pod.spec.node_name) and not pod.is_terminating for pod in pods)
             yield AutoscalerReach(
-                workload=str(each.key),
+                workload=str(source.key),
                 autoscaler=str(workload_key(bounds.source)),
                 running=running_pod_count,
-                reachable=running_pod_count + filled.fill_result.sets * each.pods_per_set,
+                reachable=running_pod_count + filled.fill_result.sets * source.pods_per_set,
                 maximum=bounds.maximum,
                 default_maximum=bounds.has_default_maximum,
             )
@@ -365,7 +367,7 @@ def _existing_pod_groups(
         return {}
     objects = (*cluster.objects, *manifest_set.objects)
     pod_groups = {(obj.namespace, obj.name): obj for obj in objects if isinstance(obj, PodGroup)}
-    keys = [key for each in replica_sources for key in groups_named_by(each.source)]
+    keys = [key for source in replica_sources for key in groups_named_by(source.source)]
     return {key: pod_groups[key] for key in keys if key in pod_groups}
 
 

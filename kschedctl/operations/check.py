@@ -101,7 +101,7 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
     selector = Selector(parse_selector(question.selector) if question.selector else ())
 
     def selects(key: WorkloadKey, objects: Sequence[TopLevel]) -> bool:
-        is_match = not question.selector or any(selector.matches(each.metadata.labels) for each in objects)
+        is_match = not question.selector or any(selector.matches(obj.metadata.labels) for obj in objects)
         return is_match and question.namespace in (None, key.namespace)
 
     def minds_node_loss(key: WorkloadKey, objects: Sequence[TopLevel]) -> bool:
@@ -126,19 +126,26 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
     if not (risks.pods or shortfalls):
         hint = "Check -n and -l." if question.namespace or question.selector else "The input needs the cluster's pods."
         raise UsageError("no workloads found", hint=hint)
-    found = list(risks.find(RiskEvent, observer))
-    found += _shortfall_risks(shortfalls, found, stuck)
-    found = _traced(found, risks) if found else []
-    rows = sorted(((_risk_report(each, risks, question, observer), each) for each in found), key=_rank)
+    found_risks = list(risks.find(RiskEvent, observer))
+    found_risks += _shortfall_risks(shortfalls, found_risks, stuck)
+    found_risks = _traced(found_risks, risks) if found_risks else []
+    rows = sorted(
+        ((_risk_report(found_risk, risks, question, observer), found_risk) for found_risk in found_risks), key=_rank
+    )
     groups = sorted(grouped(rows, lambda row: row[1].group), key=lambda group: _urgency(group[0], question))
     header = prepared.checked(prepared.settled(settled))
-    caveats = [*risks.caveats, *(each for report in shortfalls for each in report.cluster.caveats if each.is_open)]
-    caveats += _untried_caveats(risks, {*(risk.workload for risk in found), *map(_workload, shortfalls)})
+    caveats = [
+        *risks.caveats,
+        *(caveat for report in shortfalls for caveat in report.cluster.caveats if caveat.is_open),
+    ]
+    caveats += _untried_caveats(risks, {*(risk.workload for risk in found_risks), *map(_workload, shortfalls)})
     summary = with_caveats(header.cluster, *caveats, *_order_caveats((row[0] for row in rows), question, cluster))
     group_indexes = {group[0][1].group: index for index, group in enumerate(groups)}
     report = Check(
         scheduler=header.scheduler,
-        cluster=replace(summary, caveats=[each for each in summary.caveats if _concerns(each, question.namespace)]),
+        cluster=replace(
+            summary, caveats=[caveat for caveat in summary.caveats if _concerns(caveat, question.namespace)]
+        ),
         fail_on=question.fail_on,
         fail_mode=risks.fail_mode,
         events=[event for event in RiskEvent if risks.search.has_trials(event)],
@@ -151,7 +158,7 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
             )
             for key in sorted({*risks.pods, *map(_workload, shortfalls)})
         ],
-        risks=[replace(risk, group=group_indexes[each.group]) for risk, each in rows],
+        risks=[replace(risk, group=group_indexes[found_risk.group]) for risk, found_risk in rows],
         groups=[_group_report([risk.blocked for _, risk in group]) for group in groups],
         pools=list(_pool_reports(risks)),
     )
@@ -165,7 +172,7 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
         since = since_for_risks(cluster, [row[1] for risk, row in pairs if id(risk) in failing])
         report = replace(report, cluster=since.added_to(report.cluster))
         risks.cluster = since.cluster
-    open_groups = [own for group in groups if (own := [each for risk, each in group if risk.is_open])]
+    open_groups = [own for group in groups if (own := [found_risk for risk, found_risk in group if risk.is_open])]
     if not (open_groups and cluster.options.fixes):
         return report
     observer.progress("Searching for fixes", 0, None)
@@ -179,12 +186,12 @@ def _workload(report: Explanation) -> WorkloadKey:
 
 
 def _shortfall_risks(
-    reports: Iterable[Explanation], found: Iterable[FoundRisk], workloads: StuckWorkloads
+    reports: Iterable[Explanation], found_risks: Iterable[FoundRisk], workloads: StuckWorkloads
 ) -> Iterator[FoundRisk]:
     """Yield a risk for each workload that lacks pods for a reason other than the scheduler."""
-    stuck = {risk.workload for risk in found if risk.event is RiskEvent.NOW}
+    stuck = {risk.workload for risk in found_risks if risk.event is RiskEvent.NOW}
     for report in sorted(
-        reports, key=lambda each: bool(each.shortfall and each.shortfall.blocked_by.code in CONSEQUENCES)
+        reports, key=lambda report: bool(report.shortfall and report.shortfall.blocked_by.code in CONSEQUENCES)
     ):
         if (shortfall := report.shortfall) and report.verdict == "no" and (key := _workload(report)) not in stuck:
             stuck.add(key)
@@ -197,30 +204,30 @@ def _shortfall_risks(
             yield FoundRisk([impact], entry, reason.code in _QUEUED_CODES, shortfall.blocked_by.message)
 
 
-def _traced(found: Sequence[FoundRisk], risks: ClusterRisks) -> list[FoundRisk]:
+def _traced(found_risks: Sequence[FoundRisk], risks: ClusterRisks) -> list[FoundRisk]:
     """Pass the risks through `blocked_workloads`. Those that are true by design need no root cause."""
-    found = [
+    found_risks = [
         replace(risk, blocked=replace(risk.blocked, settings=risk.blocked.cause.settings()))
         if risk.is_expected
         else risk
-        for risk in found
+        for risk in found_risks
     ]
-    if not (unexpected := [risk for risk in found if not risk.is_expected]):
-        return list(found)
+    if not (unexpected := [risk for risk in found_risks if not risk.is_expected]):
+        return list(found_risks)
     from kschedctl.causes.blocked import blocked_workloads  # a healthy cluster needs neither
     from kschedctl.operations.blocked import blocked_cluster
 
     entries = (replace(risk.blocked, during=risk.event.value) for risk in unexpected)
     traced = blocked_workloads(entries, blocked_cluster(risks.cluster, risks.settled))
     entry_by_risk = dict(zip(map(id, unexpected), traced, strict=True))
-    return _grouped_by_root([replace(risk, blocked=entry_by_risk.get(id(risk), risk.blocked)) for risk in found])
+    return _grouped_by_root([replace(risk, blocked=entry_by_risk.get(id(risk), risk.blocked)) for risk in found_risks])
 
 
-def _grouped_by_root(found: Sequence[FoundRisk]) -> list[FoundRisk]:
+def _grouped_by_root(found_risks: Sequence[FoundRisk]) -> list[FoundRisk]:
     """Move each workload that waits for another into the group of its root."""
     groups = {
         (risk.workload, risk.blocked.cause.code): risk.group
-        for risk in reversed(found)
+        for risk in reversed(found_risks)
         if not (risk.is_expected or risk.blocked.chain)
     }
 
@@ -230,7 +237,7 @@ def _grouped_by_root(found: Sequence[FoundRisk]) -> list[FoundRisk]:
         root = chain.root.workload, chain.root.cause.code
         return groups.get(root, root)
 
-    return [replace(risk, group=group_of(risk)) for risk in found]
+    return [replace(risk, group=group_of(risk)) for risk in found_risks]
 
 
 def _risk_report(risk: FoundRisk, risks: ClusterRisks, question: CheckQuestion, observer: Observer) -> WorkloadRisk:
@@ -255,7 +262,7 @@ def _risk_report(risk: FoundRisk, risks: ClusterRisks, question: CheckQuestion, 
 
 
 def _accepted_events(key: WorkloadKey, objects: Iterable[TopLevel], observer: Observer) -> set[str]:
-    values = (each.metadata.annotations.get(ACCEPT_RISKS, "") for each in objects)
+    values = (obj.metadata.annotations.get(ACCEPT_RISKS, "") for obj in objects)
     names = {name.strip() for value in values for name in value.split(",")} - {""}
     if unknown := sorted(names - {"all", *RiskEvent}):
         observer.warning(
@@ -272,9 +279,9 @@ def _rank(row: tuple[WorkloadRisk, FoundRisk]) -> tuple[object, ...]:
 
 def _urgency(row: tuple[WorkloadRisk, FoundRisk], question: CheckQuestion) -> tuple[bool, ...]:
     """Order the causes. Of those that fail the check, and of the others, a wrong setting comes before a shortage."""
-    worst, found = row
+    worst, found_risk = row
     is_mild = worst.effect.rank > question.fail_on.rank
-    lacks_spare_nodes = found.is_shortage and worst.event is not RiskEvent.NOW
+    lacks_spare_nodes = found_risk.is_shortage and worst.event is not RiskEvent.NOW
     return not worst.is_open, worst.expected, worst.likelihood == "possible", is_mild, lacks_spare_nodes
 
 
@@ -295,7 +302,7 @@ def _untried_caveats(risks: ClusterRisks, explained: Set[WorkloadKey]) -> Iterat
 
 
 def _concerns(caveat: Caveat, namespace: str | None) -> bool:
-    return not (namespace and caveat.objects) or any(each.namespace in (None, namespace) for each in caveat.objects)
+    return not (namespace and caveat.objects) or any(obj.namespace in (None, namespace) for obj in caveat.objects)
 
 
 def _group_report(entries: Sequence[BlockedWorkload]) -> RiskGroup:
@@ -314,10 +321,17 @@ def _group_report(entries: Sequence[BlockedWorkload]) -> RiskGroup:
 
 
 def _pool_reports(risks: ClusterRisks) -> Iterator[PoolReserve]:
-    for each in pool_usages(risks.settled.session.cluster):
-        now, after = (Load(requested=side.requested, allocatable=side.allocatable) for side in (each.now, each.after))
+    for usage in pool_usages(risks.settled.session.cluster):
+        now, after = (
+            Load(requested=side.requested, allocatable=side.allocatable) for side in (usage.now, usage.after)
+        )
         yield PoolReserve(
-            pool=each.pool, nodes=each.nodes, resource=each.resource, now=now, worst_node=each.worst_node, after=after
+            pool=usage.pool,
+            nodes=usage.nodes,
+            resource=usage.resource,
+            now=now,
+            worst_node=usage.worst_node,
+            after=after,
         )
 
 
@@ -339,27 +353,31 @@ def _with_fixes(
 
     is_small = len(risks.cluster.session.loaded_pods) <= _MAX_SMALL_CLUSTER_PODS
     count = (_FIXED_GROUPS if is_small else _FIXED_GROUPS_IF_LARGE) if risks.cluster.transport is None else 0
-    found = [fixes_for_group(risks, group) for group in open_groups[:count]]
-    found = [[within(fix, STILL_FAILS) if report.failing else fix for fix in own] for own in found]
+    fixes_by_group = [fixes_for_group(risks, group) for group in open_groups[:count]]
+    fixes_by_group = [[within(fix, STILL_FAILS) if report.failing else fix for fix in own] for own in fixes_by_group]
     needed = [
-        found[index][0] for index in sorted({risk.group for risk in report.failing}) if found[index:] and found[index]
+        fixes_by_group[index][0]
+        for index in sorted({risk.group for risk in report.failing})
+        if fixes_by_group[index:] and fixes_by_group[index]
     ]
     together = [for_all_failures(needed, ask)] if needed and is_small else []
     for whole in (fix for fix in together if fix.is_complete):
-        found = [[whole if fix.changes == whole.changes else fix for fix in own] for own in found]
-    fixes = [same[0] for same in grouped(chain(together, *found), lambda fix: repr(fix.changes))]
+        fixes_by_group = [[whole if fix.changes == whole.changes else fix for fix in own] for own in fixes_by_group]
+    fixes = [same[0] for same in grouped(chain(together, *fixes_by_group), lambda fix: repr(fix.changes))]
     groups = [
         with_risk_fixes(group, own, check_fails=bool(report.failing))
-        for group, own in zip(report.groups, found, strict=False)
+        for group, own in zip(report.groups, fixes_by_group, strict=False)
     ]
     report = replace(report, groups=[*groups, *report.groups[len(groups) :]])
-    return replace(_merged_by_fix(report, found), fixes=list(map(fix_report, fixes)))
+    return replace(_merged_by_fix(report, fixes_by_group), fixes=list(map(fix_report, fixes)))
 
 
-def _merged_by_fix(report: Check, found: Sequence[Sequence[Fix]]) -> Check:
+def _merged_by_fix(report: Check, fixes_by_group: Sequence[Sequence[Fix]]) -> Check:
     """Merge the groups that the same changes fix. They show different symptoms of one cause."""
-    keys = [repr(own[0].changes) if own and own[0].removes_cause else index for index, own in enumerate(found)]
-    keys += range(len(found), len(report.groups))
+    keys = [
+        repr(own[0].changes) if own and own[0].removes_cause else index for index, own in enumerate(fixes_by_group)
+    ]
+    keys += range(len(fixes_by_group), len(report.groups))
     new_indexes = {key: index for index, key in enumerate(dict.fromkeys(keys))}
     return replace(
         report,

@@ -236,7 +236,9 @@ class Cluster(Struct, frozen=True, dict=True):
                 self, objects=objects, autoscaling=AutoscalingSettings(LoadedCluster(objects, self.headers))
             )
 
-        objects, omissions = complete_cluster(self.objects, self.headers, lambda o: with_loaded_objects(o).session)
+        objects, omissions = complete_cluster(
+            self.objects, self.headers, lambda objects: with_loaded_objects(objects).session
+        )
         absent = self.absent
         # Exported nodes have pods of their own, which the supplied ones do not stand for.
         if omissions.supplied_pods and all(obj.metadata.is_handwritten for obj in objects if type(obj) is Node):

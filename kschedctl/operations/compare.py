@@ -79,7 +79,7 @@ def compare(
         for cluster, changes in ((first, ()), (second, question.changes))
     ]
     results, pod_counting_spec = _run_with_same_pods(sides)
-    if moved := [each.pod for each in moved_pods(results[0], results[1])][:_MAX_EXPLAINED]:
+    if moved := [moved_pod.pod for moved_pod in moved_pods(results[0], results[1])][:_MAX_EXPLAINED]:
         results = [side.run(pod_counting_spec, frozenset(moved)) for side in sides]
     changes = sides[1].prepared.change_texts
     report = comparison_report(
@@ -96,13 +96,13 @@ def _run_with_same_pods(sides: Sequence[_ComparisonSide]) -> tuple[list[Compared
     """Run both sides with one plan under which they create the same pods. Return the results and that plan."""
     spec = SimulationSpec(count_excess_pods=True)
     results = [side.run(spec) for side in sides]
-    if not any(each.result.api_state.extra_copies for each in results):
+    if not any(result.result.api_state.extra_copies for result in results):
         return results, spec
-    pod_limits = [each.max_equivalent_pods for each in results]
+    pod_limits = [result.max_equivalent_pods for result in results]
     if pod_limits[0] != pod_limits[1] and None not in pod_limits:
         spec = SimulationSpec(count_excess_pods=True, min_pods_per_workload=max(filter(None, pod_limits)))
         results = [side.run(spec) for side in sides]
-    first_outcomes, second_outcomes = (each.counted_pod_outcomes for each in results)
+    first_outcomes, second_outcomes = (result.counted_pod_outcomes for result in results)
     if first_outcomes != second_outcomes or None in pod_limits:
         spec = SimulationSpec()
         results = [side.run(spec) for side in sides]

@@ -213,7 +213,7 @@ def _workloads_on_one_node(result: ConsolidationResult) -> list[str]:
         return []
     before = result.simulation.api_state
     after = result.drains[-1].api_state
-    moved = {before.workload_of(each.pod) for removal in result.removals for each in removal.evicted_pods}
+    moved = {before.workload_of(evicted.pod) for removal in result.removals for evicted in removal.evicted_pods}
     counts = {}
     for key in sorted(moved):
         if (workload := before.ownership.workload(key)) is not None:

@@ -22,11 +22,13 @@ def node_fixes(
     additions: Sequence[AddNode], helps: Iterable[WorkloadKey], caveats: Sequence[Caveat], cluster: Store
 ) -> list[FixReport]:
     """Report new nodes that a command has counted, unless an entry of `changes` cannot describe them."""
-    additions = [each for each in additions if each.count]
-    if not additions or any(each.csi_node for each in additions):
+    additions = [addition for addition in additions if addition.count]
+    if not additions or any(addition.csi_node for addition in additions):
         return []
     step = ChangeStep(
-        FixKind.NEW_NODE, f"Add {plural(sum(each.count for each in additions), 'node')}", changes=tuple(additions)
+        FixKind.NEW_NODE,
+        f"Add {plural(sum(addition.count for addition in additions), 'node')}",
+        changes=tuple(additions),
     )
     answer = CommandAnswer(
         passes=not any(caveat.blocks for caveat in caveats),

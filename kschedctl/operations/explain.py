@@ -108,7 +108,9 @@ def explain_pending(cluster: Cluster, namespace: str | None = None) -> Iterator[
 def explain_not_started(cluster: Cluster, namespace: str | None = None) -> list[Explanation]:
     """Explain the pods that are bound to a node but still Pending, in one namespace or in all."""
     records = cluster.session.cluster.pods.records
-    not_started = [each for each in records if is_not_started(each.pod) and namespace in (None, each.namespace)]
+    not_started = [
+        record for record in records if is_not_started(record.pod) and namespace in (None, record.namespace)
+    ]
     return explain_bound(cluster, not_started)
 
 
@@ -187,7 +189,7 @@ def explain_request(
     kueue = evaluation_request.kueue_decision()
     scale_up = evaluation_request.simulate_scale_up()
     with scale_up.new_nodes_applied() if scale_up else nullcontext():
-        report, found = _explain(
+        report, suggested_fixes = _explain(
             evaluation_request, fix_costs, detail_nodes, scale_up, with_node_capacities=with_node_capacities
         )
     summary = scale_up.summarize(report.cluster) if scale_up else report.cluster
@@ -196,7 +198,7 @@ def explain_request(
         from kschedctl.operations import blocked  # only a failure needs it
 
         settled = blocked.blocked_cluster(evaluation_request.cluster, release=evaluation_request.release)
-        report = blocked.with_blocked_pod(report, settled, pod, found)
+        report = blocked.with_blocked_pod(report, settled, pod, suggested_fixes)
     if report.verdict == "no" and evaluation_request.loaded_cluster.earlier is not None:
         from kschedctl.operations.since.single_pods import since_for_pod
 
@@ -219,7 +221,7 @@ def explain_request(
 
     announce_failure(evaluation_request.cluster, observer)
     preview = scale_up.preview if scale_up else None
-    cause = found if isinstance(found, BlockCause) and not report.needs_preemption else None
+    cause = suggested_fixes if isinstance(suggested_fixes, BlockCause) and not report.needs_preemption else None
     fixes = fixes_for_pod(evaluation_request, report, cause, preview, search_limits, fix_costs) if is_rejected else []
     if is_refused and not fixes:
         fixes = fixes_for_refused_pod(evaluation_request, report)
@@ -236,7 +238,9 @@ def _wants_fixes(report: Explanation, request: PodEvaluationRequest) -> bool:
         return report.outcome in ("Unschedulable", "Gated", "Invalid", "NoProfile")
     pod = request.pod
     members = (
-        each for each in request.gang_candidates if isinstance(pod, Pod) and each.spec.pod_group == pod.spec.pod_group
+        candidate
+        for candidate in request.gang_candidates
+        if isinstance(pod, Pod) and candidate.spec.pod_group == pod.spec.pod_group
     )
     return next(members, pod) == pod
 
@@ -261,7 +265,9 @@ def _with_cause(
         pod,
         report.reasons,
         symptom,
-        pool_reasons=next((each.no_scale_up_reasons for each in unscheduled if each.no_scale_up_reasons), ()),
+        pool_reasons=next(
+            (tracked_pod.no_scale_up_reasons for tracked_pod in unscheduled if tracked_pod.no_scale_up_reasons), ()
+        ),
         records=cluster.records.of_unbound_pod(source) if source and is_pending else (),
         is_extra_replica=request.is_from_cluster and not is_pending,
     )

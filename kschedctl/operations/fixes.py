@@ -96,7 +96,7 @@ def _mismatches(pod: TrackedPod) -> Sequence[Mismatch]:
 
 def review_of_checks(caveats: Iterable[Caveat], *, is_blocked: bool = False) -> Review:
     """Return the review of a simulation that succeeds, given the findings about it."""
-    blockers = [each for each in caveats if each.blocks]
+    blockers = [caveat for caveat in caveats if caveat.blocks]
     refused = {
         key_of_title(title): blocked_by_caveat(blocker).reason
         for blocker in reversed(blockers)

@@ -150,7 +150,9 @@ def gate(
         from kschedctl.operations.scenario_fixes import for_all_scenarios
 
         observer.progress("Verifying the fix with all scenarios", 0, None)
-        fixes = for_all_scenarios(fixes, lambda changes: all(run(each, changes)[0].passed for each in scenarios))
+        fixes = for_all_scenarios(
+            fixes, lambda changes: all(run(scenario, changes)[0].passed for scenario in scenarios)
+        )
     # The report shows the scheduler of the first scenario.
     scheduler = next((cluster.scheduler for cluster in clusters_by_paths.values()), None) or scheduler_of()
     report = gate_report(scenario_results, scheduler_summary(scheduler, options, None))
@@ -268,7 +270,7 @@ def _run_scenario(
         check_results = [check for check, _ in advised]
         by_drains = [entry for _, entries in advised for entry in entries]
     violation_codes = ("api-removed", "unknown-fields") if expectations.no_unread else ("api-removed",)
-    caveats = [each for each in summary.caveats if each.code not in violation_codes]  # expectations report those
+    caveats = [caveat for caveat in summary.caveats if caveat.code not in violation_codes]  # expectations report those
     excused_caveats = baseline.excused(caveats)
     skipped = [skipped_document(problem, cluster.allowed_caveats) for problem in revisions.shared_problems]
     base_findings = list(baseline.helm_findings(check_results, caveats, excused_caveats))

@@ -155,7 +155,7 @@ class Baseline(Struct, frozen=True, dict=True):
 
     def stops_change(self, caveat: Caveat) -> bool:
         """Return whether an object that cannot be applied keeps out changed ones. Helm fails a release as a whole."""
-        is_cluster_wide = not all(each.namespace for each in caveat.objects) or not caveat.objects
+        is_cluster_wide = not all(obj.namespace for obj in caveat.objects) or not caveat.objects
         return self._scope.is_helm and (is_cluster_wide or any(map(self._scope.includes, _keys(caveat))))
 
     def undeployed_findings(
@@ -203,7 +203,9 @@ class Baseline(Struct, frozen=True, dict=True):
         """Report how the failure of the base revision may decide the next upgrade of its Helm release."""
         if self.base is None or self._context is None or not self._scope.is_helm:
             return
-        passes = all(result.passed for result in results) and all(each in excused for each in caveats if each.blocks)
+        passes = all(result.passed for result in results) and all(
+            caveat in excused for caveat in caveats if caveat.blocks
+        )
         if passes and (stuck := sorted(self._scope.awaited & _failing(results, excused))):
             text = f"{format_names(list(map(str, stuck)))} already lacks pods, and is in the same Helm release"
             step = "Repair that workload in this change. If you deploy without --wait, accept this finding"
@@ -231,7 +233,7 @@ class Baseline(Struct, frozen=True, dict=True):
     def _base_fails(self) -> bool:
         assert self._context is not None
         keys = {pod.workload for pod in self._context.result.tasks if not pod.placed}
-        refusals = (each for each in self._caveats_of_base if each.blocks or each.code in _HELM_FAILURES)
+        refusals = (caveat for caveat in self._caveats_of_base if caveat.blocks or caveat.code in _HELM_FAILURES)
         return any(map(self._scope.includes, keys)) or any(map(self.stops_change, refusals))
 
     def _passes(self, known: Sequence[Caveat]) -> bool:
@@ -241,10 +243,10 @@ class Baseline(Struct, frozen=True, dict=True):
         caveats = self.cluster.caveats(SettledCluster(self.cluster.input, result, self.release))
         codes = {caveat.code for caveat in known if caveat.is_open}
         problems = [caveat for caveat in caveats if caveat.blocks or (caveat.is_open and caveat.code not in codes)]
-        if self.excused(problems) != problems or not all(each.passed for each in results):
+        if self.excused(problems) != problems or not all(result.passed for result in results):
             return False
         repeats = repeat_scenario(self.inputs(self.release), self.expectations, self.release, result, results)
-        return not any(each.comparison for each in repeats)
+        return not any(repeat.comparison for repeat in repeats)
 
     @cached_property
     def _scope(self) -> ReleaseScope:
@@ -310,9 +312,9 @@ class Baseline(Struct, frozen=True, dict=True):
 
 def _failing(results: Sequence[ExpectationResult], excused: Sequence[Caveat]) -> set[WorkloadKey | None]:
     """Return the workloads that lack pods for a reason that was excused."""
-    violations = (each for result in results if result.rule == "schedulable" for each in result.excused)
+    violations = (violation for result in results if result.rule == "schedulable" for violation in result.excused)
     caveats = (caveat for caveat in excused if caveat.blocks or caveat.code == "workload-unfinished")
-    return {each.workload for each in violations}.union(*map(_keys, caveats))
+    return {violation.workload for violation in violations}.union(*map(_keys, caveats))
 
 
 def _keys(caveat: Caveat) -> set[WorkloadKey]:
@@ -324,7 +326,7 @@ def _keys(caveat: Caveat) -> set[WorkloadKey]:
 
 def _claims(*caveats: Caveat) -> set[tuple[str, str, WorkloadKey | None]]:
     """Split findings into what they say about each object."""
-    return {(each.code, each.weight, key) for each in caveats for key in _keys(each) or [None]}
+    return {(caveat.code, caveat.weight, key) for caveat in caveats for key in _keys(caveat) or [None]}
 
 
 def _identity(caveat: Caveat) -> object:

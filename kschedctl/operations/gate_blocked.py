@@ -32,7 +32,7 @@ def blocked_in_scenario(
     by_drains: Sequence[BlockedWorkload],
 ) -> list[Blocked]:
     """Return the workloads that the release itself blocks, and then those of the reported failures and drains."""
-    found = [*blocked_in(result), *blocked_pods(pod for pod in result.tasks if pod.was_pending and not pod.placed)]
+    blocked = [*blocked_in(result), *blocked_pods(pod for pod in result.tasks if pod.was_pending and not pod.placed)]
     findings = [*report.failures(), *report.blockers]
     for outcome in outcomes:
         in_trials = list(_blocked_by_losses(outcome, baseline, result))
@@ -44,12 +44,12 @@ def blocked_in_scenario(
             excused -= {violation.workload for violation in outcome.findings}
             event = "upgrade" if outcome.upgrade else "drain"
             in_trials += (entry for entry in by_drains if entry.during == event and entry.workload not in excused)
-        found += (_with_code_of(outcome, entry, report.blockers) for entry in in_trials)
+        blocked += (_with_code_of(outcome, entry, report.blockers) for entry in in_trials)
         # A finding about several workloads names none.
         findings.append(failure(outcome.rule, "", workloads=[str(entry.workload) for entry in in_trials]))
     if not any(finding.workloads for finding in findings):
-        found = list(blocked_in(result))
-    entries = named_by_findings(found, findings, report.blockers)
+        blocked = list(blocked_in(result))
+    entries = named_by_findings(blocked, findings, report.blockers)
     settled = blocked_cluster(baseline.cluster, result, baseline.release)
     return list(map(blocked_report, blocked_workloads(entries, settled)))
 

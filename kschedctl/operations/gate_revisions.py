@@ -132,7 +132,9 @@ class _Files:
 def _invalid_documents(file: Input, problems: Sequence[KschedError]) -> list[tuple[slice, KschedError]]:
     """Return the span and the first problem of each invalid document in a file, the last document first."""
     located = [
-        (each.place.line or 0, each) for each in problems if each.place and each.place.file == file.display_name
+        (problem.place.line or 0, problem)
+        for problem in problems
+        if problem.place and problem.place.file == file.display_name
     ]
     content = bytes(file.read()) if located else b""
     parts = list(split_parts(content))

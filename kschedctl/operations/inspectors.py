@@ -110,8 +110,8 @@ def add_causes(result: SimulationResult, cluster: Cluster, preview: Sequence[Tra
             )
             cause = _with_simulated_preemptor(diagnose(facts), facts, result)
         diagnosed = replace(inspection, cause=cause)
-        for each in (each for each in (pod, *others) if each.inspected is inspection):
-            each.inspected = diagnosed
+        for candidate in (candidate for candidate in (pod, *others) if candidate.inspected is inspection):
+            candidate.inspected = diagnosed
 
 
 def _with_simulated_preemptor(cause: BlockCause, facts: PodFacts, result: SimulationResult) -> BlockCause:
@@ -144,13 +144,11 @@ def _add_scheduler_refusals(result: SimulationResult, cluster: Cluster) -> None:
 def _current_records(result: SimulationResult, pod: TrackedPod, cluster: Cluster) -> Iterator[Record]:
     """Yield what is recorded about a pod, and about its PVCs unless the question changes those or their class."""
     if pod.was_pending:
-        yield from (each for each in cluster.records.of_unbound_pod(pod.pod) if each.subject.kind == "Pod")
+        yield from (record for record in cluster.records.of_unbound_pod(pod.pod) if record.subject.kind == "Pod")
     api_state = result.api_state
     for claim in cluster.records.pvcs_of(pod.pod) if pod.pod.spec.volumes else ():
         objects = (claim, api_state.loaded.find(StorageClass, claim_class_name(claim)))
-        is_unchanged = all(
-            api_state.find(type(each), each.name, object_key(each)[0]) == each for each in objects if each
-        )
+        is_unchanged = all(api_state.find(type(obj), obj.name, object_key(obj)[0]) == obj for obj in objects if obj)
         if is_unchanged and (record := cluster.records.pvc_failure(claim)):
             yield record
 

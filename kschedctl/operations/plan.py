@@ -184,12 +184,12 @@ def _plan(
     if report.verdict == "no":
         from kschedctl.operations import blocked  # only a failure needs it
 
-        found = list(blocked.blocked_in(planned))
-        found += (
+        blocked_workloads = list(blocked.blocked_in(planned))
+        blocked_workloads += (
             blocked.blocked_by_loss(cluster, planned, node_plan.failed, question.fail_mode) if node_plan.failed else []
         )
         settled = blocked.blocked_cluster(cluster, planned, prepared.release)
-        report = blocked.with_blocked(report, settled, blocked.as_unschedulable(found))
+        report = blocked.with_blocked(report, settled, blocked.as_unschedulable(blocked_workloads))
     additions = [
         replace_change(catalog.shapes[column.node_type_index].add_nodes_change(column.zone, count), first=True)
         for column, count in zip(node_plan.columns, node_plan.mix, strict=True)

@@ -112,8 +112,12 @@ class _Asked(Struct, frozen=True, dict=True):
 
     @cached_property
     def release(self) -> ManifestSet:
-        without_file = (each.pod for each in self.requests if isinstance(each.pod, Pod) and not each.is_from_cluster)
-        return next((each.release for each in self.requests if each.release.objects), ManifestSet(tuple(without_file)))
+        without_file = (
+            request.pod for request in self.requests if isinstance(request.pod, Pod) and not request.is_from_cluster
+        )
+        return next(
+            (request.release for request in self.requests if request.release.objects), ManifestSet(tuple(without_file))
+        )
 
     def applies(self, obj: TopLevel) -> bool:
         """Leave out the other pods and workloads of the manifests, since each is evaluated separately."""
@@ -149,18 +153,18 @@ class _Asked(Struct, frozen=True, dict=True):
             return Review([self.part])
         caveats = list(self.cluster.summary.caveats)
         if self.refused:  # only a check reproduces some refusals
-            found = self.cluster.caveats(SettledCluster(self.cluster.input, result, inputs.release))
-            caveats += (each for each in found if set(each.workloads) & set(map(str, self.refused)))
+            release_caveats = self.cluster.caveats(SettledCluster(self.cluster.input, result, inputs.release))
+            caveats += (caveat for caveat in release_caveats if set(caveat.workloads) & set(map(str, self.refused)))
         return review_of_checks(caveats, is_blocked=not all(self._fit_beside_old_pods(inputs)))
 
     def _fit_beside_old_pods(self, inputs: TrialInputs) -> Iterator[bool]:
         """Try one new pod of each updated Deployment as the command does: before a rollout removes any old one."""
         manifests = inputs.spec.manifests
         store = self.cluster.records.store
-        others = [each for each in manifests if not isinstance(each, (Pod, *WORKLOAD_TYPES))]
-        for each in manifests:
-            if isinstance(each, Deployment) and store.descendant_pods(workload_key(each)):
-                pod = template_pod(each, self.cluster.objects).pods[0]
+        others = [manifest for manifest in manifests if not isinstance(manifest, (Pod, *WORKLOAD_TYPES))]
+        for listed_manifest in manifests:
+            if isinstance(listed_manifest, Deployment) and store.descendant_pods(workload_key(listed_manifest)):
+                pod = template_pod(listed_manifest, self.cluster.objects).pods[0]
                 pod = replace(pod, metadata=replace(pod.metadata, owner_references=()))
                 spec = replace(inputs.spec, manifests=[*others, pod], pending_of=frozenset())
                 tasks = simulate(inputs.session, trial_options(self.cluster.options), spec).tasks
@@ -185,7 +189,7 @@ def fixes_for_pod(
     costs: Mapping[str, float],
 ) -> list[Fix]:
     """Return the fixes for a pod without a node. `scale_up` is a preview of what the autoscalers do."""
-    blockers = [each for each in report.cluster.caveats if each.blocks]
+    blockers = [caveat for caveat in report.cluster.caveats if caveat.blocks]
     session = request.cluster.session
     candidates = replace(candidates_for(request), limits=limits, costs=costs)
     is_running = isinstance(request.pod, PodRecord) and request.pod.pod.node_name
@@ -230,15 +234,15 @@ def _confirmed(
     trials = Trials(question, _pod_count(request, blocked) + question.rival_count)
     trials.allow(candidates.limits.max_scheduled_pods if cluster.session.scheduler.transport is None else 0)
     confirmation = Confirmation(trials, asked.part, blocked)
-    found = FixSearch(trials).for_workload(confirmation, scale_up)
-    found = [confirmation.in_all_orders(fix) for fix in found if blocked.target.can_apply(fix.steps)]
+    fixes = FixSearch(trials).for_workload(confirmation, scale_up)
+    fixes = [confirmation.in_all_orders(fix) for fix in fixes if blocked.target.can_apply(fix.steps)]
     # No trial shows that a blocker is gone, unless it is a refusal that the simulation reproduces.
     before = trials.attempt([asked.part], ()) if blockers and trials.runs_left >= MIN_RUNS else None
     is_refused = before is not None and any(
         pod.not_created or pod.outcome is Outcome.INVALID for pod in before.results[0].tasks
     )
     answer = CommandAnswer(passes=all(blocker.stage == "create" and is_refused for blocker in blockers))
-    return [within(fix, answer) for fix in confirmation.proven(found)]
+    return [within(fix, answer) for fix in confirmation.proven(fixes)]
 
 
 def _pod_count(request: PodEvaluationRequest, blocked: PodToFix) -> int:
@@ -282,8 +286,8 @@ def fixes_for_all(
 def fixes_for_refused_pod(request: PodEvaluationRequest, report: Explanation) -> list[Fix]:
     """Return the fixes with which the workload of a refused pod gets all its pods."""
     key = workload_of_pod(report.pod)
-    found = fixes_for_all(request.loaded_cluster, [request], [key])
+    fixes = fixes_for_all(request.loaded_cluster, [request], [key])
     # The trials reproduce the refusals of new pods, and look at the blockers that name this workload.
     blockers = (caveat for caveat in report.cluster.caveats if caveat.blocks and caveat.stage != "create")
     answer = CommandAnswer(passes=all(str(key) in blocker.workloads for blocker in blockers))
-    return [within(fix, answer) for fix in found]
+    return [within(fix, answer) for fix in fixes]

@@ -305,8 +305,8 @@ def request_for_reference(cluster: Cluster, reference: str, namespace: str | Non
         UsageError: The object was not found, or would create no pod.
     """
     try:
-        found = resolve_reference(cluster.objects, reference, namespace)
-        return request_for_existing(cluster, found.name, found.namespace, found.kind)
+        obj = resolve_reference(cluster.objects, reference, namespace)
+        return request_for_existing(cluster, obj.name, obj.namespace, obj.kind)
     except UsageError:
         if not cluster.changes or (replacement := _replacement(cluster, reference, namespace)) is None:
             raise
@@ -320,8 +320,8 @@ def _replacement(cluster: Cluster, reference: str, namespace: str | None) -> Pod
     loaded_objects = cluster.session.autoscaling.loaded.objects
     before = Store(loaded_objects)
     after = Store(cluster.objects)
-    found = resolve_reference(loaded_objects, reference, namespace)
-    if found.kind.lower() != "pod" or (old_pod := before.pod((found.namespace, found.name))) is None:
+    obj = resolve_reference(loaded_objects, reference, namespace)
+    if obj.kind.lower() != "pod" or (old_pod := before.pod((obj.namespace, obj.name))) is None:
         return None
     pods = after.descendant_pods(before.workload_of(old_pod))
     new_pods = (pod for pod in pods if before.pod((pod.namespace, pod.name)) is None)
@@ -336,4 +336,4 @@ def caveats_if_none(cluster: Cluster, namespace: str | None) -> list[Caveat]:
     """Return what limits the answer that no pod is pending, in one namespace or in all."""
     findings = [*missing_pod_findings(cluster.input, namespace), *unexplained_deployments(cluster.input, namespace)]
     findings += (*workloads_without_pods(cluster.input, namespace), *supplied_pods(cluster.input))
-    return [caveat_of(each, cluster.allowed_caveats) for each in findings]
+    return [caveat_of(finding, cluster.allowed_caveats) for finding in findings]

@@ -96,7 +96,9 @@ def waiting_workloads(cluster: Cluster, namespace: str | None, only: WorkloadKey
         key: expansion.pods[0]
         for job in objects.all(Job).values()
         if job.spec.suspend and is_queued(job) and (key := workload_key(job)) not in owners and is_selected(key)
-        if not any(WorkloadKey(o.kind, job.namespace, o.name) in owners for o in job.metadata.owner_references)
+        if not any(
+            WorkloadKey(owner.kind, job.namespace, owner.name) in owners for owner in job.metadata.owner_references
+        )
         if (expansion := expand_job(job, max_pods=1)).pods
     }
     if not KueueController.is_needed(objects):

@@ -130,7 +130,7 @@ class Diagnoser:
     def _unevaluated(self, result: SimulationResult) -> Mapping[str, str]:
         settled = SettledCluster(self._cluster.input, result)
         if settled.unevaluated and not self.caveats:
-            self.caveats = [each for each in self._cluster.caveats(settled) if each.is_open]
+            self.caveats = [caveat for caveat in self._cluster.caveats(settled) if caveat.is_open]
         return settled.unevaluated
 
     def _entry(self, key: WorkloadKey, pods: Sequence[TrackedPod], result: SimulationResult) -> BlockedWorkload | None:
@@ -194,9 +194,9 @@ def confining_code(entry: BlockedWorkload) -> str:
     if entry.cause.code == BlockCode.KUBELET:
         return entry.cause.code
     reasons = entry.reasons
-    full_nodes = {node for each in reasons if each.cause.code in SHORTAGES for node in each.nodes}
-    other_reasons = [each for each in reasons if each.cause.code not in SHORTAGES]
-    is_confined = full_nodes <= {node for each in other_reasons for node in each.nodes}
+    full_nodes = {node for reason in reasons if reason.cause.code in SHORTAGES for node in reason.nodes}
+    other_reasons = [reason for reason in reasons if reason.cause.code not in SHORTAGES]
+    is_confined = full_nodes <= {node for reason in other_reasons for node in reason.nodes}
     return main_reason(other_reasons).cause.code if other_reasons and is_confined else ""
 
 
@@ -256,7 +256,7 @@ def is_expected(impact: RiskImpact[BlockedWorkload], pods: Sequence[Pod], store:
         is_kept_out = confined_by in (CauseCode.CORDONED, CauseCode.UNTOLERATED_TAINT)
         return (impact.effect is RiskEffect.DEGRADED and not is_kept_out) or not pods[1:]
     own_pods = [pod for pod in pods if pod.spec.node_name == impact.disruption.target]
-    is_one_per_node = confined_by in _ONE_PER_DOMAIN or any(_has_local_volume(p, store) for p in own_pods)
+    is_one_per_node = confined_by in _ONE_PER_DOMAIN or any(_has_local_volume(pod, store) for pod in own_pods)
     return bool(impact.running) and is_one_per_node
 
 
@@ -268,6 +268,6 @@ def _is_only_control_plane_node(node: Node, store: Store) -> bool:
 
 def _has_local_volume(pod: Pod, store: Store) -> bool:
     sources = filter(None, (volume.persistent_volume_claim for volume in pod.spec.volumes))
-    claims = filter(None, (store.find(PersistentVolumeClaim, each.claim_name, pod.namespace) for each in sources))
+    claims = filter(None, (store.find(PersistentVolumeClaim, source.claim_name, pod.namespace) for source in sources))
     volumes = filter(None, (store.find(PersistentVolume, claim.spec.volume_name) for claim in claims))
     return any(pod.spec.node_name in named_hosts(volume) for volume in volumes)

@@ -103,14 +103,18 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
             if impact.obstacle and not risk.is_expected and (risk.event is event or has_cause(risk))
         )
         # A node that a step has added may have another name next time.
-        old = [each for each in failing if each.target in nodes or not settled.api_state.find(Node, each.target)]
+        old = [
+            disruption
+            for disruption in failing
+            if disruption.target in nodes or not settled.api_state.find(Node, disruption.target)
+        ]
         return Review(list(map(part, old[:_MAX_PARTS])), is_blocked=bool(failing and not old), keeps_cause=True)
 
     nodes = set(cluster.session.cluster.nodes.names)
     first = main.question.run(cluster.session, prepared.scheduling, SimulationSpec())
     pods = by_workload(pod for pod in first.unscheduled if pod.workload in keys)
     Diagnoser(cluster, {}).inspect(first, [own[0] for own in pods.values()])
-    review_cycles = len({each.disruption for risk in group if risk.event is event for each in risk.impacts}) * len(
+    review_cycles = len({impact.disruption for risk in group if risk.event is event for impact in risk.impacts}) * len(
         first.tasks
     )
     return Advice(prepared, prepared.scheduling, first, main.question, review, review_cycles).fixes
@@ -125,8 +129,8 @@ def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk], topology_key:
     cluster = risks.cluster
     store = risks.settled.api_state
     workloads = map(store.ownership.workload, dict.fromkeys(risk.workload for risk in group))
-    deployments = [each for each in workloads if isinstance(each, Deployment)][:_MAX_SPREAD_WORKLOADS]
-    steps = {workload_key(each): _spread_step(each, topology_key) for each in deployments}
+    deployments = [workload for workload in workloads if isinstance(workload, Deployment)][:_MAX_SPREAD_WORKLOADS]
+    steps = {workload_key(deployment): _spread_step(deployment, topology_key) for deployment in deployments}
     definitions = Definitions(ManifestSet(), store.loaded, admission=FixAdmission(cluster.session, ManifestSet()))
     steps = {key: step for key, step in steps.items() if not definitions.refuses(step.changes)}
     events = [RiskEvent.NOW, RiskEvent.ROLLOUT, RiskEvent.NODE_LOSS, RiskEvent.DRAIN, group[0].event]

@@ -97,10 +97,16 @@ class FoundRisk(Struct, frozen=True):
     @property
     def targets(self) -> list[str]:
         """The pods, nodes, zones or other workloads."""
-        disruptions = (each.disruption for each in self.impacts)
+        disruptions = (impact.disruption for impact in self.impacts)
         others = {None: "", self.workload: ""}
         return list(
-            filter(None, (each.target or others.get(each.workload, str(each.workload)) for each in disruptions))
+            filter(
+                None,
+                (
+                    disruption.target or others.get(disruption.workload, str(disruption.workload))
+                    for disruption in disruptions
+                ),
+            )
         )
 
 
@@ -199,14 +205,21 @@ class ClusterRisks:
         assumptions = Disruptions(
             self.cluster.input, self.settled, FailureTolerance(), unjudged=unjudged, objections=self.search.objections
         )
-        found = [*self._findings, *self._diagnoser.caveats, *self.cluster.caveats(assumptions)]
+        caveats = [*self._findings, *self._diagnoser.caveats, *self.cluster.caveats(assumptions)]
         is_covered = ("all-replicas-lost", "pods-not-replaced")
-        return [each for each in found if not (each.blocks and each.workloads) and each.code not in is_covered]
+        return [
+            caveat for caveat in caveats if not (caveat.blocks and caveat.workloads) and caveat.code not in is_covered
+        ]
 
     @cached_property
     def _diagnoser(self) -> Diagnoser:
-        named = ((named_workload(name), each) for each in self._findings if each.blocks for name in each.workloads)
-        refusals = {WorkloadKey(key.kind, key.namespace or "", key.name): each for key, each in named}
+        named = (
+            (named_workload(name), finding)
+            for finding in self._findings
+            if finding.blocks
+            for name in finding.workloads
+        )
+        refusals = {WorkloadKey(key.kind, key.namespace or "", key.name): finding for key, finding in named}
         # A finding may name an operator's resource, while the risks are those of its workloads.
         refusals = {own: finding for key, finding in refusals.items() for own in self._workloads_below(key)}
         return Diagnoser(self.cluster, refusals, diagnoses=not self._is_review)
@@ -230,7 +243,7 @@ class ClusterRisks:
         for event in events:
             impacts = sorted(self.search.impacts(event, observer), key=_severity)
             for same in grouped(
-                impacts, lambda each: (each.workload, each.effect, each.likelihood, self._is_expected(each))
+                impacts, lambda impact: (impact.workload, impact.effect, impact.likelihood, self._is_expected(impact))
             ):
                 key = same[0].workload
                 blocked = same[0].obstacle or lost_together(key, self.search.running[key])

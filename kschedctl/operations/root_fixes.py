@@ -28,8 +28,8 @@ def fixes_at_root(request: PodEvaluationRequest, root: ChainRoot) -> list[Fix]:
         return []  # no simulation shows what an agent, a webhook or a controller does once it runs
     awaited = [link.waits_for for link in root.links]
     keys = [WorkloadKey(workload.kind, workload.namespace or "", workload.name) for workload in awaited]
-    found = fixes_for_all(request.loaded_cluster, [request], keys)
-    return [fix for fix in found if fix.is_complete]
+    fixes = fixes_for_all(request.loaded_cluster, [request], keys)
+    return [fix for fix in fixes if fix.is_complete]
 
 
 @best_effort

@@ -52,7 +52,7 @@ def scenario_advice(
     main = Question()
     prepared = PreparedSimulation(cluster, baseline.question, baseline.release)
     # A blocker that these checks do not find comes from elsewhere, so no trial can show that it is gone.
-    rechecked = {each.code for each in cluster.caveats(prepared.settled(first))} if blockers else set()
+    rechecked = {caveat.code for caveat in cluster.caveats(prepared.settled(first))} if blockers else set()
     parts = (part for outcome in outcomes for violation in outcome.findings for part in violation.parts or [violation])
     reproduced = {(part.task.blocked.rule, str(part.workload)) for part in parts if part.task and part.task.blocked}
     stays_blocked = any(
@@ -83,7 +83,7 @@ def scenario_advice(
         if result is first:
             return review_of_checks(blockers)
         settled = replace(prepared, release=trial.release).settled(result)
-        caveats = (each for each in cluster.caveats(settled) if each.code not in known)
+        caveats = (caveat for caveat in cluster.caveats(settled) if caveat.code not in known)
         return review_of_checks(caveats, is_blocked=stays_blocked)
 
     trial_kinds = (

@@ -81,15 +81,15 @@ def explain_missing_first(
             if workload.kind == "DaemonSet" and stuck.pending:
                 continue  # a node gets no second pod
             is_refused = any(
-                each.records and each.shortfall and each.shortfall.blocked_by.stage == "create"
-                for each in stuck.reports
+                report.records and report.shortfall and report.shortfall.blocked_by.stage == "create"
+                for report in stuck.reports
             )
             ready, desired = stuck.pod_counts(key)
             notes = [f"{ready}/{desired} pods are ready now"] if desired and workload.kind != "Job" else []
         report = explain(request)
         report = replace(report, surprises=[*notes, *report.surprises])
         # The recorded refusal outranks the simulated one.
-        if not (is_refused and any(each.blocks and each.stage == "create" for each in report.cluster.caveats)):
+        if not (is_refused and any(caveat.blocks and caveat.stage == "create" for caveat in report.cluster.caveats)):
             yield report
 
 
@@ -100,15 +100,17 @@ def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWo
     from kschedctl.reports.suggest.build import fix_report
 
     named = [
-        StuckWorkloads(each.base_cluster, None, WorkloadKey(workload.kind, workload.namespace, workload.name))
-        for each in requests
-        if (workload := each.workload) is not None and each.base_cluster is not None
+        StuckWorkloads(request.base_cluster, None, WorkloadKey(workload.kind, workload.namespace, workload.name))
+        for request in requests
+        if (workload := request.workload) is not None and request.base_cluster is not None
     ]
-    reports = [report for each in filter(None, [stuck, *named]) for report in each.reports if report.verdict == "no"]
+    reports = [
+        report for selection in filter(None, [stuck, *named]) for report in selection.reports if report.verdict == "no"
+    ]
     refused, is_simulated = _refused_workloads(reports)
     fixes = fixes_for_all(
         stuck.cluster if stuck else requests[0].loaded_cluster,
-        [*(request for each in named for request in each.pending), *requests],
+        [*(request for selection in named for request in selection.pending), *requests],
         refused,
     )
     lacking = (report.shortfall for report in reports if report.shortfall)
@@ -123,23 +125,25 @@ def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWo
 def _refused_workloads(reports: Sequence[Explanation]) -> tuple[list[WorkloadKey], bool]:
     """Return the workloads whose pods are refused, and whether that is all. No simulation shows a failure to start."""
     causes = [
-        each.shortfall for each in reports if each.shortfall and each.shortfall.blocked_by.code not in CONSEQUENCES
+        report.shortfall
+        for report in reports
+        if report.shortfall and report.shortfall.blocked_by.code not in CONSEQUENCES
     ]
-    refused = [each.workload for each in causes if each.blocked_by.stage == "create"]
-    keys = dict.fromkeys(WorkloadKey(each.kind, each.namespace or "", each.name) for each in refused)
+    refused = [cause.workload for cause in causes if cause.blocked_by.stage == "create"]
+    keys = dict.fromkeys(WorkloadKey(workload.kind, workload.namespace or "", workload.name) for workload in refused)
     return list(keys), len(refused) == len(causes) and all(report.shortfall for report in reports)
 
 
-def _holds_for_each_pod(found: Fix, stuck: StuckWorkloads | None) -> bool:
+def _holds_for_each_pod(fix: Fix, stuck: StuckWorkloads | None) -> bool:
     """Ask about the pending pods again as the command does: each alone, which can differ from all together."""
-    if stuck is None or not found.is_complete:
+    if stuck is None or not fix.is_complete:
         return True
     from kschedctl.advice.best_effort import candidate_errors
     from kschedctl.operations.apply_changes import with_changes_applied
 
     with candidate_errors():
-        requests = requests_for_pending_pods(with_changes_applied(stuck.cluster, found.changes), stuck.namespace)
-        return all(explain_request(each, None, with_node_capacities=False).verdict != "no" for each in requests)
+        requests = requests_for_pending_pods(with_changes_applied(stuck.cluster, fix.changes), stuck.namespace)
+        return all(explain_request(request, None, with_node_capacities=False).verdict != "no" for request in requests)
     return False
 
 
@@ -294,16 +298,18 @@ class StuckWorkloads:
         if self._workload is not None:
             rivals = self._find(workload.namespace)
         rivals = [
-            each for each in rivals if each.workload.namespace == workload.namespace and each.reason.exceeds_quota
+            rival for rival in rivals if rival.workload.namespace == workload.namespace and rival.reason.exceeds_quota
         ]
         # A refusal that only the simulation gives is in the API server's words too.
         refusals = ((rival.record.message if rival.record else rival.reason.text, rival.count) for rival in rivals)
         increases = recorded_increases(shortfalls[0].record.message, workload.namespace, refusals)
-        remedies = self._search_fixes(workload, [each.workload for each in rivals])
+        remedies = self._search_fixes(workload, [rival.workload for rival in rivals])
         store = self._records.store
         remark = ""
         if (owner := store.ownership.workload(workload)) is not None:
-            limit_ranges = [each for each in store.all(LimitRange) if each.namespace == workload.namespace]
+            limit_ranges = [
+                limit_range for limit_range in store.all(LimitRange) if limit_range.namespace == workload.namespace
+            ]
             remark = defaults_remark(increases, pod_template(owner).spec, limit_ranges)
             for resource, requested, largest in self._excess_requests(pod_template(owner).spec):
                 _, allocatable = format_distinct_amounts(resource, (requested, largest))
@@ -317,11 +323,15 @@ class StuckWorkloads:
         from kschedctl.reports.compat_keys import remedy_reports
         from kschedctl.reports.suggest.build import fix_report
 
-        found = self._fixes_by_rivals
+        cached_fixes = self._fixes_by_rivals
         keys = tuple(dict.fromkeys(rivals))
-        if keys not in found:
-            found[keys] = fixes_for_all(self.cluster, (), keys) if len(found) < _MAX_REFUSAL_SEARCHES else []
-        self._fixes_by_workload[workload] = [fix_report(fix) for fix in found[keys] if workload not in fix.remaining]
+        if keys not in cached_fixes:
+            cached_fixes[keys] = (
+                fixes_for_all(self.cluster, (), keys) if len(cached_fixes) < _MAX_REFUSAL_SEARCHES else []
+            )
+        self._fixes_by_workload[workload] = [
+            fix_report(fix) for fix in cached_fixes[keys] if workload not in fix.remaining
+        ]
         return remedy_reports(self._fixes_by_workload[workload])
 
     def _excess_requests(self, spec: PodSpec) -> Iterator[tuple[str, int, int]]:
@@ -342,7 +352,7 @@ class StuckWorkloads:
         if not shortfall.is_certain:
             finding = WORKLOAD_WAITING.finding(f"{workload} lacks pods: {shortfall.reason.text}", [workload])
             summary = with_caveats(summary, caveat_of(finding, cluster.allowed_caveats))
-        pods = [pod for each in shortfalls for pod in each.pods if not pod.is_terminating]
+        pods = [pod for shortfall in shortfalls for pod in shortfall.pods if not pod.is_terminating]
         pod = pod_summary(
             workload.namespace,
             pods[0].name if pods else "",
@@ -396,8 +406,8 @@ class StuckWorkloads:
         shortfalls = [report for report in self.reports if report.shortfall is not None]
         is_certain = any(report.simulated_answer() == "no" for report in (*pod_reports, *shortfalls))
         # A pod that fits is stuck only if the checks say so, and its own report may not be printed.
-        caveats = (each for report in pod_reports if report.scheduled for each in report.cluster.caveats)
-        summary = with_caveats(summary, *(each for each in caveats if each.may_change_answer and not is_certain))
+        caveats = (caveat for report in pod_reports if report.scheduled for caveat in report.cluster.caveats)
+        summary = with_caveats(summary, *(caveat for caveat in caveats if caveat.may_change_answer and not is_certain))
         lead_lines = []
         headline = pending_headline(overview) if self.pending[1:] else ""
         if headline:

@@ -37,8 +37,8 @@ def sizing_fixes(
     with candidate_errors():
         first = simulate(cluster.session, prepared.scheduling, spec, inspector=inspector(cluster, prepared.head))
         add_causes(first, cluster)
-        found = Advice(prepared, prepared.scheduling, first, Question()).fixes
-        settings = (fix for fix in found if not any(isinstance(change, AddNode) for change in fix.changes))
+        fixes = Advice(prepared, prepared.scheduling, first, Question()).fixes
+        settings = (fix for fix in fixes if not any(isinstance(change, AddNode) for change in fix.changes))
         for fix in islice((fix for fix in settings if fix.is_complete), _MAX_FIXES):
             options = replace(prepared.options, changes=[*prepared.options.changes, *fix.changes], change_texts=None)
             release = with_patches(prepared.release, fix.changes, cluster.pod_templates)

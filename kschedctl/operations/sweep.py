@@ -277,7 +277,7 @@ class _TrialBuilder:
         allowed_caveats: tuple[str, ...],
     ) -> int:
         scheduler_values = [value for value in axis_values if value.scheduler or value.version or value.weights]
-        scheduler_keys = ((each.scheduler, each.version, tuple(each.weights.items())) for each in scheduler_values)
+        scheduler_keys = ((value.scheduler, value.version, tuple(value.weights.items())) for value in scheduler_values)
         cache_key = (paths, autoscaling, allowed_caveats, *scheduler_keys)
 
         def compute_value() -> int:

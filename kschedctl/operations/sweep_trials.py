@@ -130,8 +130,8 @@ def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> 
     repeats = repeat_scenario(inputs, trial.expectations, manifest_set, result, check_results, is_one_of_many=True)
     caveats = prepared.checked(settled_cluster, scenario, *repeats).cluster.caveats
     blocking_messages = [caveat.message for caveat in caveats if caveat.blocks]
-    violations = [violation for each in check_results for violation in each.findings]
-    meets_expectations = all(each.passed for each in check_results)
+    violations = [violation for result in check_results for violation in result.findings]
+    meets_expectations = all(result.passed for result in check_results)
     has_errors = any(pod.outcome in (Outcome.INVALID, Outcome.ERROR) for pod in result.unscheduled)
     return SweepTrial(
         values=list(trial.axis_labels),
@@ -147,8 +147,9 @@ def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> 
         load={name: round(usage.requested_fraction, 6) for name, usage in result.utilization_after.total().items()},
         placements=_placements_digest(result),
         requests=_requests_sent(cluster) - requests_before,
-        findings=_truncate_findings([*blocking_messages, *(each.message for each in violations)]),
-        only_already_pending=not blocking_messages and {each.already_pending for each in violations} == {True},
+        findings=_truncate_findings([*blocking_messages, *(violation.message for violation in violations)]),
+        only_already_pending=not blocking_messages
+        and {violation.already_pending for violation in violations} == {True},
         caveats=caveats,
         new_nodes=len(result.api_state.scale_up.nodes) if cluster.autoscales else None,
     )

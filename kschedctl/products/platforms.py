@@ -78,8 +78,8 @@ def is_fault_domain(labels: Mapping[str, str], zone: str) -> bool:
     return zone.isdecimal() and any(key in labels for key in AKS.node_labels)
 
 
-PLATFORMS: Final = {p.name: p for p in (UNDETECTED, OPENSHIFT, EKS, GKE, AKS, Platform("none"))}
-PLATFORM_BY_SCHEDULER: Final = {name: p for p in PLATFORMS.values() for name in p.schedulers}
+PLATFORMS: Final = {platform.name: platform for platform in (UNDETECTED, OPENSHIFT, EKS, GKE, AKS, Platform("none"))}
+PLATFORM_BY_SCHEDULER: Final = {name: platform for platform in PLATFORMS.values() for name in platform.schedulers}
 
 
 class LimitedPriorities(ProductFact, frozen=True):

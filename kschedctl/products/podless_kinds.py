@@ -143,7 +143,10 @@ MACHINE_KINDS: Final = (
 def podless_kind(api_version: str, kind: str, known: tuple[PodlessKinds, ...] = PODLESS_KINDS) -> PodlessKinds | None:
     """Return the row of a kind that is known not to create pods."""
     rows = (row for row in known if api_version.rpartition("/")[0] in row.groups.split())
-    return next((row for row in rows if any(fnmatchcase(kind, each) for each in row.kinds.split() or ["*"])), None)
+    return next(
+        (row for row in rows if any(fnmatchcase(kind, listed_kind) for listed_kind in row.kinds.split() or ["*"])),
+        None,
+    )
 
 
 def creates_no_pods(api_version: str, kind: str) -> bool:

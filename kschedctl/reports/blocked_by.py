@@ -56,10 +56,10 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
         blocking_objects = (
             [NamedObject(kind=self.kind, namespace=self.namespace, name=self.name)] if self.kind and self.name else []
         )
-        found = failure(
+        finding = failure(
             self.code, self.message, self.stage, objects=blocking_objects, workloads=workloads, source=source
         )
-        return replace(found, settings=self.settings)
+        return replace(finding, settings=self.settings)
 
 
 def blocked_by(block_reason: BlockReason | None) -> BlockedBy | None:

@@ -175,7 +175,7 @@ class Report(ReportObject, frozen=True, kw_only=True):
         caveats = self.all_caveats()
         findings = [*(self.failures() if answer == "no" else ()), *caveats]
         if answer == "error":
-            findings[:0] = (replace(each, weight="unknown") for each in self.failures())
+            findings[:0] = (replace(failure, weight="unknown") for failure in self.failures())
             verdict = "unknown"
         elif answer == "no" or any(caveat.blocks for caveat in caveats):
             verdict = "no"

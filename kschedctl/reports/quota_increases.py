@@ -73,7 +73,7 @@ def quota_refusal_facts(message: str) -> list[str]:
     names_by_amounts: dict[str, list[str]] = {}
     for name, limit in hard.items():
         needed_text, used_text, hard_text = (
-            format_quantity(name, str(each)) for each in (requested[name], used[name], limit)
+            format_quantity(name, str(amount)) for amount in (requested[name], used[name], limit)
         )
         names_by_amounts.setdefault(f"{needed_text} ({used_text} of {hard_text} used)", []).append(name)
     needs = "; ".join(f"{' and '.join(names)}: {amounts}" for amounts, names in names_by_amounts.items())
@@ -82,7 +82,12 @@ def quota_refusal_facts(message: str) -> list[str]:
 
 def defaults_remark(increases: Iterable[QuotaIncrease], spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> str:
     """Name the LimitRange default that counts toward an exceeded limit, since the template does not show it."""
-    items = [(each, item) for each in limit_ranges for item in each.spec.limits if item.type == "Container"]
+    items = [
+        (limit_range, item)
+        for limit_range in limit_ranges
+        for item in limit_range.spec.limits
+        if item.type == "Container"
+    ]
     defaults: dict[str, list[str]] = {}
     for increase, (limit_range, item) in product(increases, items):
         resource = increase.resource.removeprefix("limits.").removeprefix("requests.")
@@ -127,6 +132,8 @@ def quota_advice(increases: Sequence[QuotaIncrease], *, in_rollout: bool = False
         for quota, limit_increases in groupby(increases, lambda increase: increase.quota)
     ]
     rollout_note = ". Later steps of the rollout can need more, so simulate the change first" if in_rollout else ""
-    counts_objects = any(each.resource.endswith(("persistentvolumeclaims", ".apps", ".batch")) for each in increases)
+    counts_objects = any(
+        increase.resource.endswith(("persistentvolumeclaims", ".apps", ".batch")) for increase in increases
+    )
     alternative = "" if counts_objects else ", or change the pods to use less"
     return f"Ask the quota's owner to raise {', and '.join(quota_texts)}{alternative}{rollout_note}"

@@ -40,7 +40,7 @@ class ReportList:
         self._reports = reports
         self._find_shared_fixes = find_shared_fixes
         self._caveats = dict.fromkeys(caveats)
-        self._verdicts = Counter[str]("unknown" for each in caveats if each.is_open)
+        self._verdicts = Counter[str]("unknown" for caveat in caveats if caveat.is_open)
         self._own_fixes = list[FixReport]()
         self._outcomes = dict[bool, str | None]()
         self._blocked = dict[NamedObject, Blocked]()
@@ -50,7 +50,7 @@ class ReportList:
             if verdict := getattr(report, "verdict", None):
                 self._verdicts[verdict] += 1
                 self._own_fixes += report.fixes
-                self._caveats |= dict.fromkeys(each for each in report.findings if each.is_open)
+                self._caveats |= dict.fromkeys(finding for finding in report.findings if finding.is_open)
                 self._outcomes.setdefault(verdict == "no", getattr(report, "outcome", None))
                 for entry in report.blocked_workloads:
                     self._blocked.setdefault(entry.workload, entry)

@@ -20,7 +20,7 @@ def generate_schema(report_type: type[ReportObject]) -> dict[str, Any]:
         [report_type, ListSummary], ref_template="#/$defs/{name}"
     )
     summary_keys = definitions.pop(ListSummary.__name__)["properties"]
-    for definition in (each for each in definitions.values() if "enum" not in each):
+    for definition in (definition for definition in definitions.values() if "enum" not in definition):
         definition["required"] = list(definition["properties"])  # every key is always written
     list_schema = {
         "type": "object",

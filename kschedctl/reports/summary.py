@@ -82,8 +82,8 @@ class Problem(Struct, frozen=True):
 
 def by_cause(problems: Iterable[Problem], *, by_size: bool = True) -> list[list[Problem]]:
     """Group problems: new causes first, `by_size` or in their order. Kinds take turns."""
-    groups = grouped(problems, lambda each: (each.is_background, each.key or tuple(each.facts)))
-    groups.sort(key=lambda group: -sum(each.pods for each in group) if by_size else 0)
+    groups = grouped(problems, lambda problem: (problem.is_background, problem.key or tuple(problem.facts)))
+    groups.sort(key=lambda group: -sum(problem.pods for problem in group) if by_size else 0)
     return sorted(taking_turns(groups, lambda group: group[0].kind), key=lambda group: group[0].is_background)
 
 
@@ -95,8 +95,8 @@ def cause_facts(problems: Iterable[Problem], *, by_size: bool = True) -> list[Fa
 def _cause_fact(group: Sequence[Problem]) -> Fact:
     first = group[0]
     main, *lines = map(_clipped, first.facts)
-    rows = [_merged(same) for same in grouped(group, lambda each: (each.title, *each.cells.values()))]
-    others = [each for each in rows[1:] if each.title]
+    rows = [_merged(same) for same in grouped(group, lambda problem: (problem.title, *problem.cells.values()))]
+    others = [problem for problem in rows[1:] if problem.title]
     table = None
     essential = [f"at {first.location}"] if first.location else []
     if len(others) == 1 and not others[0].cells:
@@ -123,15 +123,15 @@ def _clipped(text: str) -> str:
 
 
 def _merged(problems: Sequence[Problem]) -> Problem:
-    return replace(problems[0], pods=sum(each.pods for each in problems))
+    return replace(problems[0], pods=sum(problem.pods for problem in problems))
 
 
 def _total_text(group: Sequence[Problem]) -> str:
-    count = len({each.title for each in group})
-    if not all(each.pods for each in group):
+    count = len({problem.title for problem in group})
+    if not all(problem.pods for problem in group):
         return f"in total, {count} have this cause"
-    text = f"in total, {plural(sum(each.pods for each in group), 'pod')} of {plural(count, 'workload')}"
-    requests = [(*each.request, each.pods) for each in group if each.request]
+    text = f"in total, {plural(sum(problem.pods for problem in group), 'pod')} of {plural(count, 'workload')}"
+    requests = [(*problem.request, problem.pods) for problem in group if problem.request]
     if len(requests) < len(group) or len({resource for resource, _, _ in requests}) > 1:
         return text
     resource = requests[0][0]
@@ -140,27 +140,31 @@ def _total_text(group: Sequence[Problem]) -> str:
 
 
 def _same_cause_table(problems: Sequence[Problem]) -> Table:
-    has_pods = all(each.pods for each in problems)
-    titles = list(dict.fromkeys(title for each in problems for title in each.cells))
+    has_pods = all(problem.pods for problem in problems)
+    titles = list(dict.fromkeys(title for problem in problems for title in problem.cells))
     columns = [Column("same cause", CellKind.NAME), *[Column("pods", CellKind.NUMBER)] * has_pods]
     columns += (Column(title, CellKind.NAME_CUT) for title in titles)
     rows = [
-        Row([each.title, *[each.pods] * has_pods, *(each.cells.get(title, "") for title in titles)])
-        for each in problems
+        Row([problem.title, *[problem.pods] * has_pods, *(problem.cells.get(title, "") for title in titles)])
+        for problem in problems
     ]
     return Table(columns, rows, row_noun="row", limits=_ROW_LIMITS)
 
 
 def step_rows(problems: Sequence[Problem], fixes: Sequence[FixReport] = ()) -> Iterator[tuple[str, str]]:
     """Yield the fix for the whole question, then verified fixes and hints for the problems that it leaves."""
-    first_rows = question_rows(fixes, (each.cause for each in problems))
+    first_rows = question_rows(fixes, (problem.cause for problem in problems))
     yield from first_rows
-    left = [each for each in chain(*by_cause(problems)) if each.outlasts_fix or not _is_fixed(each, fixes)]
-    lack_nodes = [each for each in left if each.fixes and each.fixes[0].kinds[0] == FixKind.NEW_NODE]
-    if len(names := list(dict.fromkeys(each.title for each in lack_nodes))) > 1:  # their counts overlap
+    left = [problem for problem in chain(*by_cause(problems)) if problem.outlasts_fix or not _is_fixed(problem, fixes)]
+    lack_nodes = [problem for problem in left if problem.fixes and problem.fixes[0].kinds[0] == FixKind.NEW_NODE]
+    if len(names := list(dict.fromkeys(problem.title for problem in lack_nodes))) > 1:  # their counts overlap
         yield NEXT_STEP_LABEL, f"Add nodes for {join_names(names, 2)}. {_PLAN_STEP}"
-        covered = {each.cause.summary for each in lack_nodes if each.cause}
-        left = [each for each in left if each not in lack_nodes and (each.fixes or _topic(each) not in covered)]
+        covered = {problem.cause.summary for problem in lack_nodes if problem.cause}
+        left = [
+            problem
+            for problem in left
+            if problem not in lack_nodes and (problem.fixes or _topic(problem) not in covered)
+        ]
     for ((label, text), *alternatives), subjects in islice(_subjects_by_advice(left).items(), _MAX_STEPS):
         if (label, text) in first_rows and not alternatives:
             continue
@@ -180,10 +184,10 @@ def _subjects_by_advice(problems: Iterable[Problem]) -> dict[tuple[tuple[str, st
     """The figures in a hint differ by workload, so the first of each cause stands for the others."""
     subjects: dict[tuple[tuple[str, str], ...], list[str]] = {}
     advised: set[Hashable] = set()
-    for each in sorted(problems, key=lambda each: (not each.fixes, each.is_background)):
-        rows = tuple(each.steps or action_rows(each.cause, each.fixes, each.hint))
-        if rows and (each.fixes or rows in subjects or _topic(each) not in advised):
+    for problem in sorted(problems, key=lambda problem: (not problem.fixes, problem.is_background)):
+        rows = tuple(problem.steps or action_rows(problem.cause, problem.fixes, problem.hint))
+        if rows and (problem.fixes or rows in subjects or _topic(problem) not in advised):
             names = subjects.setdefault(rows, [])
-            names += [each.name] * bool(each.name and each.name not in names)
-            advised.add(_topic(each))
+            names += [problem.name] * bool(problem.name and problem.name not in names)
+            advised.add(_topic(problem))
     return subjects

@@ -48,7 +48,7 @@ def with_findings(document: ReportDocument, caveats: Sequence[Caveat], answer: s
         if answer == "undecided":
             document = replace(document, verdict=replace(simulated_headline, tone=Tone.MIXED))
             return with_leading_facts(document, unevaluated_steps(caveats))
-        rows = [("next step", each.next_step) for each in caveats if each.voids_pass][:1]
+        rows = [("next step", caveat.next_step) for caveat in caveats if caveat.voids_pass][:1]
         rows = [] if simulated_headline.tone is Tone.NO else rows + note_steps(caveats)
         return with_leading_facts(replace(document, verdict=qualified(simulated_headline, caveats)), rows)
     rows = blocker_facts(
@@ -69,7 +69,7 @@ def with_findings(document: ReportDocument, caveats: Sequence[Caveat], answer: s
 
 def unevaluated_steps(caveats: Iterable[Caveat]) -> list[tuple[str, str]]:
     """Return the step for pods that cannot be evaluated, if there are any."""
-    return [("next step", each.next_step) for each in caveats if each.code == "not-judged"][:1]
+    return [("next step", caveat.next_step) for caveat in caveats if caveat.code == "not-judged"][:1]
 
 
 def note_steps(caveats: Iterable[Caveat]) -> list[tuple[str, str]]:
@@ -132,7 +132,7 @@ def decisive_text(caveats: Iterable[Caveat]) -> str:
 
     Among equals, the checks of the operation run after those of the input, and say more.
     """
-    ranked = sorted(caveats, key=lambda each: (each.is_open, bool(each.stage), bool(each.objects)))
+    ranked = sorted(caveats, key=lambda caveat: (caveat.is_open, bool(caveat.stage), bool(caveat.objects)))
     return _summary_clauses_text(reversed(ranked))
 
 

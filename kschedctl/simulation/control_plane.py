@@ -55,7 +55,7 @@ def scheduler_stall(records: Records, name: str, profiles: Collection[str]) -> S
         yield from (event.time for event in records.events("FailedScheduling") if event.component in names)
         for pod in pods:
             if not pod.spec.node_name:
-                is_tried = any(each.reason == "Unschedulable" for each in pod.status.conditions)
+                is_tried = any(condition.reason == "Unschedulable" for condition in pod.status.conditions)
                 yield pod.metadata.creation_timestamp if is_tried else None
             elif pod.metadata.controller and not (is_static_pod(pod) or template_node_name(pod, records.store.find)):
                 yield pod.status.start_time or pod.metadata.creation_timestamp
@@ -66,7 +66,11 @@ def scheduler_stall(records: Records, name: str, profiles: Collection[str]) -> S
 
 def controller_manager_stall(records: Records) -> Stall | None:
     """Check the workload controllers."""
-    waiting = {key_of(each): _unobserved_since(records, each) for each in records.workloads if _is_unobserved(each)}
+    waiting = {
+        key_of(workload): _unobserved_since(records, workload)
+        for workload in records.workloads
+        if _is_unobserved(workload)
+    }
     pods = (pod for pod in records.objects if type(pod) is Pod)
     times = (pod.metadata.creation_timestamp for pod in pods if has_built_in_controller(pod.metadata))
     return _stall(records, CONTROLLER_MANAGER_LEASE, waiting, "has not been observed", times)

@@ -85,7 +85,9 @@ def pending_gang_members(session: Session, pod: PodRecord) -> list[PodRecord]:
         return []
     members = GroupMembers.for_cluster(session.cluster)
     pending_pod_ids = set(members.known_pod_ids(gang_key)).difference(members.scheduled_pod_ids(gang_key))
-    return sorted((session.cluster.pods.records[i] for i in pending_pod_ids), key=lambda r: (-r.priority, r.id))
+    return sorted(
+        (session.cluster.pods.records[i] for i in pending_pod_ids), key=lambda record: (-record.priority, record.id)
+    )
 
 
 def _schedule_member(session: Session, pod: PodRecord) -> MemberSummary:

@@ -91,7 +91,9 @@ class Kubelet:
             filter_verdicts = None if pre_filter_result.skip else plugin.filter(pre_filter_result.state, rows)
             if filter_verdicts is None or filter_verdicts.codes is None:
                 continue
-            detail_by_reason = {d.reason: d for d in reversed(plugin.details(pre_filter_result.state, rows, 0))}
+            detail_by_reason = {
+                detail.reason: detail for detail in reversed(plugin.details(pre_filter_result.state, rows, 0))
+            }
             for reason in filter_verdicts.reasons_of(0):
                 filter_detail = detail_by_reason.get(reason)
                 if filter_detail is None or filter_detail.cause.code not in _INSUFFICIENT_CODES:

@@ -231,7 +231,9 @@ def _start_all_daemon_pods(
     if source_node is None:
         return
     source_store = source_store or api_state
-    daemon_set_keys = {(each.namespace, each.name) for each in source_store.all(DaemonSet) + daemon_sets}
+    daemon_set_keys = {
+        (daemon_set.namespace, daemon_set.name) for daemon_set in source_store.all(DaemonSet) + daemon_sets
+    }
     for pod in source_store.pods_on([source_node.name]):
         owner = pod.metadata.controller
         if is_daemon_set_pod(pod) and owner is not None and (pod.namespace, owner.name) not in daemon_set_keys:
@@ -264,7 +266,9 @@ def remove_nodes(world: ApiState, nodes: Sequence[Node], mode: FailMode = FailMo
             world.put(with_taint(with_taint(node, no_schedule), UNREACHABLE_NO_EXECUTE))
         evict_intolerant_pods(world, node_names, UNREACHABLE_NO_EXECUTE, ShutdownMode.STUCK)
         tolerating_pods = [
-            p for p in world.pods_on(node_names) if not (p.is_terminating or is_daemon_set_pod(p) or is_static_pod(p))
+            pod
+            for pod in world.pods_on(node_names)
+            if not (pod.is_terminating or is_daemon_set_pod(pod) or is_static_pod(pod))
         ]
         for pod in tolerating_pods:
             world.put(replace(pod, status=replace(pod.status, conditions=_NOT_READY)))
@@ -309,7 +313,10 @@ def evict_intolerant_pods(api_state: ApiState, nodes: Collection[str], taint: Ta
 
 def tolerates_forever(spec: PodSpec, taint: Taint) -> bool:
     """Return whether the first toleration that matches a NoExecute taint has no tolerationSeconds."""
-    return next((t.toleration_seconds is None for t in spec.tolerations if tolerates(t, taint)), False)
+    return next(
+        (toleration.toleration_seconds is None for toleration in spec.tolerations if tolerates(toleration, taint)),
+        False,
+    )
 
 
 def shutdown_mode(api_state: ApiState, pod: Pod) -> ShutdownMode:

@@ -267,7 +267,7 @@ class PodCreation:
             return None
         if (key := workload_key(owner)) not in self._replica_keys_by_owner:
             pods = api_state.descendant_pods(key)
-            replica_keys = [pod_key(each) for each in pods if pod_ordinal(each.name) in desired_ordinals(owner)]
+            replica_keys = [pod_key(pod) for pod in pods if pod_ordinal(pod.name) in desired_ordinals(owner)]
             self._replica_keys_by_owner[key] = deque(sorted(replica_keys, key=lambda k: pod_ordinal(k[1])))
         replicas = self._replica_keys_by_owner[key]
         while replicas:

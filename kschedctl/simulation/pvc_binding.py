@@ -60,7 +60,10 @@ def sync_unbound_claim(
         return bind_claim(claim, volume), replace(volume, spec=spec, status=PersistentVolumeStatus(phase="Bound"))
     if not provision or claim.spec.volume_name or storage_class.provisioner in ("", NO_PROVISIONER):
         return claim, None
-    topology_terms = [[(e.key, e.values) for e in t.match_label_expressions] for t in storage_class.allowed_topologies]
+    topology_terms = [
+        [(expression.key, expression.values) for expression in term.match_label_expressions]
+        for term in storage_class.allowed_topologies
+    ]
     volume = _provision_volume(claim, storage_class, topology_terms)
     return bind_claim(claim, volume), volume
 

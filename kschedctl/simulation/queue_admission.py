@@ -116,7 +116,11 @@ class QueueAdmission:
     def depends_on_order(self) -> bool:
         """Whether several jobs arrived in one cohort, so that another order could give them other flavors or none."""
         queues = self.manager.queues
-        jobs = {(queues[w.cluster_queue].root, key) for w, key in self._arrivals.items() if w.cluster_queue in queues}
+        jobs = {
+            (queues[workload.cluster_queue].root, key)
+            for workload, key in self._arrivals.items()
+            if workload.cluster_queue in queues
+        }
         return len(jobs) > len({root for root, _ in jobs})
 
     def workload_of(self, pod: Pod, job: QueuedJob | None = None) -> WorkloadInfo | None:
@@ -213,7 +217,9 @@ class QueueAdmission:
             stale = {label for flavor in flavors.values() for label in flavor.spec.node_labels.items()}
             selector = {k: v for k, v in spec.node_selector.items() if k in own_keys or (k, v) not in stale}
             spec = replace(spec, node_selector=selector)
-        spec = replace(spec, scheduling_gates=tuple(g for g in spec.scheduling_gates if KUEUE_GROUP not in g.name))
+        spec = replace(
+            spec, scheduling_gates=tuple(gate for gate in spec.scheduling_gates if KUEUE_GROUP not in gate.name)
+        )
         spec = with_flavors(spec, (flavors[name] for name in pod_set.flavors.values() if name in flavors))
         return pod if spec == pod.spec else replace(pod, spec=spec)
 
@@ -472,7 +478,7 @@ class QueueAdmission:
                     continue
                 row = cluster.nodes.row_of.get(pod.spec.node_name)
                 on_node = () if row is None else (cluster.pods.records[index] for index in cluster.usage.pods[row])
-                record = next((r for r in on_node if (r.namespace, r.name) == pod_key(pod)), None)
+                record = next((record for record in on_node if (record.namespace, record.name) == pod_key(pod)), None)
                 if victim.preemptions and record is not None:
                     preemptor = owner_key(victim.preemptions[-1].by.source)
                     name = f"{preemptor.namespace}/{preemptor.name}"

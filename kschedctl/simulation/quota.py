@@ -163,7 +163,7 @@ class QuotaLedger:
         quotas = self.quotas_in(pod.namespace)
         if (rejection := self.objects.admit(pod, quotas)) is None:
             return None
-        quota = next(each for each in quotas if each.name == rejection.name)
+        quota = next(quota for quota in quotas if quota.name == rejection.name)
         entries = [shortage.name for shortage in self.objects.shortages(quota, [pod])]
         return self._over_quota(quota, rejection.text, pod, entries)
 
@@ -174,7 +174,9 @@ class QuotaLedger:
         for namespace in {pod.namespace for pod in pods}:
             for quota in self.quotas_in(namespace):
                 used = self.used(quota)
-                for name, usage_per_set in total_usage(quota, (p for p in pods if p.namespace == namespace)).items():
+                for name, usage_per_set in total_usage(
+                    quota, (pod for pod in pods if pod.namespace == namespace)
+                ).items():
                     if usage_per_set > ZERO:
                         free = parse_quantity(quota.spec.hard[name]) - used[name]
                         set_limit = min(set_limit, free.nano // usage_per_set.nano)

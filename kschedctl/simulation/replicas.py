@@ -103,7 +103,7 @@ def create_missing_pods(api_state: ApiState, workload: Workload, max_pods: int |
         create_expansion(api_state, workload, expand_missing_replicas(workload, existing_ordinals, max_pods))
         return
     all_pods = api_state.pods_of(workload)
-    pods = [p for p in all_pods if not p.is_terminating]
+    pods = [pod for pod in all_pods if not pod.is_terminating]
     if isinstance(workload, DaemonSet):
         nodes_with_pod = {pod.spec.node_name or pinned_node(pod) for pod in pods}
         nodes = [node for node in api_state.nodes if node.name not in nodes_with_pod]

@@ -201,7 +201,7 @@ class Session:
     def is_self_contained(self) -> bool:
         """Whether no extender or out-of-tree plugin takes part. Forks must not share their files and sockets."""
         frameworks = self.scheduler.frameworks.values()
-        return self.scheduler.transport is None and all(each.has_only_in_tree_plugins for each in frameworks)
+        return self.scheduler.transport is None and all(framework.has_only_in_tree_plugins for framework in frameworks)
 
     @property
     def has_autoscaler(self) -> bool:
@@ -363,9 +363,9 @@ def admission_context(
     objects = [obj for obj in objects if type(obj) in _READ_BY_ADMISSION]
     return AdmissionContext.of(
         _admission_gates(gates),
-        priority_classes=[o for o in objects if isinstance(o, PriorityClass)],
-        runtime_classes=[o for o in objects if isinstance(o, RuntimeClass)],
-        limit_ranges=[o for o in objects if isinstance(o, LimitRange)],
+        priority_classes=[obj for obj in objects if isinstance(obj, PriorityClass)],
+        runtime_classes=[obj for obj in objects if isinstance(obj, RuntimeClass)],
+        limit_ranges=[obj for obj in objects if isinstance(obj, LimitRange)],
         missing_classes_refuse=reject_missing_classes,
     )
 

@@ -63,7 +63,9 @@ class Simulator:
         self.make_loop: Callable[[Informer, ReportingOptions], SchedulerLoop] = InFlightLoop
         self.reporting = ReportingOptions()
         self.informer = Informer(api_state, session)
-        self.informer.pod_creation.hooks = PodHooks(api_state, (c for c in self.controllers if has_hook(type(c))))
+        self.informer.pod_creation.hooks = PodHooks(
+            api_state, (controller for controller in self.controllers if has_hook(type(controller)))
+        )
         self._node_autoscalers = NodeAutoscalers()
         self._autoscaler_updates: list[TopLevel] = []
         self._kept = False
@@ -193,8 +195,12 @@ class Simulator:
 
     def _advance_fast_rollouts(self) -> None:
         """Let the rollouts whose pods start faster than they stop continue until they need a pod to be gone."""
-        workload_controllers = (c for c in self.controllers if isinstance(c, WorkloadController))
-        rollouts = [rollout for c in workload_controllers for rollout in c.fast_rollouts(self.api_state)]
+        workload_controllers = (
+            controller for controller in self.controllers if isinstance(controller, WorkloadController)
+        )
+        rollouts = [
+            rollout for controller in workload_controllers for rollout in controller.fast_rollouts(self.api_state)
+        ]
         while rollouts:
             self.loop.run_without_waiting()
             rollouts = [rollout for rollout in rollouts if rollout.on_idle(self.api_state)]

@@ -119,7 +119,11 @@ def _sample_step(node_count: int) -> int:
 def _topology_constraints(pod_class: PodClass) -> tuple[tuple[str, ...], bool]:
     """Return the keys of a pod's required domains other than the node, and whether one pod can close a node to it."""
     spec = pod_class.spec
-    keys = {c.topology_key for c in spec.topology_spread_constraints if c.when_unsatisfiable == "DoNotSchedule"}
+    keys = {
+        constraint.topology_key
+        for constraint in spec.topology_spread_constraints
+        if constraint.when_unsatisfiable == "DoNotSchedule"
+    }
     for affinity in (spec.affinity.pod_affinity, spec.affinity.pod_anti_affinity) if spec.affinity else ():
         keys.update(term.topology_key for term in (affinity.required if affinity else ()))
     is_exclusive = HOSTNAME in keys or (bool(pod_class.ports) and not is_daemon_set_pod(pod_class.pod))

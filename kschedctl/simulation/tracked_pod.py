@@ -135,7 +135,7 @@ class TrackedPod(Struct, eq=False):
     @property
     def is_denied(self) -> bool:
         """Whether admission refuses the pod under the id of a finding, which then has the details."""
-        return self.blocked is not None and any(found.rule == self.blocked.code for found in self.violations)
+        return self.blocked is not None and any(violation.rule == self.blocked.code for violation in self.violations)
 
     @property
     def was_pending(self) -> bool:
@@ -241,7 +241,11 @@ def workload_reason(tracked_pods: Iterable[TrackedPod]) -> BlockReason | None:
     """
     reasons = dict.fromkeys(filter(None, (tracked_pod.reason for tracked_pod in tracked_pods)))
     stage_order = list(Stage)
-    return min(reasons, key=lambda r: (r.code == BlockCode.EARLIER_REPLICA, stage_order.index(r.stage)), default=None)
+    return min(
+        reasons,
+        key=lambda reason: (reason.code == BlockCode.EARLIER_REPLICA, stage_order.index(reason.stage)),
+        default=None,
+    )
 
 
 def group_by_reason(tracked_pods: Iterable[TrackedPod], key: Callable[[TrackedPod], str]) -> list[list[TrackedPod]]:

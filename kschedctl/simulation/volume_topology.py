@@ -54,7 +54,9 @@ class ImmediateVolumes:
 
 def _allowed_segments(store: Store, storage_class: StorageClass) -> list[_Segment]:
     """Return the topology segments of the driver's nodes that the class allows."""
-    volumes = (each for each in store.all(PersistentVolume) if each.spec.storage_class_name == storage_class.name)
+    volumes = (
+        volume for volume in store.all(PersistentVolume) if volume.spec.storage_class_name == storage_class.name
+    )
     if any(volume.spec.node_affinity is None for volume in volumes):
         return []  # the class has shown that its volumes are not limited to a zone
     terms = [term.match_label_expressions for term in storage_class.allowed_topologies]
@@ -62,9 +64,15 @@ def _allowed_segments(store: Store, storage_class: StorageClass) -> list[_Segmen
     for node in store.all(Node):
         csi_node = store.find(CsiNode, node.name)
         labels = node.metadata.labels
-        drivers = [d for d in (csi_node.spec.drivers if csi_node else ()) if d.name == storage_class.provisioner]
+        drivers = [
+            driver
+            for driver in (csi_node.spec.drivers if csi_node else ())
+            if driver.name == storage_class.provisioner
+        ]
         keys = drivers[0].topology_keys if drivers else [expression.key for term in terms for expression in term]
-        is_allowed = not terms or any(all(labels.get(e.key) in e.values for e in term) for term in terms)
+        is_allowed = not terms or any(
+            all(labels.get(expression.key) in expression.values for expression in term) for term in terms
+        )
         if keys and is_allowed and all(key in labels for key in keys):
             segments.add(tuple((key, labels[key]) for key in sorted(set(keys))))
     return sorted(segments)

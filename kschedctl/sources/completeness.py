@@ -133,7 +133,7 @@ def _namespaces_with_only_volumes(objects: Sequence[TopLevel]) -> set[str]:
 def uncollected_kinds(objects: Sequence[TopLevel]) -> tuple[MissingKind, ...]:
     """Return the kinds that an export has no objects of, although its scheduled pods or bound PVCs name some."""
     named: set[type[TopLevel]] = set()
-    for obj in (each for each in objects if each.metadata.resource_version):
+    for obj in (obj for obj in objects if obj.metadata.resource_version):
         if type(obj) is PersistentVolumeClaim and obj.status.phase == "Bound":
             named.add(PersistentVolume)
         elif type(obj) is Pod and obj.spec.node_name and not obj.is_terminal:

@@ -64,7 +64,9 @@ def input_time(objects: Iterable[TopLevel], headers: Sequence[Header] = ()) -> I
     # One wrong clock must not age everything else, so the newest time does not set the limit.
     median = signs_of_life[(len(signs_of_life) - 1) // 2]
     limit = max([median, *nlargest(2, control_plane_times)[1:]]) + (_HEARTBEAT_LEAD if beats else _MAX_LEAD)
-    now, confirmed = (max(time for time in each if time <= limit) for each in (times, [median, *control_plane_times]))
+    now, confirmed = (
+        max(time for time in timestamps if time <= limit) for timestamps in (times, [median, *control_plane_times])
+    )
     return InputTime(now, True, confirmed)
 
 

@@ -42,7 +42,9 @@ class ListRecords(Struct):
             try:
                 header = read_header(fields[LIST_HEADER_KEY])
             except SchemaMismatchError as error:
-                return [FieldMismatch((LIST_HEADER_KEY, *each.path), each.message) for each in error.mismatches]
+                return [
+                    FieldMismatch((LIST_HEADER_KEY, *mismatch.path), mismatch.message) for mismatch in error.mismatches
+                ]
             self.reduced_count += 1
             if header not in self.headers:  # each file of a converted directory repeats it
                 self.headers.append(header)

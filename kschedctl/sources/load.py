@@ -60,7 +60,9 @@ class LoadedObjects(Struct, frozen=True, dict=True):
         headers = (*self.snapshots, *self.other_headers)
         if not any(header.missing for header in headers):
             return headers
-        proven = {each.name for each in proven_priority_classes(self.objects)}  # the loader may have added these
+        proven = {
+            priority_class.name for priority_class in proven_priority_classes(self.objects)
+        }  # the loader may have added these
         types = {type(obj) for obj in self.objects if type(obj) is not PriorityClass or obj.name not in proven}
         supplied_kinds = {(KIND_BY_TYPE[type_].resource, NOT_COLLECTED) for type_ in types}
 

@@ -173,9 +173,9 @@ class Loader:
         headers = [*self.collector.lists.headers, *self._headers]
         if not any(note.code == NAMESPACE_ONLY for header in headers for note in header.notes):
             notes += filter(None, [completeness.namespace_only_note(self.collector.objects)])
-        known = [each for header in (*headers, *collector.snapshots) for each in header.missing]
-        missing = tuple(each for each in completeness.uncollected_kinds(collector.objects) if each not in known)
-        is_unlisted = any(each.resource == KIND_BY_TYPE[PriorityClass].resource for each in (*known, *missing))
+        known = [gap for header in (*headers, *collector.snapshots) for gap in header.missing]
+        missing = tuple(gap for gap in completeness.uncollected_kinds(collector.objects) if gap not in known)
+        is_unlisted = any(gap.resource == KIND_BY_TYPE[PriorityClass].resource for gap in (*known, *missing))
         if is_unlisted and PriorityClass not in map(type, collector.objects):
             for obj in completeness.proven_priority_classes(collector.objects):
                 collector.add_object(obj, ())

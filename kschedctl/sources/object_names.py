@@ -55,4 +55,4 @@ class NamesByNamespace(dict[str, dict[str, bool | None]]):
     @property
     def objects(self) -> list[ObjectNames]:
         """A record for each namespace."""
-        return [object_names(*each) for each in self.items()]
+        return [object_names(*item) for item in self.items()]

@@ -36,7 +36,7 @@ class Provenance(Struct):
 
     def select(self, kept: Sequence[int]) -> Provenance:
         """Return the sources of the objects at some ascending indexes, renumbered from 0."""
-        origins = [DocumentOrigin(bisect_left(kept, each.first_index), each.position) for each in self.origins]
+        origins = [DocumentOrigin(bisect_left(kept, origin.first_index), origin.position) for origin in self.origins]
         return Provenance(origins, [self.paths[i] for i in kept])
 
 

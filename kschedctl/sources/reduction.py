@@ -175,9 +175,13 @@ def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
         )
     if not status.conditions:
         return status
-    kept = [each for each in status.conditions if each.type in _POD_CONDITIONS or _is_unready(each)]
-    unscheduled = [each for each in kept if each.type == _SCHEDULER_MESSAGE and each.status == "False"]
-    others = [_without_message(each) for each in kept if each.type != _SCHEDULER_MESSAGE]
+    kept = [
+        condition for condition in status.conditions if condition.type in _POD_CONDITIONS or _is_unready(condition)
+    ]
+    unscheduled = [
+        condition for condition in kept if condition.type == _SCHEDULER_MESSAGE and condition.status == "False"
+    ]
+    others = [_without_message(condition) for condition in kept if condition.type != _SCHEDULER_MESSAGE]
     return replace(status, conditions=(*others, *unscheduled))
 
 
@@ -218,8 +222,8 @@ def _reduce_timed_condition(condition: TimedCondition) -> TimedCondition:
 
 def _reduce_node(node: Node) -> Node:
     """Drop the conditions, unless one says that the node is not ready and no taint does."""
-    kept = (each for each in node.status.conditions if _is_unready(each) and not node.is_down)
-    conditions = tuple(replace(each, last_heartbeat_time=None) for each in kept)
+    kept = (condition for condition in node.status.conditions if _is_unready(condition) and not node.is_down)
+    conditions = tuple(replace(condition, last_heartbeat_time=None) for condition in kept)
     info = node.status.node_info
     return replace(node, status=replace(node.status, conditions=conditions, node_info=_reduce_node_info(info)))
 

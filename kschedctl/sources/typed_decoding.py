@@ -131,7 +131,9 @@ class _TypeChecker:
         return _zero_value(type_) if raw_value is None else self.value(raw_value, type_, field_path)
 
     def _check_union(self, raw_value: Any, type_: inspect.UnionType, field_path: FieldPath) -> Any:
-        allowed_types = tuple(each for each in type_.types if not isinstance(each, inspect.NoneType))
+        allowed_types = tuple(
+            member_type for member_type in type_.types if not isinstance(member_type, inspect.NoneType)
+        )
         if len(allowed_types) == 1:
             return self.value(raw_value, allowed_types[0], field_path)
         return self._check_scalar(raw_value, allowed_types, field_path)

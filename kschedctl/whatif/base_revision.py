@@ -149,7 +149,9 @@ def change_alone(release: ManifestSet, unchanged: set[WorkloadKey]) -> ManifestS
         release,
         objects=tuple(release.objects[i] for i in kept),
         source_locations=tuple(release.source_locations[i] for i in kept),
-        unknown_fields=[replace(f, index=new_index[f.index]) for f in release.unknown_fields if is_changed[f.index]],
+        unknown_fields=[
+            replace(field, index=new_index[field.index]) for field in release.unknown_fields if is_changed[field.index]
+        ],
         skipped_objects=skipped,
         skipped_counts=Counter((obj.api_version, obj.kind) for obj in skipped if not obj.is_unchanged),
         raw_input=release.raw_input.select(kept),

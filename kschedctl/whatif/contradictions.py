@@ -118,7 +118,9 @@ class Contradictions:
         ):
             known = self._by_scope.setdefault(contradiction.scope, [])
             # No start failure is simulated, so the first one is enough.
-            if contradiction.stage is not Stage.START or all(each.stage is not Stage.START for each in known):
+            if contradiction.stage is not Stage.START or all(
+                contradiction.stage is not Stage.START for contradiction in known
+            ):
                 known.append(contradiction)
 
     def __bool__(self) -> bool:
@@ -214,7 +216,9 @@ class Contradictions:
             statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
             names = {status.name for status in statuses if _IMAGE_FAILURE.search(status.waiting_reason)}
             images = [
-                Scope("Image", pod.namespace, each.image) for each in pod.spec.all_containers if each.name in names
+                Scope("Image", pod.namespace, container.image)
+                for container in pod.spec.all_containers
+                if container.name in names
             ]
             scopes = images or scopes
         return [scope for scope in scopes if not self._has_recovered(scope, created)]
@@ -240,7 +244,9 @@ class Contradictions:
                 return (pod for pod in store.pods_on([name]) if is_ready(pod) and not pod.spec.host_network)
             case "Image":
                 ready_pods = filter(is_ready, store.pods_in(scope.namespace))
-                return (pod for pod in ready_pods if any(each.image == name for each in pod.spec.all_containers))
+                return (
+                    pod for pod in ready_pods if any(container.image == name for container in pod.spec.all_containers)
+                )
             case "StorageClass":
                 pvcs = store.all(PersistentVolumeClaim)
                 return (pvc for pvc in pvcs if pvc.spec.volume_name and claim_class_name(pvc) == name)
@@ -355,12 +361,22 @@ class Contradictions:
         """Yield the conditions that report failed launches. A NodePool that is not ready gets no node anyway."""
         store = self.records.store
         for pool in (pool for pool in store.all(NodePool) if pool.is_ready):
-            for each in (each for each in pool.status.conditions if each.status == "False"):
-                yield Record(key_of(pool), f"{each.type}=False", ": ".join(filter(None, [each.reason, each.message])))
+            for condition in (condition for condition in pool.status.conditions if condition.status == "False"):
+                yield Record(
+                    key_of(pool),
+                    f"{condition.type}=False",
+                    ": ".join(filter(None, [condition.reason, condition.message])),
+                )
         for claim in store.all(NodeClaim):
-            for each in claim.status.conditions:
-                if each.type == "Launched" and each.status != "True" and each.reason not in _NOT_YET_TRIED:
-                    yield Record(key_of(claim), each.reason, each.message, time=claim.metadata.creation_timestamp)
+            for condition in claim.status.conditions:
+                if (
+                    condition.type == "Launched"
+                    and condition.status != "True"
+                    and condition.reason not in _NOT_YET_TRIED
+                ):
+                    yield Record(
+                        key_of(claim), condition.reason, condition.message, time=claim.metadata.creation_timestamp
+                    )
 
     def _warnings(self, *kinds: str) -> Iterator[Record]:
         """Yield the Warnings about some kinds, within a backoff, unless they are known not to concern new nodes."""
@@ -386,7 +402,7 @@ class Contradictions:
 def _has_run(pod: Pod, record: Record) -> bool:
     """Return whether a pod has started on its node. No prediction says that its program works."""
     init = pod.status.init_container_statuses
-    is_waiting = any(each.waiting_reason for each in init) and not any(each.is_running for each in init)
+    is_waiting = any(status.waiting_reason for status in init) and not any(status.is_running for status in init)
     return record.reason == "CrashLoopBackOff" or (record.reason == "PodInitializing" and not is_waiting)
 
 

@@ -24,9 +24,9 @@ class _Bundles:
 
     def __init__(self, skipped_objects: Sequence[SkippedObject]) -> None:
         self._specs = {
-            _key(Field("", each.data)["metadata"]): Field("", each.data)["spec"]
-            for each in skipped_objects
-            if each.kind == KUSTOMIZATION.kind and each.api_version.startswith(f"{KUSTOMIZATION.group}/")
+            _key(Field("", skipped.data)["metadata"]): Field("", skipped.data)["spec"]
+            for skipped in skipped_objects
+            if skipped.kind == KUSTOMIZATION.kind and skipped.api_version.startswith(f"{KUSTOMIZATION.group}/")
         }
         dependencies = {key: list(self._dependencies(key)) for key in self._specs}
         self._awaited = {other for others in dependencies.values() for other in others}
@@ -38,8 +38,10 @@ class _Bundles:
 
     def _dependencies(self, key: WorkloadKey) -> Iterator[WorkloadKey]:
         """Yield the dependencies that must be ready. An expression replaces that check."""
-        references = (each for each in self._specs[key]["dependsOn"].items if not each["readyExpr"].is_set)
-        return (other for each in references if (other := _key(each, key.namespace)) in self._specs)
+        references = (
+            dependency for dependency in self._specs[key]["dependsOn"].items if not dependency["readyExpr"].is_set
+        )
+        return (other for reference in references if (other := _key(reference, key.namespace)) in self._specs)
 
     def _checks_health(self, key: WorkloadKey) -> bool:
         """Return whether a Kustomization waits for objects. Otherwise, it is ready once they are applied."""
@@ -51,9 +53,15 @@ class _Bundles:
             return {}
         spec = self._specs[key]
         options = [option for (field, value), option in KUSTOMIZATION.options.items() if spec[field].value is value]
-        is_checked = any((each["kind"].text, each["name"].text) == (kind, name) for each in spec["healthChecks"].items)
+        is_checked = any(
+            (health_check["kind"].text, health_check["name"].text) == (kind, name)
+            for health_check in spec["healthChecks"].items
+        )
         options += [Option.AWAIT] * (key in self._awaited and (spec["wait"].is_true or is_checked))
-        marks = {BUNDLE_DEPTH: str(self._depths.get(key) or ""), BUNDLE_OPTIONS: ",".join(o.name for o in options)}
+        marks = {
+            BUNDLE_DEPTH: str(self._depths.get(key) or ""),
+            BUNDLE_OPTIONS: ",".join(option.name for option in options),
+        }
         return {annotation: value for annotation, value in marks.items() if value}
 
     def _owner(self, labels: Mapping[str, object], place: Place) -> WorkloadKey | None:
@@ -63,7 +71,11 @@ class _Bundles:
             return next((key for key in self._specs if key.name == name and key.namespace in ("", namespace)), None)
         path = f"/{PurePosixPath((place.file or '').removeprefix(KUSTOMIZE_PREFIX))}/"
         directories = {key: PurePosixPath(spec["path"].text.lstrip("/")) for key, spec in self._specs.items()}
-        lengths = {key: len(each.parts) for key, each in directories.items() if each.parts and f"/{each}/" in path}
+        lengths = {
+            key: len(directory.parts)
+            for key, directory in directories.items()
+            if directory.parts and f"/{directory}/" in path
+        }
         owners = [key for key, length in lengths.items() if length == max(lengths.values())]
         return owners[0] if len(owners) == 1 else None
 
@@ -80,11 +92,15 @@ def with_bundle_marks(
         metadata = obj.metadata
         marks = bundles.annotations(key.kind, key.name, metadata.labels, place)
         objects.append(replace(obj, metadata=replace(metadata, annotations={**metadata.annotations, **marks})))
-    for each in skipped:
-        fields = Field("", each.data)["metadata"]
-        marks = bundles.annotations(each.kind, fields["name"].text, fields["labels"].mapping, each.place)
+    for skipped_object in skipped:
+        fields = Field("", skipped_object.data)["metadata"]
+        marks = bundles.annotations(
+            skipped_object.kind, fields["name"].text, fields["labels"].mapping, skipped_object.place
+        )
         marked = fields.mapping | {"annotations": fields["annotations"].mapping | marks}
-        skipped_objects.append(replace(each, data={**each.data, "metadata": marked}) if marks else each)
+        skipped_objects.append(
+            replace(skipped_object, data={**skipped_object.data, "metadata": marked}) if marks else skipped_object
+        )
     return tuple(objects), tuple(skipped_objects)
 
 

@@ -43,8 +43,8 @@ def changes_only_settings(before: Mapping[str, Any], after: Mapping[str, Any]) -
 def _pod_fields(data: object, path: str = "/") -> Iterator[tuple[str, str]]:
     """Yield the paths and values of a custom resource, except for settings that name no amount, place or switch."""
     children = list(data.items()) if isinstance(data, Mapping) else []
-    if isinstance(data, list) and any(isinstance(each, Mapping) for each in data):
-        children = [(f"[{value_at(each, ('name',)) or index}]", each) for index, each in enumerate(data)]
+    if isinstance(data, list) and any(isinstance(item, Mapping) for item in data):
+        children = [(f"[{value_at(item, ('name',)) or index}]", item) for index, item in enumerate(data)]
     value = "" if children or data == {} else f"<bool>{data}" if isinstance(data, bool) else str(data)
     is_image_or_url = re.fullmatch(r"[\w.-]+[:/][^\s=]+", value)
     is_opaque = is_image_or_url or path.endswith(("/description/", "/script/source/"))
@@ -64,7 +64,7 @@ def restarted_workloads(owner: WorkloadKey, api_version: str, live: Sequence[Top
     """Return a resource's workloads as a restart leaves them, or None if its pods may restart in another way."""
     running = [obj for obj in live if isinstance(obj, ROLLOUT_KINDS) or (isinstance(obj, Pod) and not obj.is_terminal)]
     name = owner.kind, owner.name
-    owned = [obj for obj in running for each in obj.metadata.owner_references if (each.kind, each.name) == name]
+    owned = [obj for obj in running for owner in obj.metadata.owner_references if (owner.kind, owner.name) == name]
     if not owned and any(_may_belong_to(owner, api_version, obj) for obj in running):
         return None
     workloads: list[TopLevel] = []
@@ -83,8 +83,8 @@ def _may_belong_to(owner: WorkloadKey, api_version: str, obj: TopLevel) -> bool:
         return False
     if not obj.metadata.owner_references:
         return f"-{owner.name}-" in f"-{obj.name}-"
-    other_kinds = (each for each in obj.metadata.owner_references if each.kind != owner.kind)
-    return any(_domain(each.api_version) == _domain(api_version) for each in other_kinds)
+    other_kinds = (reference for reference in obj.metadata.owner_references if reference.kind != owner.kind)
+    return any(_domain(obj.api_version) == _domain(api_version) for obj in other_kinds)
 
 
 def _domain(api_version: str) -> list[str]:

@@ -103,7 +103,9 @@ def find_shortfalls(
         else:
             shortfalls += _controller_shortfalls(records, session, workload, stuck_pods, key_of(workload) == only)
     if only is None:
-        shortfalls += (each for each in _custom_shortfalls(records) if namespace in (None, each.workload.namespace))
+        shortfalls += (
+            shortfall for shortfall in _custom_shortfalls(records) if namespace in (None, shortfall.workload.namespace)
+        )
     explained = {shortfall.workload for shortfall in shortfalls}
     explained.update(records.store.workload_of(pod) for pod in unready_pods if not pod.spec.node_name)
     shortfalls += [
@@ -197,7 +199,7 @@ def next_pod(records: Records, controller: Workload) -> Pod | None:
             pods = expand_stateful_set(controller, ordinals=[_first_missing_ordinal(records, controller)]).pods
         case DaemonSet():
             used_nodes = set(map(pinned_node, records.store.pods_of(controller)))
-            pods = expand(controller, nodes=[n for n in records.store.nodes if n.name not in used_nodes]).pods
+            pods = expand(controller, nodes=[node for node in records.store.nodes if node.name not in used_nodes]).pods
         case Job():
             pods = expand(replace(controller, spec=replace(controller.spec, parallelism=1))).pods
         case Deployment():
@@ -257,7 +259,11 @@ def _bound_pod_shortfall(records: Records, pod: Pod) -> Shortfall | None:
 def _taint_tolerated_forever(pod: Pod, node: Node) -> str:
     """Name a failed node's NoExecute taint if none of them ever evicts a pod that a controller would replace."""
     taints = [taint for taint in node.spec.taints if taint.effect == "NoExecute"]
-    stays = pod.metadata.controller and not is_static_pod(pod) and all(tolerates_forever(pod.spec, t) for t in taints)
+    stays = (
+        pod.metadata.controller
+        and not is_static_pod(pod)
+        and all(tolerates_forever(pod.spec, taint) for taint in taints)
+    )
     return f"{taints[0].key}:NoExecute" if taints and stays else ""
 
 

@@ -211,7 +211,9 @@ class SimulationResult:
     @property
     def obstacle(self) -> str:
         """Why it does not succeed although every pod is scheduled."""
-        return next((f"the rollout of {r.workload} stops: {r.stuck}" for r in self.stuck_rollouts), "")
+        return next(
+            (f"the rollout of {rollout.workload} stops: {rollout.stuck}" for rollout in self.stuck_rollouts), ""
+        )
 
 
 def simulate(
@@ -261,13 +263,17 @@ def start_simulator(
         if pending and spec.pending_of is not None:
             simulator.enqueue_pending(spec.pending_of)
     if spec.ignore_pending:  # replicas that wait for a pending pod are not part of the question either
-        simulator.controllers = [c for c in simulator.controllers if not isinstance(c, WaitingReplicaController)]
+        simulator.controllers = [
+            controller for controller in simulator.controllers if not isinstance(controller, WaitingReplicaController)
+        ]
     if spec.measures_slack:
         simulator.measure_slack()
     if spec.replay is not None:
         simulator.make_loop = partial(ReplayLoop, spec.replay)
         # A replay has its own events for removing gates.
-        simulator.controllers = [c for c in simulator.controllers if not isinstance(c, GateOwners)]
+        simulator.controllers = [
+            controller for controller in simulator.controllers if not isinstance(controller, GateOwners)
+        ]
         if base_session.autoscaling.enabled:
             api_state.scale_up.add_assumptions(["In a queue replay, autoscalers act only after the last arrival"])
     elif spec.model is EffectsModel.IMMEDIATE:

@@ -33,7 +33,10 @@ def unblocked_rollouts(result: SimulationResult) -> tuple[WorkloadKey, ...]:
         for task in result.tasks
         if task.was_pending and task.placed
         if (pod := api_state.loaded.pod(task.key))
-        and any(each.type == "PodScheduled" and each.reason == "Unschedulable" for each in pod.status.conditions)
+        and any(
+            condition.type == "PodScheduled" and condition.reason == "Unschedulable"
+            for condition in pod.status.conditions
+        )
     } - {rollout.workload for rollout in result.rollouts}
     return tuple(
         key

@@ -17,7 +17,7 @@ def owned_generated_claims(pod: Pod, find_object: ObjectLookup) -> list[TopLevel
     """Return the generated PVCs and ResourceClaims that the pod owns and that are deleted with it."""
     pvc_names = [f"{pod.name}-{volume.name}" for volume in pod.spec.volumes if volume.ephemeral is not None]
     resource_claim_names = [
-        each.resource_claim_name for each in pod.status.resource_claim_statuses if each.resource_claim_name
+        status.resource_claim_name for status in pod.status.resource_claim_statuses if status.resource_claim_name
     ]
     extended_claim_status = pod.status.extended_resource_claim_status
     if extended_claim_status is not None:
@@ -31,7 +31,7 @@ def owned_generated_claims(pod: Pod, find_object: ObjectLookup) -> list[TopLevel
 
 def released_claims(pod: Pod, find_object: ObjectLookup) -> Iterator[ResourceClaim]:
     """Yield the pod's shared ResourceClaims without its reservation, deallocated if no consumer remains."""
-    claim_names = [each.resource_claim_name for each in pod.spec.resource_claims if each.resource_claim_name]
+    claim_names = [claim.resource_claim_name for claim in pod.spec.resource_claims if claim.resource_claim_name]
     for claim_name in claim_names:
         claim = find_object(ResourceClaim, claim_name, pod.namespace)
         if claim is None:

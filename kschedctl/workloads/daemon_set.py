@@ -109,5 +109,10 @@ def pinned_node(pod: Pod | AdmittedPod) -> str:
     """Return the node that a DaemonSet pod is pinned to, or an empty string."""
     required_affinity = required_node_affinity(pod.spec)
     terms = required_affinity.node_selector_terms if required_affinity else ()
-    pins = [each for term in terms for each in term.match_fields if each.key == _NODE_NAME and each.operator == "In"]
+    pins = [
+        requirement
+        for term in terms
+        for requirement in term.match_fields
+        if requirement.key == _NODE_NAME and requirement.operator == "In"
+    ]
     return pins[0].values[0] if len(pins) == 1 and pins[0].values else pod.spec.node_name

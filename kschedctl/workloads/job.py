@@ -58,7 +58,9 @@ def fails_after_evictions(job: Job, eviction_count: int) -> bool:
     """Return whether evicting some pods fails a Job. An unset limit is ignored, as older snapshots lack it."""
     spec = job.spec
     for rule in spec.pod_failure_policy.rules if spec.pod_failure_policy else ():
-        if any(each.type == "DisruptionTarget" and each.status in ("", "True") for each in rule.on_pod_conditions):
+        if any(
+            pattern.type == "DisruptionTarget" and pattern.status in ("", "True") for pattern in rule.on_pod_conditions
+        ):
             if rule.action != "Count":
                 return rule.action != "Ignore"
             break

@@ -18,8 +18,10 @@ def is_paused(workload: Workload) -> bool:
 
 def with_effective_template(deployment: Deployment, replica_sets: Iterable[ReplicaSet]) -> Deployment:
     """Return the Deployment with its effective template: if paused, that of its largest or latest ReplicaSet."""
-    owned = [each for each in replica_sets if is_owned_by_deployment(each, deployment)]
+    owned = [replica_set for replica_set in replica_sets if is_owned_by_deployment(replica_set, deployment)]
     if not is_paused(deployment) or not owned:
         return deployment
-    largest = max(owned, key=lambda each: (replica_count(each) or 0, each.metadata.creation_timestamp or ""))
+    largest = max(
+        owned, key=lambda replica_set: (replica_count(replica_set) or 0, replica_set.metadata.creation_timestamp or "")
+    )
     return replace(deployment, spec=replace(deployment.spec, template=largest.spec.template))

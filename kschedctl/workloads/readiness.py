@@ -25,7 +25,9 @@ def is_ready(pod: Pod) -> bool:
     """
     if pod.is_terminating or pod.status.phase not in ("", "Running"):
         return False
-    return not [each for each in pod.status.conditions if each.type == "Ready" and each.status != "True"]
+    return not [
+        condition for condition in pod.status.conditions if condition.type == "Ready" and condition.status != "True"
+    ]
 
 
 def is_starting(pod: Pod, now: float | None) -> bool:

@@ -79,7 +79,9 @@ def _controlled_by(owner: ResolvedReference, objects: Sequence[TopLevel]) -> Res
     ]
     workloads = [obj for obj in controlled if not isinstance(obj, Pod)]
     # An Argo Rollout keeps the empty ReplicaSets of its old revisions.
-    active = [each for each in workloads if not isinstance(each, ReplicaSet) or each.spec.replicas != 0]
+    active = [
+        workload for workload in workloads if not isinstance(workload, ReplicaSet) or workload.spec.replicas != 0
+    ]
     references = [ResolvedReference.of(obj) for obj in active or workloads or controlled]
     if len(references) > 1:
         raise UsageError(

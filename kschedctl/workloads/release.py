@@ -210,7 +210,10 @@ class Release:
         hooks = sorted(hooks, key=lambda hook: (self._weight(hook), hook.name, runs_to_completion(hook)))
         for position, hook in enumerate(hooks):
             name = hook.metadata.labels.get(RELEASE_LABEL, "")
-            is_upgrade = any(release == name and hook.metadata.namespace in ("", each) for each, release in installed)
+            is_upgrade = any(
+                release == name and hook.metadata.namespace in ("", installed_namespace)
+                for installed_namespace, release in installed
+            )
             phases = self._phases(hook, {"upgrade"} if is_upgrade else usual_actions)
             self.skipped_hooks += [] if phases else [hook]
             if usual_actions == {"install"} and phases != self._phases(hook, {"upgrade"}):
@@ -319,7 +322,8 @@ def _namesakes(manifests: Sequence[TopLevel], existing_objects: Iterable[TopLeve
         for obj in existing_objects
         if type(obj) in kinds
         and (
-            obj.metadata.name in names or (has_owners and any(o.name in names for o in obj.metadata.owner_references))
+            obj.metadata.name in names
+            or (has_owners and any(owner.name in names for owner in obj.metadata.owner_references))
         )
     )
     return {identity: obj for obj in live_objects if (identity := _identity(obj)) in identities}

@@ -68,7 +68,8 @@ def scale_target_key(autoscaler: Autoscaler) -> WorkloadKey:
 def bounds_by_target(autoscalers: Iterable[Autoscaler]) -> dict[WorkloadKey, ReplicaBounds]:
     """Return one range per workload. A ScaledObject overrides its generated HPA; otherwise the highest wins."""
     ranked_bounds = sorted(
-        map(_replica_bounds, autoscalers), key=lambda b: (isinstance(b.source, ScaledObject), b.minimum, b.maximum)
+        map(_replica_bounds, autoscalers),
+        key=lambda bounds: (isinstance(bounds.source, ScaledObject), bounds.minimum, bounds.maximum),
     )
     return dict(sorted({scale_target_key(bounds.source): bounds for bounds in ranked_bounds}.items()))
 

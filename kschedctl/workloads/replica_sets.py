@@ -80,7 +80,7 @@ def expand_deployment(
 def current_replica_set(deployment: Deployment, replica_sets: Iterable[ReplicaSet] = ()) -> ReplicaSet:
     """Find or create the ReplicaSet for a Deployment's current template."""
     template = deployment.spec.template
-    owned = [each for each in replica_sets if is_owned_by_deployment(each, deployment)]
+    owned = [replica_set for replica_set in replica_sets if is_owned_by_deployment(replica_set, deployment)]
     # Revisions that differ only in ignored fields look identical. The current one has the replicas.
     for replica_set in sorted(owned, key=lambda replica_set: replica_set.spec.replicas == 0):
         if is_same_template(template, live := replica_set.spec.template):
@@ -116,7 +116,9 @@ def with_rollback_template(
 ) -> Deployment:
     """Give a Deployment the template of the earlier, still scaled-up ReplicaSet that `template` returns to, if any."""
     active = [
-        each for each in replica_sets if each.spec.replicas != 0 and is_owned_by_deployment(each, live_deployment)
+        replica_set
+        for replica_set in replica_sets
+        if replica_set.spec.replicas != 0 and is_owned_by_deployment(replica_set, live_deployment)
     ]
     for replica_set in active if len(active) > 1 else ():
         earlier = replica_set.spec.template
@@ -134,7 +136,9 @@ def is_same_template(template: PodTemplateSpec, other_template: PodTemplateSpec)
 
 def template_changed(old_template: PodTemplateSpec, new_template: PodTemplateSpec) -> bool | None:
     """Return whether a template changed, or None if only fields that the input lacks can differ."""
-    if [each.image for each in old_template.spec.containers] != [each.image for each in new_template.spec.containers]:
+    if [container.image for container in old_template.spec.containers] != [
+        container.image for container in new_template.spec.containers
+    ]:
         return True  # the usual change, and cheap to see
     is_marked = new_template.kschedctl_digest == CHANGED_DIGEST
     if is_marked or _own_labels(old_template) != _own_labels(new_template):

@@ -28,7 +28,7 @@ def outdated_pods(
     pods: list[Pod] = []
     match workload:
         case Deployment() if not is_paused(workload) and (old_sets := _old_replica_sets(workload, replica_sets)):
-            pods = [p for p in get_pods(workload) if (owner := p.metadata.controller) and owner.name in old_sets]
+            pods = [pod for pod in get_pods(workload) if (owner := pod.metadata.controller) and owner.name in old_sets]
         case StatefulSet() if latest_revision := workload.status.update_revision:
             pods = [
                 pod
@@ -89,9 +89,12 @@ def _with_revision(pod: Pod, revision: str | None) -> Pod:
 
 def _old_replica_sets(deployment: Deployment, replica_sets: Sequence[ReplicaSet]) -> set[str]:
     """Name the ReplicaSets that are being scaled down. Among equivalent templates, the newest is current."""
-    owned = [each for each in replica_sets if is_owned_by_deployment(each, deployment)]
-    active_names = {each.name for each in owned if each.spec.replicas != 0}
-    owned.sort(key=lambda each: (each.name in active_names, each.metadata.creation_timestamp or ""), reverse=True)
+    owned = [replica_set for replica_set in replica_sets if is_owned_by_deployment(replica_set, deployment)]
+    active_names = {replica_set.name for replica_set in owned if replica_set.spec.replicas != 0}
+    owned.sort(
+        key=lambda replica_set: (replica_set.name in active_names, replica_set.metadata.creation_timestamp or ""),
+        reverse=True,
+    )
     for replica_set in owned if len(owned) > 1 else ():
         if is_same_template(deployment.spec.template, replica_set.spec.template):
             return active_names - {replica_set.name}

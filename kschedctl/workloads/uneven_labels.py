@@ -32,7 +32,11 @@ def required_labels(spec: PodSpec, node: Node, keys: set[str]) -> set[str]:
         labels = {key: value for key, value in node.metadata.labels.items() if key not in lost_keys}
         return matches_node(spec, replace(node, metadata=replace(node.metadata, labels=labels)))
 
-    spread_keys = {c.topology_key for c in spec.topology_spread_constraints if c.when_unsatisfiable == "DoNotSchedule"}
+    spread_keys = {
+        constraint.topology_key
+        for constraint in spec.topology_spread_constraints
+        if constraint.when_unsatisfiable == "DoNotSchedule"
+    }
     if matches_without(keys) or not matches_without(set()):
         return keys & spread_keys
     return {key for key in keys if not matches_without({key})} or keys.intersection(node.metadata.labels)

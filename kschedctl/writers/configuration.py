@@ -58,7 +58,7 @@ def configuration_table(configuration: SchedulerConfiguration, display: DisplayO
         gate_settings = (f"{name}={str(enabled).lower()}" for name, enabled in configuration.gates.changed.items())
         lines.append(f"feature gates: {', '.join(gate_settings)}")
     profiles = effective_configuration(configuration)["profiles"]
-    plugin_configs = {each["schedulerName"]: each["pluginConfig"] for each in profiles}
+    plugin_configs = {profile["schedulerName"]: profile["pluginConfig"] for profile in profiles}
     for profile in configuration.profiles:
         lines += ["", f"profile {profile.scheduler_name}"]
         lines += _align_rows(list(_extension_point_rows(profile)), display.width)

@@ -174,7 +174,9 @@ def _table(table: Table) -> str:
         cells.append([f"**{escaped_texts[0]}**", *escaped_texts[1:]] if row.is_highlighted else escaped_texts)
     if omitted_count := len(table.rows) - len(rows):
         cells.append([f"+{omitted_count}", *("" for _ in columns[1:])])
-    titles = [(each.name if each.keep_title_case else sentence_case(each.name)) + each.suffix for each in columns]
+    titles = [
+        (column.name if column.keep_title_case else sentence_case(column.name)) + column.suffix for column in columns
+    ]
     return _render_table(titles, cells, [column.kind is CellKind.NUMBER for column in columns])
 
 

@@ -68,10 +68,10 @@ def report_gauges(report: Check) -> list[Gauge]:
         if not risk.expected
     )
     workloads = {(risk.workload, risk.event, risk.effect, _state(risk)) for risk in report.risks}
-    counts = Counter(each[1:] for each in workloads)
+    counts = Counter(workload[1:] for workload in workloads)
     pools = report.pools[:MAX_POOL_SERIES]
     verdicts = {(name,): float(report.verdict == name) for name in ("yes", "no", "unknown")}
-    caveats = Counter((each.code,) for each in report.cluster.caveats if each.blocks or each.is_open)
+    caveats = Counter((caveat.code,) for caveat in report.cluster.caveats if caveat.blocks or caveat.is_open)
     return [
         Gauge("check_verdict", "1 for the verdict of the last check.", verdicts, ("verdict",)),
         Gauge("check_workloads", "The workloads that were checked.", {(): len(report.workloads)}),
@@ -89,11 +89,11 @@ def report_gauges(report: Check) -> list[Gauge]:
             ("workload_namespace", "kind", "workload", "event", "effect", "state"),
         ),
         Gauge("workload_risks_omitted", "The risks without a series.", {(): max(len(series) - MAX_RISK_SERIES, 0)}),
-        Gauge("pool_nodes", "A pool's schedulable nodes.", {(each.pool,): each.nodes for each in pools}, ("pool",)),
+        Gauge("pool_nodes", "A pool's schedulable nodes.", {(pool.pool,): pool.nodes for pool in pools}, ("pool",)),
         Gauge(
             "pool_headroom_ratio",
             "The share of a pool that is free after its worst node loss. Negative if it is short.",
-            {(each.pool, each.resource): each.free_share for each in pools},
+            {(pool.pool, pool.resource): pool.free_share for pool in pools},
             ("pool", "resource"),
         ),
     ]

@@ -76,7 +76,13 @@ def writer_loaders(
                 loader_by_format[output_format] = partial(make_writer, layout, function_path)
         if names:
             loader_by_format[Format.NAME] = partial(_name_writer, f"{module}:names")
-    return MappingProxyType({each: loader_by_format[each] for each in Format if each in loader_by_format})
+    return MappingProxyType(
+        {
+            output_format: loader_by_format[output_format]
+            for output_format in Format
+            if output_format in loader_by_format
+        }
+    )
 
 
 def _document_writer(documents_path: str, function_path: str) -> Writer[Any]:

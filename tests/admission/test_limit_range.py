@@ -47,8 +47,11 @@ def test_limit_range_defaults_container_requests_and_limits(
     context = admission_context(limit_ranges=[limit_range("a", *limits)])
     candidate = pod(containers=[container(resources=written)], initContainers=[container(name="i", resources=written)])
     made = admitted(candidate, context).spec
-    for each in (*made.containers, *made.init_containers):
-        assert (each.resources.requests, each.resources.limits) == (requests, resulting_limits)
+    for admitted_container in (*made.containers, *made.init_containers):
+        assert (admitted_container.resources.requests, admitted_container.resources.limits) == (
+            requests,
+            resulting_limits,
+        )
 
 
 def test_limit_ranges_apply_in_name_order_within_their_namespace() -> None:

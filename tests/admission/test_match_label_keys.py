@@ -79,5 +79,5 @@ def test_mismatch_label_key_is_appended_to_expression_on_same_key() -> None:
 
 def test_pods_differing_in_a_match_label_key_do_not_share_a_spec() -> None:
     fields = with_term(labelSelector={}, matchLabelKeys=["hash"])
-    one, other = (admitted(pod(labels={"hash": value}, **fields)).spec for value in ("h1", "h2"))
-    assert one != other
+    first, other = (admitted(pod(labels={"hash": value}, **fields)).spec for value in ("h1", "h2"))
+    assert first != other

@@ -35,7 +35,7 @@ def not_ready(name, message=NO_NETWORK, pool="general"):
     ],
 )
 def test_nodes_with_a_shared_fault_are_no_node_type(nodes, copied):
-    assert [each.like for each in own_node_types(list(map(made, nodes)), []).shapes] == copied
+    assert [node_type.like for node_type in own_node_types(list(map(made, nodes)), []).shapes] == copied
 
 
 @both_commands
@@ -138,5 +138,5 @@ def test_default_node_selector_is_turned_off_at_the_namespace(command):
     [({"openshift.io/node-selector": "role=app"}, {}), ({}, {"nodeSelector": {"role": "app"}})],
 )
 def test_selector_that_someone_chose_is_not_blamed_on_the_default(annotations, fields):
-    cluster = [each for each in openshift(annotations) if each["metadata"]["name"] != "worker"]
+    cluster = [obj for obj in openshift(annotations) if obj["metadata"]["name"] != "worker"]
     assert result("explain", cluster, m.deployment("web", 1, m.pod_spec(10, **fields)))["cause"]["object"] is None

@@ -124,13 +124,13 @@ def test_replacement_pods_do_not_make_an_empty_node_look_used(ask):
 def test_plan_copies_neither_a_replaced_pool_nor_an_unreachable_zone():
     blue = [in_pool(f"blue-{zone}", zone, "blue", 2024, cordoned=True) for zone in "ab"]
     green = [in_pool(name, name[0], "green", 2025, taints=[UNREACHABLE] * (name != "a")) for name in ("a", "c1", "c2")]
-    catalog = lasting_node_types([msgspec.convert(each, Node) for each in (*blue, *green)], [])
-    assert [(each.name, each.zones) for each in catalog.shapes] == [("green", ("a", "b"))]
+    catalog = lasting_node_types([msgspec.convert(obj, Node) for obj in (*blue, *green)], [])
+    assert [(node_type.name, node_type.zones) for node_type in catalog.shapes] == [("green", ("a", "b"))]
 
 
 def test_a_job_is_not_told_to_stop_its_own_pod(ask):
     _, report = ask("explain pod/x-1 -n " + m.NAMESPACE + " -c c.json", c=partly_started_jobs("NonIndexed", 2))
-    assert {each["owner"]: each["isSibling"] for each in report["holders"]} == {"Job/x": True, "Job/y": False}
+    assert {holder["owner"]: holder["isSibling"] for holder in report["holders"]} == {"Job/x": True, "Job/y": False}
 
 
 @pytest.mark.parametrize(

@@ -41,7 +41,7 @@ def halted_rollout():
 def test_explain_asks_for_the_quota_that_completes_a_rollout():
     cluster = halted_rollout()
     report = run_with_fix("explain -A -o json", cluster).report
-    shortfall = next(each["shortfall"] for each in report.get("items", [report]) if each.get("shortfall"))
+    shortfall = next(item["shortfall"] for item in report.get("items", [report]) if item.get("shortfall"))
     (change,) = shortfall["remedies"][0]["changes"]
     assert '"value": "700m"' in change["commands"][0]
     assert "agent" in shortfall["remark"]

@@ -312,7 +312,7 @@ def _patches_overlap(*pair: ChangeStep) -> bool:
     paths = [
         {str(o["path"]) for e in change.edits if isinstance(e, PodPatch) for o in e.operations} for change in pair
     ]
-    return any(one.startswith(other) or other.startswith(one) for one in paths[0] for other in paths[1])
+    return any(path.startswith(other) or other.startswith(path) for path in paths[0] for other in paths[1])
 
 
 @pytest.mark.slow

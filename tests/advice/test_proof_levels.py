@@ -72,7 +72,7 @@ def test_fix_of_check_passes_only_if_no_order_takes_a_workload_down(cpu, proof):
     """If `old` fails and all three small pods move first, they may leave too little of a1 for the pinned one."""
     nodes = [m.node("a1", "a"), m.node("b1", "b", tainted=True), m.node("old", "c", 8000)]
     tolerant = PREFERS_A | {"tolerations": [m.POOL_TAINT]}
-    small = [each for name in "xyz" for each in app(name, "old", cpu=1000, pod=tolerant)]
+    small = [obj for name in "xyz" for obj in app(name, "old", cpu=1000, pod=tolerant)]
     typo = app("typo", "", cpu=0, pod={"nodeSelector": {"pool": "genral"}})
     report = Case("check --orders 20", [*nodes, *app("pinned", "old", cpu=cpu), *small, *typo]).run().report
     assert report["fixes"][0]["proof"] == proof
@@ -111,7 +111,9 @@ def test_correction_is_the_culprit_only_if_the_pod_then_fits_without_preemption(
         Case(command, cluster, [web(1, cpu, nodeSelector={"pool": "genral"}, priorityClassName="own")]).run().report
     )
     corrections = [fix for fix in report["fixes"] if fix["corrects"]]
-    patches = [[each["path"] for change in fix["changes"] for each in change["patch"]] for fix in corrections]
+    patches = [
+        [operation["path"] for change in fix["changes"] for operation in change["patch"]] for fix in corrections
+    ]
     assert (["/spec/template/spec/nodeSelector/pool"] in patches) == is_culprit
 
 

@@ -266,8 +266,10 @@ def test_pdb_is_loosened_only_with_a_second_replica(fixes, nodes, rule, maximum,
     hpas = [m.manifest("autoscaling/v2", "HorizontalPodAutoscaler", "web", "shop", spec=spec)] if maximum else []
     cluster = [m.node("a"), m.node("b"), *deployed("web", 500, *nodes), m.pdb("web", **rule), *hpas]
     (fix,) = fixes("drain a", cluster)
-    operations = [each for word in shlex.split(fix["commands"][0]) if word[0] == "[" for each in json.loads(word)]
-    assert {each["path"].removeprefix("/spec/"): each.get("value") for each in operations} == expected
+    operations = [
+        operation for word in shlex.split(fix["commands"][0]) if word[0] == "[" for operation in json.loads(word)
+    ]
+    assert {operation["path"].removeprefix("/spec/"): operation.get("value") for operation in operations} == expected
     (remedy, *_) = cli.run("drain", "a", "-c", "cluster.json", "-o", "json").report["remedies"]
     assert remedy["complete"]
 
@@ -308,11 +310,11 @@ def test_second_replica_that_can_never_run_is_not_suggested(fixes):
 @pytest.mark.parametrize(("zone", "is_offered"), [("0", False), ("westeurope-2", True)])
 def test_no_node_is_added_in_an_azure_fault_domain(fixes, zone, is_offered):
     nodes = [m.node("a", "westeurope-1"), m.node("system", zone, tainted=True)]
-    for each in nodes:
-        each["metadata"]["labels"]["kubernetes.azure.com/cluster"] = "c"
+    for aks_node in nodes:
+        aks_node["metadata"]["labels"]["kubernetes.azure.com/cluster"] = "c"
     fixes("simulate", nodes, m.deployment("web", 2, m.pod_spec(100, **m.zone_spread("web"))))
     remedies = cli.run("simulate", "new.json", "-c", "cluster.json", "-o", "json").report["remedies"]
-    assert any(change["kind"] == "new-node" for each in remedies for change in each["changes"]) == is_offered
+    assert any(change["kind"] == "new-node" for remedy in remedies for change in remedy["changes"]) == is_offered
 
 
 def test_simulated_manifest_is_patched_in_its_file(fixes):

@@ -252,7 +252,7 @@ def test_capacity_saves_the_nodes_that_reach_its_target(ask):
 def test_list_has_one_fix_for_all_items(ask):
     other = m.deployment("api", 1, m.pod_spec(100, nodeSelector={"pol": "general"}))
     fix = first_fix(ask, "explain r.json -c c.json", c=NODES, r=[TYPO, other])
-    assert [each["name"] for each in fix["helps"]] == ["api", "web"]
+    assert [workload["name"] for workload in fix["helps"]] == ["api", "web"]
 
 
 @pytest.mark.slow

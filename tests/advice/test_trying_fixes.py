@@ -135,7 +135,9 @@ def running_gateway(port=1883):
 @pytest.mark.parametrize(("port", "risk"), [(1883, "trade-off"), (0, "safe")])
 def test_new_node_is_a_trade_off_if_a_host_port_moves(port, risk):
     remedies = run_with_fix("simulate -o json", running_gateway(port), [gateway(3100, port)]).report["remedies"]
-    assert [each["risk"] for remedy in remedies for each in remedy["changes"] if each["kind"] == "new-node"] == [risk]
+    assert [change["risk"] for remedy in remedies for change in remedy["changes"] if change["kind"] == "new-node"] == [
+        risk
+    ]
 
 
 def test_strategy_that_resumes_a_rollout_is_a_change():

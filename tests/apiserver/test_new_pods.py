@@ -58,7 +58,9 @@ RULES = {
 
 
 def blockers(report):
-    return {found["code"] for found in report["findings"] if found["weight"] == "blocker" and not found["accepted"]}
+    return {
+        finding["code"] for finding in report["findings"] if finding["weight"] == "blocker" and not finding["accepted"]
+    }
 
 
 @pytest.fixture(autouse=True)

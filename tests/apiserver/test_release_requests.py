@@ -24,6 +24,8 @@ def test_policy_sees_the_deletion_of_a_pruned_object(tmp_path, monkeypatch, prun
     release = [web(), obj] if fate == "still applied" else [web()]
     cluster = [m.node("a1"), *app("web", "a1"), obj, *rules]
     report = Case("gate --base base.json", cluster, release, base=[web(), obj]).report()
-    refused = [found["objects"][0]["kind"] for found in report["findings"] if found["code"] == "admission-policy"]
+    refused = [
+        finding["objects"][0]["kind"] for finding in report["findings"] if finding["code"] == "admission-policy"
+    ]
     assert refused == ([pruned["kind"]] if fate == "pruned" else [])
     assert (report["verdict"] == "no") == (fate == "pruned")

@@ -102,7 +102,10 @@ def test_pods_that_were_pending_lose_no_margin(ask):
     ]
     files = {"cluster": objects, "release": fixed, "gate": scenario({"schedulable": "manifests"})}
     code, report = ask("gate gate.json -c cluster.json -f release.json --autoscale", **files)
-    assert (code, "gateway" in str([each["impact"]["lostMargins"] for each in report["scenarios"]])) == (0, False)
+    assert (code, "gateway" in str([scenario["impact"]["lostMargins"] for scenario in report["scenarios"]])) == (
+        0,
+        False,
+    )
 
 
 def cluster_autoscaler(max_size):

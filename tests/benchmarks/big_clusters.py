@@ -56,13 +56,13 @@ class BigCluster:
             yield app.replica_set()
         for app in apps[: self.budgets]:
             yield app.budget(with_status=self.with_status)
-        room = list(free)
+        free_capacity = list(free)
         counts = [0] * self.nodes
         for app in apps:
             met: set[int] = set()
             for replica in range(app.replicas):
-                row = self._row(app, replica, room, counts, met, chance)
-                room[row] -= app.cpu
+                row = self._row(app, replica, free_capacity, counts, met, chance)
+                free_capacity[row] -= app.cpu
                 counts[row] += 1
                 met.add(row)
                 data = app.pod(replica, names[row])
@@ -89,7 +89,7 @@ class BigCluster:
         self,
         app: _App,
         replica: int,
-        room: list[int],
+        free_capacity: list[int],
         counts: list[int],
         met: set[int],
         chance: random.Random,
@@ -99,10 +99,10 @@ class BigCluster:
             row = chance.randrange(self.nodes)
             if app.shape == "spread":
                 row = min(row - row % ZONES + replica % ZONES, self.nodes - 1)
-            if room[row] >= app.cpu and counts[row] < _MOST_PODS and (app.shape != "anti" or row not in met):
+            if free_capacity[row] >= app.cpu and counts[row] < _MOST_PODS and (app.shape != "anti" or row not in met):
                 return row
         allowed = (r for r in range(self.nodes) if app.shape != "anti" or r not in met)
-        return max(allowed, key=lambda r: room[r])
+        return max(allowed, key=lambda r: free_capacity[r])
 
 
 class _App:
@@ -188,7 +188,7 @@ class _App:
 
 
 def _node(name: str, index: int, cpu: int) -> Data:
-    room = {
+    allocatable = {
         "cpu": f"{cpu}m",
         "memory": f"{cpu * _MEMORY_PER_CPU}Mi",
         "pods": str(_MOST_PODS),
@@ -200,5 +200,5 @@ def _node(name: str, index: int, cpu: int) -> Data:
         "kind": "Node",
         "metadata": {"name": name, "labels": labels, "creationTimestamp": CREATED},
         "spec": {},
-        "status": {"capacity": room, "allocatable": room},
+        "status": {"capacity": allocatable, "allocatable": allocatable},
     }

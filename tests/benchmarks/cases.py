@@ -49,10 +49,10 @@ def load(inputs: Inputs, repeat: int) -> Iterator[Figure]:
 
 def explain(inputs: Inputs, repeat: int) -> Iterator[Figure]:
     """Measure one decision on a loaded cluster for each pod shape. 40% of nodes run a pod with anti-affinity."""
-    found = [engine("decide", str(inputs.nodes), str(inputs.per_node)) for _ in range(repeat)]
+    runs = [engine("decide", str(inputs.nodes), str(inputs.per_node)) for _ in range(repeat)]
     for shape in SHAPES:
         for what in ("cold", "warm"):
-            value = median(one[shape][what] for one in found)
+            value = median(run[shape][what] for run in runs)
             yield Figure(f"decide {shape} {what}", inputs.nodes, value, "ms", repeat)
 
 
@@ -61,16 +61,16 @@ def preempt(inputs: Inputs, repeat: int) -> Iterator[Figure]:
     yield from _process(
         "preempt", inputs.nodes, repeat, "preempt", str(inputs.preemptor), "-c", str(inputs.full), "-q"
     )
-    found = [engine("preempt", str(inputs.nodes), "20") for _ in range(repeat)]
-    yield Figure("preempt decision", inputs.nodes, 1000 * median(f["seconds"] for f in found), "ms", repeat)
+    runs = [engine("preempt", str(inputs.nodes), "20") for _ in range(repeat)]
+    yield Figure("preempt decision", inputs.nodes, 1000 * median(f["seconds"] for f in runs), "ms", repeat)
 
 
 def simulate(inputs: Inputs, repeat: int) -> Iterator[Figure]:
     """Measure sequential scheduling with all nodes scored: pods per second in the loop, and the whole process."""
     for shape in ("plain", "spread", "anti", "preferred"):
         count = str(inputs.candidates(shape))
-        found = [engine("simulate", str(inputs.nodes), count, shape) for _ in range(repeat)]
-        yield Figure(f"simulate {shape}", inputs.nodes, median(f["rate"] for f in found), "pods/s", repeat)
+        runs = [engine("simulate", str(inputs.nodes), count, shape) for _ in range(repeat)]
+        yield Figure(f"simulate {shape}", inputs.nodes, median(f["rate"] for f in runs), "pods/s", repeat)
         command = ("simulate", "-c", str(inputs.empty), "-f", str(inputs.pods(shape)), "-q")
         yield from _process(f"simulate {shape}", inputs.nodes, repeat, *command)
 
@@ -78,20 +78,20 @@ def simulate(inputs: Inputs, repeat: int) -> Iterator[Figure]:
 def drains(inputs: Inputs, repeat: int) -> Iterator[Figure]:
     """Measure the cost of a drain and its rollback, over 500 drains of one loaded cluster."""
     count = str(max(int(500 * inputs.share), 5))
-    found = [engine("drains", str(inputs.nodes), "20", count) for _ in range(repeat)]
-    if not all(one["clean"] for one in found):
+    runs = [engine("drains", str(inputs.nodes), "20", count) for _ in range(repeat)]
+    if not all(run["clean"] for run in runs):
         raise RuntimeError("undoing the drains did not restore the cluster")
-    yield Figure("drain and undo", inputs.nodes, median(f["milliseconds"] for f in found), "ms", repeat)
+    yield Figure("drain and undo", inputs.nodes, median(f["milliseconds"] for f in runs), "ms", repeat)
 
 
 def trials(inputs: Inputs, repeat: int) -> Iterator[Figure]:
     """Measure the cost of forking a transaction and rolling it back on a loaded cluster."""
     count = str(max(int(200 * inputs.share), 5))
-    found = [engine("trials", str(inputs.nodes), "20", count) for _ in range(repeat)]
-    if not all(one["clean"] for one in found):
+    runs = [engine("trials", str(inputs.nodes), "20", count) for _ in range(repeat)]
+    if not all(run["clean"] for run in runs):
         raise RuntimeError("undoing the trials did not restore the cluster")
     for name, attempt in (("place", "place_one"), ("cordon", "cordon"), ("label", "label"), ("lose", "lose")):
-        yield Figure(f"trial {name}", inputs.nodes, median(f[attempt] for f in found), "ms", repeat)
+        yield Figure(f"trial {name}", inputs.nodes, median(f[attempt] for f in runs), "ms", repeat)
 
 
 def _process(name: str, nodes: int, repeat: int, *arguments: str) -> Iterator[Figure]:

@@ -24,14 +24,14 @@ def nodes(count: int, *, cpu: int = 32, memory: str = "256Gi") -> Iterator[Data]
     """Yield identical nodes spread across three zones."""
     for i in range(count):
         name = f"node-{i:05d}"
-        room = {"cpu": str(cpu), "memory": memory, "pods": "110", "ephemeral-storage": "200Gi"}
+        allocatable = {"cpu": str(cpu), "memory": memory, "pods": "110", "ephemeral-storage": "200Gi"}
         labels = {HOST: name, ZONE: f"zone-{i % ZONES}", "kubernetes.io/os": "linux"}
         yield {
             "apiVersion": "v1",
             "kind": "Node",
             "metadata": {"name": name, "labels": labels, "creationTimestamp": CREATED},
             "spec": {},
-            "status": {"capacity": room, "allocatable": room},
+            "status": {"capacity": allocatable, "allocatable": allocatable},
         }
 
 
@@ -70,8 +70,8 @@ def pad(data: Data) -> None:
         f"f:field-{i}": {"f:containers": {'k:{"name":"main"}': {"f:image": {}, "f:resources": {}}}} for i in range(6)
     }
     data["metadata"]["managedFields"] = [
-        {"manager": who, "operation": "Update", "apiVersion": "v1", "time": CREATED, "fieldsV1": fields}
-        for who in ("kubelet", "kube-controller-manager")
+        {"manager": manager, "operation": "Update", "apiVersion": "v1", "time": CREATED, "fieldsV1": fields}
+        for manager in ("kubelet", "kube-controller-manager")
     ]
     container = data["spec"]["containers"][0]
     container["env"] = [{"name": f"VARIABLE_{i}", "value": "value " * 7} for i in range(20)]

@@ -113,14 +113,14 @@ def main(arguments: Sequence[str] | None = None) -> None:
     parser.add_argument("--share", type=float, default=1.0, help="scale factor for node and pod counts")
     parser.add_argument("--repeat", type=int, default=3, help="number of runs; the median is reported")
     asked = parser.parse_args(arguments)
-    found = []
+    results = []
     with tempfile.TemporaryDirectory(prefix="kschedctl-loops-") as folder:
         for work in works(asked.share, asked.openb):
             if asked.only and not any(text in work.name for text in asked.only):
                 continue
-            found.append(measured(work, Path(folder), asked.upstream, asked.repeat))
-            print(" ".join(found[-1].row()), file=sys.stderr)
-    print(table(found))
+            results.append(measured(work, Path(folder), asked.upstream, asked.repeat))
+            print(" ".join(results[-1].row()), file=sys.stderr)
+    print(table(results))
 
 
 if __name__ == "__main__":

@@ -71,8 +71,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
             cluster.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
             for profile, more in (("default", []), ("MostAllocated", ["--scheduler-config", str(packed)])):
                 report, seconds = _simulated([str(cluster), *more])
-                found = curve(report, pods, nodes, model)
-                lines.append([f"{model}, {profile}", *found, f"{report['placed']:,}", f"{seconds:.1f}"])
+                allocation_curve = curve(report, pods, nodes, model)
+                lines.append([f"{model}, {profile}", *allocation_curve, f"{report['placed']:,}", f"{seconds:.1f}"])
     titles = ["% allocated at % requested", *map(str, POINTS), "final", "scheduled", "seconds"]
     print(markdown(titles, lines))
     return 0
@@ -98,12 +98,12 @@ def _rows(path: Path) -> list[Row]:
 
 def _node(row: Row) -> dict[str, Any]:
     gpus = int(row["gpu"] or 0)
-    room = {"cpu": f"{row['cpu_milli']}m", "memory": f"{row['memory_mib']}Mi", "pods": "1001"}
+    allocatable = {"cpu": f"{row['cpu_milli']}m", "memory": f"{row['memory_mib']}Mi", "pods": "1001"}
     labels = {"kubernetes.io/hostname": row["sn"]}
     if gpus:
-        room |= {GPU: str(gpus), MILLI: str(1000 * gpus)}
+        allocatable |= {GPU: str(gpus), MILLI: str(1000 * gpus)}
         labels["gpu-model"] = row["model"]
-    status = {"allocatable": room, "conditions": [{"type": "Ready", "status": "True"}]}
+    status = {"allocatable": allocatable, "conditions": [{"type": "Ready", "status": "True"}]}
     return {
         "apiVersion": "v1",
         "kind": "Node",

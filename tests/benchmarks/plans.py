@@ -124,18 +124,18 @@ def _is_proved(asked: Problem, fleet: NodePlanResult, session: Session) -> bool:
         for column, count in zip(fleet.columns, fleet.mix, strict=True)
         if count
     ]
-    found = simulate(session, SchedulingOptions(), SimulationSpec(asked.release, changes=added))
-    return all(task.placed for task in found.tasks)
+    result = simulate(session, SchedulingOptions(), SimulationSpec(asked.release, changes=added))
+    return all(task.placed for task in result.tasks)
 
 
 def _node(name: str, cores: int, memory: int, zone: str = "") -> dict[str, Any]:
     labels = {_HOST: name} | ({_ZONE: zone} if zone else {})
-    room = {"cpu": str(cores), "memory": f"{cores * memory}Gi", "pods": "110"}
+    allocatable = {"cpu": str(cores), "memory": f"{cores * memory}Gi", "pods": "110"}
     return {
         "apiVersion": "v1",
         "kind": "Node",
         "metadata": {"name": name, "labels": labels},
-        "status": {"allocatable": room},
+        "status": {"allocatable": allocatable},
     }
 
 
@@ -180,11 +180,12 @@ def _objects(data: list[dict[str, Any]]) -> list[TopLevel]:
     return load(["-"], stdin=io.BytesIO(text.encode())).objects
 
 
-def _lines(found: list[Solved]) -> Iterator[str]:
-    above = sorted(one.above for one in found)
-    yield f"{len(found)} problems, {sum(one.proved for one in found)} plans verified by a fresh simulation"
+def _lines(solutions: list[Solved]) -> Iterator[str]:
+    above = sorted(solution.above for solution in solutions)
+    verified = sum(solution.proved for solution in solutions)
+    yield f"{len(solutions)} problems, {verified} plans verified by a fresh simulation"
     yield f"above the lower bound: median {median(above):.1%}, 90th percentile {above[len(above) * 9 // 10]:.1%}, "
-    yield f"  worst {above[-1]:.1%}; {sum(one.seconds for one in found):.0f} CPU seconds"
+    yield f"  worst {above[-1]:.1%}; {sum(solution.seconds for solution in solutions):.0f} CPU seconds"
 
 
 def main() -> None:
@@ -197,17 +198,18 @@ def main() -> None:
         "--large-pods", action="store_true", help="include pods that nearly fill the smaller node types"
     )
     chosen = parser.parse_args()
-    found = []
+    solutions = []
     print("seed   types  pods     cost    bound  above  mixes  seconds")
     for seed in range(chosen.first, chosen.first + chosen.count):
-        one = solved(seed, chosen.trials, large_pods=chosen.large_pods)
-        found.append(one)
+        solution = solved(seed, chosen.trials, large_pods=chosen.large_pods)
+        solutions.append(solution)
         print(
-            f"{seed:4}  {one.shapes:6}  {one.pods:4}  {one.cost:7.3f}  {one.bound:7.3f}  {one.above:5.1%}  "
-            f"{one.trials:5}  {one.seconds:7.1f}{'' if one.proved else '  NOT VERIFIED'}",
+            f"{seed:4}  {solution.shapes:6}  {solution.pods:4}  {solution.cost:7.3f}  "
+            f"{solution.bound:7.3f}  {solution.above:5.1%}  "
+            f"{solution.trials:5}  {solution.seconds:7.1f}{'' if solution.proved else '  NOT VERIFIED'}",
             flush=True,
         )
-    print("\n".join(_lines(found)))
+    print("\n".join(_lines(solutions)))
 
 
 if __name__ == "__main__":

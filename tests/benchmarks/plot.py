@@ -70,8 +70,8 @@ class _Scale:
 
     def powers(self) -> list[float]:
         """Return the powers of ten in range, or the endpoints if there are none."""
-        found = [10.0**p for p in range(math.ceil(self._low), math.floor(self._high) + 1)]
-        return found or [10**self._low, 10**self._high]
+        ticks = [10.0**p for p in range(math.ceil(self._low), math.floor(self._high) + 1)]
+        return ticks or [10**self._low, 10**self._high]
 
     def steps(self) -> list[float]:
         """Return tick values: the powers of ten in range or, if there are few, 1, 2 and 5 times each power."""

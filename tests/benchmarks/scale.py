@@ -170,14 +170,14 @@ def main(arguments: Sequence[str] | None = None) -> None:
     parser.add_argument("--baseline", type=Path, help="another kschedctl to compare CPU time with")
     asked = parser.parse_args(arguments)
     chosen = [case for case in CASES if not asked.only or any(text in case.name for text in asked.only)]
-    found = []
+    results = []
     with tempfile.TemporaryDirectory(prefix="kschedctl-scale-") as folder:
         for case, run, baseline in measured(
             ScaleInputs(Path(folder), asked.share), chosen, asked.repeat, asked.baseline
         ):
-            found.append((case, run, baseline))
+            results.append((case, run, baseline))
             print(f"{case.name}: {number(run.processor)} s, {number(run.megabytes)} MB", file=sys.stderr)
-    print(table(found))
+    print(table(results))
 
 
 if __name__ == "__main__":

@@ -33,7 +33,7 @@ def with_container(**fields):
 
 
 def settings(report):
-    return {(each["object"]["kind"], each["path"]) for each in report["blocked"][0]["cause"]["settings"][:2]}
+    return {(setting["object"]["kind"], setting["path"]) for setting in report["blocked"][0]["cause"]["settings"][:2]}
 
 
 @pytest.mark.parametrize("command", ["gate -f r.json", "simulate -f r.json", "explain -f r.json"])
@@ -69,7 +69,7 @@ def test_minimum_changes_a_new_workload_but_not_one_that_ran_before(report_for, 
 def test_pod_security_names_the_field_and_removes_no_host_access_of_a_new_workload(report_for, fields, path, has_fix):
     report = report_for("gate -f r.json", [baseline_namespace()], [m.deployment("web", 1, with_container(**fields))])
     assert ("Deployment", f"{SPEC}/containers/0/{path}") in settings(report)
-    assert [each["proof"] for each in report["fixes"]] == ["passes"] * has_fix
+    assert [fix["proof"] for fix in report["fixes"]] == ["passes"] * has_fix
 
 
 def test_immutable_field_is_set_back(report_for):

@@ -11,7 +11,7 @@ DRA = "resource.k8s.io/v1"
 
 def settings(report_for, cluster, release):
     (blocked,) = report_for("gate -f r.json --no-fixes", cluster, release)["blocked"]
-    return [(each["object"]["kind"], each["path"]) for each in blocked["cause"]["settings"]]
+    return [(setting["object"]["kind"], setting["path"]) for setting in blocked["cause"]["settings"]]
 
 
 def test_node_affinity_names_the_expression_that_fails(report_for):
@@ -33,8 +33,8 @@ def test_volume_in_use_names_the_access_mode(report_for):
     fields["storageClassName"] = m.storage_class()["metadata"]["name"]
     claim = m.manifest("v1", "PersistentVolumeClaim", "files", m.NAMESPACE, spec=fields)
     spec = m.pod_spec(100, volumes=[{"name": "files", "persistentVolumeClaim": {"claimName": "files"}}])
-    found = settings(report_for, [m.storage_class(), claim], [m.deployment("web", 2, spec)])
-    assert ("PersistentVolumeClaim", "/spec/accessModes") in found
+    reported = settings(report_for, [m.storage_class(), claim], [m.deployment("web", 2, spec)])
+    assert ("PersistentVolumeClaim", "/spec/accessModes") in reported
 
 
 def test_devices_name_the_selectors_of_their_class(report_for):
@@ -69,5 +69,5 @@ def test_number_of_pods_is_the_field_that_the_kind_has(report_for, kind, fields,
     spec["containers"][0]["ports"] = [{"containerPort": 80, "hostPort": 80}]
     holder = m.pod("holder", spec | {"nodeName": "a1"}) | {"status": {"phase": "Running"}}
     workload = m.workload(kind, "web", spec, **fields) | ({"apiVersion": "batch/v1"} if kind == "Job" else {})
-    found = settings(report_for, [holder], [workload])
-    assert {path for owner, path in found if owner == kind and not path.startswith(SPEC)} == expected
+    reported = settings(report_for, [holder], [workload])
+    assert {path for owner, path in reported if owner == kind and not path.startswith(SPEC)} == expected

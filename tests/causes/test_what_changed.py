@@ -211,7 +211,7 @@ def test_memory_is_a_slip_only_far_beyond_every_node(report_for, memory, is_slip
     spec = m.pod_spec(1)
     spec["containers"][0]["resources"]["requests"]["memory"] = memory
     fixes = report_for("gate -f r.json", [], [m.deployment("web", 1, spec)])["fixes"]
-    values = [operation.get("value") for fix in fixes for each in fix["changes"] for operation in each["patch"]]
+    values = [operation.get("value") for fix in fixes for change in fix["changes"] for operation in change["patch"]]
     assert (memory.replace("Gi", "Mi") in values) is is_slip
 
 

@@ -31,7 +31,7 @@ needs_prometheus = pytest.mark.skipif(not shutil.which("promtool"), reason="need
 
 def samples(text):
     families = text_string_to_metric_families(text)
-    return {(each.name, *each.labels.values()): each.value for family in families for each in family.samples}
+    return {(sample.name, *sample.labels.values()): sample.value for family in families for sample in family.samples}
 
 
 def test_saved_fix_and_baseline_make_the_check_pass(run, tmp_path):
@@ -49,7 +49,7 @@ def test_saved_fix_and_baseline_make_the_check_pass(run, tmp_path):
 @pytest.mark.slow
 def test_many_causes_fit_one_screen(run, tmp_path):
     apps = [app(f"long-name-of-app-{i}", "a1", "b1", cpu=50, pod={"nodeSelector": {f"k{i}": "v"}}) for i in range(12)]
-    done = run("check", "-c", write(tmp_path / "c.json", *nodes(), *(obj for each in apps for obj in each)))
+    done = run("check", "-c", write(tmp_path / "c.json", *nodes(), *(obj for app in apps for obj in app)))
     lines = done.out.splitlines()
     assert (done.code, len(lines) <= 40, max(map(len, lines)) <= 80) == (1, True, True)
     assert any("Next step:" in line for line in lines[:24])
@@ -124,7 +124,7 @@ def test_memory_stays_flat_over_100_runs(tmp_path):
 
 
 def test_exporter_runs_with_read_only_rights_and_valid_flags(run):
-    objects = {each["kind"]: each for each in yaml.safe_load_all((FIXTURES / "exporter.yaml").read_text())}
+    objects = {obj["kind"]: obj for obj in yaml.safe_load_all((FIXTURES / "exporter.yaml").read_text())}
     role = yaml.safe_load(run("snapshot", "rbac").out)
     assert objects["ClusterRoleBinding"]["roleRef"]["name"] == role["metadata"]["name"]
     assert {verb for rule in role["rules"] for verb in rule["verbs"]} <= {"get", "list"}

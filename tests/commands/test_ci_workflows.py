@@ -188,11 +188,11 @@ def test_lock_file_pins_what_pyproject_requires():
     assert "://" not in text
     assert all("--hash=sha256:" in details for _, details in entries)
     direct = {pin.name for pin, (_, details) in zip(pins, entries, strict=True) if "pyproject.toml" in details}
-    assert direct == {each.name for each in required}, "run .ci/lock"
-    for each in (*required, *map(Requirement, project["build-system"]["requires"])):
-        versions = [next(iter(pin.specifier)).version for pin in pins if pin.name == each.name]
+    assert direct == {requirement.name for requirement in required}, "run .ci/lock"
+    for dependency in (*required, *map(Requirement, project["build-system"]["requires"])):
+        versions = [next(iter(pin.specifier)).version for pin in pins if pin.name == dependency.name]
         assert versions, "run .ci/lock"
-        assert all(map(each.specifier.contains, versions)), "run .ci/lock"
+        assert all(map(dependency.specifier.contains, versions)), "run .ci/lock"
 
 
 def test_no_request_is_sent_without_an_api_address_or_a_pull_request(api, publish, monkeypatch):

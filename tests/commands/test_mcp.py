@@ -52,7 +52,7 @@ def test_tools_are_read_only_and_have_plain_argument_types(assistant):
     assert assistant.client.instructions
     for tool in tools:
         assert tool.annotations.read_only_hint
-        assert all(isinstance(each["type"], str) for each in tool.input_schema["properties"].values())
+        assert all(isinstance(schema["type"], str) for schema in tool.input_schema["properties"].values())
 
 
 @pytest.mark.all_orders
@@ -95,12 +95,16 @@ def test_result_equals_the_command_and_its_fixes_pass(assistant, run, cluster, m
     result = assistant.call(tool, **arguments)
 
     assert (result["verdict"], result["omitted"]) == (report["verdict"], {})
-    findings = [finding for each in (report, *report.get("items", ())) for finding in each["findings"]]
+    findings = [finding for item in (report, *report.get("items", ())) for finding in item["findings"]]
     for weight in ("blocker", "unknown"):
-        assert set(result[f"{weight}s"]) == {each["code"] for each in findings if each["weight"] == weight}
-    assert [each["workload"] for each in result.get("blocked", ())] == [each["workload"] for each in report["blocked"]]
+        assert set(result[f"{weight}s"]) == {finding["code"] for finding in findings if finding["weight"] == weight}
+    assert [blocked["workload"] for blocked in result.get("blocked", ())] == [
+        blocked["workload"] for blocked in report["blocked"]
+    ]
     fixes = result.get("fixes", ())
-    assert [fix["changes"] for fix in fixes] == [[each["entry"] for each in fix["changes"]] for fix in report["fixes"]]
+    assert [fix["changes"] for fix in fixes] == [
+        [change["entry"] for change in fix["changes"]] for fix in report["fixes"]
+    ]
     for fix in fixes:
         key = "laterChanges" if "changes" in arguments else "changes"
         assert (
@@ -161,8 +165,8 @@ def test_whole_number_may_have_a_decimal_point(assistant):
 @pytest.mark.slow
 def test_concurrent_calls_do_not_affect_each_other(assistant):
     changes = [[], [{"add-node": "like=a"}], [{"remove-node": "b"}], [{"cordon": "nope"}]]
-    alone = [assistant.call("drain", nodes=["a"], changes=each) for each in changes]
-    calls = [assistant.start("drain", nodes=["a"], changes=each) for each in changes * 3]
+    alone = [assistant.call("drain", nodes=["a"], changes=change) for change in changes]
+    calls = [assistant.start("drain", nodes=["a"], changes=change) for change in changes * 3]
     assert [call.result().structured_content for call in calls] == alone * 3
 
 
@@ -183,7 +187,7 @@ def test_large_result_counts_what_it_omits_and_keeps_fixes_whole(assistant, run,
     assert len(msgspec.json.encode(result)) <= MAX_RESULT_BYTES
     assert result["verdict"] == "no"
     assert len(result["blocked"]) + result["omitted"]["blocked"] == 80
-    whole = [[each["entry"] for each in fix["changes"]] for fix in report["fixes"]]
+    whole = [[change["entry"] for change in fix["changes"]] for fix in report["fixes"]]
     assert len(result["fixes"]) + result["omitted"].get("fixes", 0) == len(whole)
     assert all(fix["changes"] in whole for fix in result["fixes"])
 

@@ -110,7 +110,7 @@ def test_only_reports_on_one_pod_run_every_filter(run, monkeypatch, line, every_
     build = inputs.scheduling_options
     monkeypatch.setattr(inputs, "scheduling_options", lambda *a, **k: used.append(build(*a, **k)) or used[-1])
     run(*line.split(), "-f", "web.json", "-c", "c.json", "-q")
-    assert {(each.every_failure, each.jobs) for each in used} == {(every_failure, jobs)}
+    assert {(options.every_failure, options.jobs) for options in used} == {(every_failure, jobs)}
 
 
 @pytest.mark.parametrize(

@@ -30,8 +30,8 @@ def kubeconfig(server, tmp_path, monkeypatch):
         "apiVersion": "v1",
         "kind": "Config",
         "clusters": [{"name": "c", "cluster": {"server": server.url, "certificate-authority": str(CERTIFICATE)}}],
-        "users": [{"name": who, "user": {"token": token}} for who, token in TOKENS.items()],
-        "contexts": [{"name": who, "context": {"cluster": "c", "user": who}} for who in TOKENS],
+        "users": [{"name": user, "user": {"token": token}} for user, token in TOKENS.items()],
+        "contexts": [{"name": user, "context": {"cluster": "c", "user": user}} for user in TOKENS],
         "current-context": "admin",
     }
     Path("config").write_text(json.dumps(content))

@@ -24,9 +24,9 @@ def test_refused_pods_are_listed_until_the_cause_is_gone(cluster):
         return cli.run(*arguments, "-n", cluster.namespace, "-o", "json").report
 
     shortfalls = [report["shortfall"] for report in run("explain")["items"]]
-    counts = {each["workload"]["name"]: each["count"] for each in shortfalls}
+    counts = {shortfall["workload"]["name"]: shortfall["count"] for shortfall in shortfalls}
     assert counts == {"web": 2, "db": 1, "agent": 1, "once": 1}
-    assert len({each["blockedBy"]["message"] for each in shortfalls}) == 1
+    assert len({shortfall["blockedBy"]["message"] for shortfall in shortfalls}) == 1
     simulation = run("simulate", "--scale", "deployment/web=3")
     assert "recorded-create-failure" in [finding["code"] for finding in simulation["findings"]]
 

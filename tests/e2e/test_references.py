@@ -41,5 +41,5 @@ def test_snapshot_shows_which_config_maps_helm_manages(cluster):
 
     records = (obj for obj in Cluster.load(str(cluster.snapshot().path)).objects if isinstance(obj, ObjectNames))
 
-    (managed,) = (each.managed_by_helm for each in records if each.namespace == cluster.namespace)
+    (managed,) = (record.managed_by_helm for record in records if record.namespace == cluster.namespace)
     assert (managed["ConfigMap/own"], managed["ConfigMap/foreign"]) == (True, False)

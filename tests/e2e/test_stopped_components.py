@@ -20,7 +20,7 @@ def test_stopped_component_blocks_a_release(cluster, tmp_path, monkeypatch, comp
     with ControlPlane(cluster.plane.binaries, directory, flags) as plane:
         monkeypatch.setenv("KUBECONFIG", str(plane.kubeconfig))
         plane.wait("the ServiceAccount", lambda: plane.items("/api/v1/namespaces/default/serviceaccounts"))
-        plane.wait("the Leases", lambda: {each["metadata"]["name"] for each in plane.items(LEASES)} >= {*COMPONENTS})
+        plane.wait("the Leases", lambda: {lease["metadata"]["name"] for lease in plane.items(LEASES)} >= {*COMPONENTS})
         plane.request("POST", "/api/v1/nodes", m.node("a1"))
         plane.wait("a ready node", lambda: not plane.items("/api/v1/nodes")[0]["spec"].get("taints"))
         web = m.deployment("web", 1, m.pod_spec(100), namespace="default")
@@ -28,7 +28,7 @@ def test_stopped_component_blocks_a_release(cluster, tmp_path, monkeypatch, comp
 
         def findings():
             report = cli.run("simulate", "-f", str(release), "-o", "json").report
-            return [each for each in report["findings"] if each["code"] == "control-plane-stalled"]
+            return [finding for finding in report["findings"] if finding["code"] == "control-plane-stalled"]
 
         assert findings() == []
         plane.stop(component)
@@ -37,9 +37,9 @@ def test_stopped_component_blocks_a_release(cluster, tmp_path, monkeypatch, comp
         last = datetime.fromisoformat(plane.request("GET", f"{LEASES}/{component}").json()["spec"]["renewTime"])
         renewed = (last - timedelta(minutes=3)).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
         plane.request("PATCH", f"{LEASES}/{component}", {"spec": {"renewTime": renewed}})
-        assert [(each["weight"], component in each["message"]) for each in findings()] == [("unknown", True)]
+        assert [(finding["weight"], component in finding["message"]) for finding in findings()] == [("unknown", True)]
         early = m.deployment("early", 1, m.pod_spec(100), namespace="default")
         plane.request("POST", "/apis/apps/v1/namespaces/default/deployments", early)
         plane.wait("a pod", lambda: component != "kube-scheduler" or plane.items("/api/v1/pods"))
-        assert [each["weight"] for each in findings()] == ["blocker"]
+        assert [finding["weight"] for finding in findings()] == ["blocker"]
         assert not cli.run("explain", "-o", "json").passed

@@ -295,8 +295,8 @@ def test_cordon_fix_steers_pod_to_requested_node(cluster):
     cluster.add_nodes("a1", cpu=16000)
     cluster.add_nodes("b1")
     pod = web("Pod", m.pod_spec(2000))
-    (story,) = cluster.snapshot().predict("explain", cluster.write(pod), "--node", "b1").report["stories"]
-    (fix,) = [fix for fix in story["helps"] if fix["changes"][0]["kind"] == "cordon"]
+    (details,) = cluster.snapshot().predict("explain", cluster.write(pod), "--node", "b1").report["stories"]
+    (fix,) = [fix for fix in details["helps"] if fix["changes"][0]["kind"] == "cordon"]
     cluster.shell("\n".join(fix["commands"]))
     cluster.settle()
     cluster.apply(pod)

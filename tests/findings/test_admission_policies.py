@@ -66,8 +66,8 @@ def test_denial_names_its_stage_and_validation(run_on, question, resource, stage
     code, report = report_of(run_on, question, [*BASE, *policy("p", [resource], "true", "false")], [WEB])
     denials = [finding for finding in report["findings"] if finding["code"] == "admission-policy"]
     assert (code, [(finding["stage"], finding["weight"]) for finding in denials]) == (1, [(stage, "blocker")])
-    settings = [each for entry in report["blocked"] for each in entry["cause"]["settings"]]
-    assert ("p", "/spec/validations/1") in [(each["object"]["name"], each["path"]) for each in settings]
+    settings = [setting for entry in report["blocked"] for setting in entry["cause"]["settings"]]
+    assert ("p", "/spec/validations/1") in [(setting["object"]["name"], setting["path"]) for setting in settings]
 
 
 @pytest.mark.parametrize(("expression", "expected"), [("true", YES), ("false", UNKNOWN)])
@@ -200,6 +200,7 @@ def test_parameter_that_the_cluster_lacks(run_on, name, action, expected):
     policies = policy("p", ["deployments"], "params.data.allow == 'yes'", **PARAMETERS)
     policies[1]["spec"]["paramRef"] = {"name": "limits", "parameterNotFoundAction": action}
     config_maps = [
-        m.manifest("v1", "ConfigMap", each, m.NAMESPACE, data={"allow": "yes"}) for each in ("kube-root-ca.crt", name)
+        m.manifest("v1", "ConfigMap", config_map_name, m.NAMESPACE, data={"allow": "yes"})
+        for config_map_name in ("kube-root-ca.crt", name)
     ]
     assert gate(run_on, [*policies, *config_maps]) == expected

@@ -91,8 +91,8 @@ CASES = {
 
 def outcome(case):
     result = case.run("--no-fixes")
-    findings = [each for report in result.report.get("items", [result.report]) for each in report["findings"]]
-    return result.exit_code, {each["code"]: each["weight"] for each in findings if each["code"] in CASES}
+    findings = [finding for report in result.report.get("items", [result.report]) for finding in report["findings"]]
+    return result.exit_code, {finding["code"]: finding["weight"] for finding in findings if finding["code"] in CASES}
 
 
 @pytest.mark.parametrize("code", CASES)

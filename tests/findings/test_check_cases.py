@@ -19,10 +19,10 @@ pytestmark = pytest.mark.usefixtures("in_tmp_path")
 def facts(finding):
     step = finding["nextStep"]
     values = {
-        "objects": [object_name(each) for each in finding["objects"]],
+        "objects": [object_name(obj) for obj in finding["objects"]],
         "blocks": finding["workloads"],
         "file": [finding["source"]["file"]] if finding["source"] else [],
-        "settings": [object_name(each["object"] or {}) + each["path"] for each in finding["settings"]],
+        "settings": [object_name(setting["object"] or {}) + setting["path"] for setting in finding["settings"]],
         "numbers": re.findall(r"(?<![\w.:-])\d+(?:\.\d+)?\w*(?![\w.]*\d)", f"{finding['message']} {step}"),
         "step": ["specific"] if step and step != all_checks()[finding["code"]].next_step else [],
     }
@@ -50,5 +50,7 @@ def test_check_reports_exactly_its_cases(check_id, golden):
 
 def test_every_blocker_has_a_failing_and_a_passing_case():
     blockers = [check.id for check in all_checks().values() if check.weight is Weight.BLOCKER]
-    outcomes = {each: [weights for weights, _ in CASES.get(each, {}).values()] for each in blockers}
-    assert [each for each in blockers if BLOCKER not in outcomes[each] or NOTHING not in outcomes[each]] == []
+    outcomes = {blocker: [weights for weights, _ in CASES.get(blocker, {}).values()] for blocker in blockers}
+    assert [
+        blocker for blocker in blockers if BLOCKER not in outcomes[blocker] or NOTHING not in outcomes[blocker]
+    ] == []

@@ -103,4 +103,4 @@ def test_explain_lists_the_workloads_that_wait_for_the_controller_manager(age, c
     save_snapshot(to_snapshot(load(["c.json"]), []), "snapshot.json")
     for path in ("c.json", "snapshot.json"):
         reports = cli.run("explain", "-c", path, "-o", "json").report
-        assert [each["shortfall"]["blockedBy"]["code"] for each in reports.get("items", [reports])] == codes
+        assert [report["shortfall"]["blockedBy"]["code"] for report in reports.get("items", [reports])] == codes

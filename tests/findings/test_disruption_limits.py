@@ -96,7 +96,7 @@ def test_failure_stops_all_replicas(run_on, survives, workload, is_lost):
     flags = ("--strict-caveats", "--fail-mode", "gone")
     code, out = run_on("gate", cluster, manifests, *flags, "-o", "json", expectations={"survives": survives})
     notes = [finding for finding in json.loads(out)["findings"] if finding["code"] == "all-replicas-lost"]
-    assert (code, [[each["name"] for each in note["objects"]] for note in notes]) == (0, [["web"]] * is_lost)
+    assert (code, [[obj["name"] for obj in note["objects"]] for note in notes]) == (0, [["web"]] * is_lost)
     text = run_on("gate", cluster, manifests, *flags, expectations={"survives": survives})[1]
     assert ("ReplicaSet/web" in text.splitlines()[0]) == is_lost
     assert all(note["nextStep"] and note["nextStep"] in text for note in notes)

@@ -12,8 +12,8 @@ from tests.support.builders import node, pod
 )
 def test_caveat_if_old_and_new_pods_together_exceed_a_quota(ask, command, effects, limit, expected):
     pods = [pod(name, "a") for name in ("web-x", "web-y")]
-    for each in pods:
-        each["metadata"]["ownerReferences"] = [
+    for listed_pod in pods:
+        listed_pod["metadata"]["ownerReferences"] = [
             {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "controller": True}
         ]
     spec = {"hard": {"pods": str(limit)}}

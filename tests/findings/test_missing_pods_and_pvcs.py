@@ -28,7 +28,7 @@ def workload(**fields):
 
 
 def export(items):
-    items = [each | {"metadata": each["metadata"] | {"resourceVersion": "1"}} for each in items]
+    items = [item | {"metadata": item["metadata"] | {"resourceVersion": "1"}} for item in items]
     Path("c.json").write_text(json.dumps(m.as_list(items)))
     return ["-c", "c.json", "--kubernetes-version", "1.34", "-o", "json"]
 
@@ -45,7 +45,7 @@ PARTIAL = {
 @pytest.mark.parametrize(("items", "code"), PARTIAL.values(), ids=PARTIAL)
 def test_no_pending_pods_is_unknown(in_tmp_path, command, items, code):
     report = cli.run(command, *export(items)).report
-    assert (report["verdict"], [each["code"] for each in report["findings"]]) == ("unknown", [code])
+    assert (report["verdict"], [finding["code"] for finding in report["findings"]]) == ("unknown", [code])
     with pytest.raises(cli.NoAnswerError):
         cli.run(command, *export(items), "--strict-caveats")
     assert cli.run(command, *export(items), "--strict-caveats", "--allow-caveat", code).report["verdict"] == "yes"
@@ -160,7 +160,10 @@ def test_export_without_pvcs_fails_nothing_that_needs_them(in_tmp_path, text):
 
 @pytest.mark.parametrize(
     "text",
-    [*(f"{each} -f new.json" for each in ("simulate", "gate", "capacity", "explain", "preempt")), "gate survives"],
+    [
+        *(f"{command} -f new.json" for command in ("simulate", "gate", "capacity", "explain", "preempt")),
+        "gate survives",
+    ],
 )
 def test_input_without_nodes_has_no_answer(in_tmp_path, text):
     assert answer(*question(text), *export([SYSTEM_POD]))[:3] == (2, "unknown", "!")
@@ -186,7 +189,7 @@ def test_proven_priority_class_survives_a_conversion_and_completes_no_list(in_tm
     export([*NODES, SYSTEM_POD, *workload(priorityClassName="high", priority=700)])
     cli.run("snapshot", "convert", "c.json", *options.split(), "-o", "copy.json")
     cluster = Cluster.load("copy.json")
-    assert [each.value for each in cluster.objects if type(each) is PriorityClass] == [700]
+    assert [obj.value for obj in cluster.objects if type(obj) is PriorityClass] == [700]
     assert PriorityClass in cluster.gaps
 
 
@@ -213,7 +216,7 @@ def test_node_that_is_not_ready_counts_without_its_taint(in_tmp_path, text, stat
     arguments = export([node, full, SYSTEM_POD, *workload()])[2:]
     cli.run("snapshot", "convert", "c.json", "-o", "snapshot.json")
     for path in ("c.json", "snapshot.json"):
-        codes = {each["code"] for each in cli.run(*question(text), "-c", path, *arguments).report["findings"]}
+        codes = {finding["code"] for finding in cli.run(*question(text), "-c", path, *arguments).report["findings"]}
         assert ("recorded-start-failure" in codes) == (status != "True")
 
 
@@ -226,7 +229,7 @@ def test_replicas_prove_their_service_account(in_tmp_path, replicas):
     Path("new.json").write_text(json.dumps(m.deployment("new", 1, spec)))
     for live in ([deployment], [deployment, replica_set]):
         findings = cli.run("gate", "-f", "new.json", *export([*NODES, *live])).report["findings"]
-        assert any(each["code"] == "service-account-missing" for each in findings) == (not replicas)
+        assert any(finding["code"] == "service-account-missing" for finding in findings) == (not replicas)
 
 
 @pytest.mark.parametrize(
@@ -253,7 +256,9 @@ def test_cluster_info_dump_cannot_show_that_new_pods_are_admitted(in_tmp_path):
     def page(kind, items=()):
         return json.dumps({"apiVersion": "v1", "kind": f"{kind}List", "items": list(items)}, indent=1)
 
-    pages = [page(kind, pods) for each in ([SYSTEM_POD], [], [], []) for kind, pods in (("Event", ()), ("Pod", each))]
+    pages = [
+        page(kind, pods) for items in ([SYSTEM_POD], [], [], []) for kind, pods in (("Event", ()), ("Pod", items))
+    ]
     Path("dump.txt").write_text("\n".join([page("Node", NODES), *pages]))
     arguments = ["-c", "dump.txt", "--kubernetes-version", "1.34"]
     assert answer(*question("gate -f new.json"), *arguments)[:2] == (0, "unknown")

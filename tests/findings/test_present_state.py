@@ -29,7 +29,7 @@ def ask(in_tmp_path, capsys):
 
 
 def objects_of(report, code):
-    return [[each["name"] for each in finding["objects"]] for finding in report["findings"] if finding["code"] == code]
+    return [[obj["name"] for obj in finding["objects"]] for finding in report["findings"] if finding["code"] == code]
 
 
 def tainted(name, taint):
@@ -67,7 +67,7 @@ def test_explain_reports_every_node_that_a_daemon_set_skips(ask, fields, nodes, 
     pods = [running(agent, f"agent-{node}", SPEC | fields, node) for node in nodes]
     code, (report,) = ask([*BASE, m.node("b1", tainted=True), agent, *pods], "explain", "ds/agent", "--node", "b1")
     assert (code, objects_of(report, "daemonset-skips-nodes")) == (0, [["agent"]] * is_reported)
-    assert "affinity" not in str([[each["text"] for each in report["reasons"]], report["stories"]]).lower()
+    assert "affinity" not in str([[reason["text"] for reason in report["reasons"]], report["stories"]]).lower()
 
 
 def preemption(victim="web-1-x7k2p", **fields):
@@ -123,7 +123,7 @@ def test_redacted_snapshot_keeps_the_preemption(ask, capsys, fields):
     text = Path("c.json").read_text()
     assert "crunch" not in text
     assert "web" not in text.replace("webhook", "")
-    (name,) = (each["metadata"] for each in json.loads(text)["items"] if each["kind"] == "Deployment")
+    (name,) = (item["metadata"] for item in json.loads(text)["items"] if item["kind"] == "Deployment")
     _, (report,) = ask(None, "explain", f"{name['namespace']}/deploy/{name['name']}")
     assert list(map(len, objects_of(report, "recently-preempted"))) == [2]
 

@@ -29,7 +29,7 @@ def gate(run_on):
         flags = ("--strict-caveats", "--no-fixes", "-o", "json")
         scenario = {"base": ["base.json"]}
         code, out = run_on("gate", [*BASE, *STORAGE, *cluster], [other, *head], *flags, scenario_fields=scenario)
-        return code, {each["code"] for each in json.loads(out)["findings"] if each["weight"] != "note"}
+        return code, {finding["code"] for finding in json.loads(out)["findings"] if finding["weight"] != "note"}
 
     return run
 

@@ -39,7 +39,7 @@ def api(kind):
 
 
 def outcome(code, out):
-    return code, {each["weight"] for each in json.loads(out)["findings"] if each["code"] in CODES}
+    return code, {finding["weight"] for finding in json.loads(out)["findings"] if finding["code"] in CODES}
 
 
 @pytest.fixture
@@ -133,9 +133,13 @@ def test_new_namespace_gets_what_all_others_have(ask, name, expected):
     system = m.manifest("v1", "Namespace", "kube-system")
     system["metadata"]["creationTimestamp"] = "2026-03-01T10:00:00Z"
     lists = [
-        named(kind, each, namespace)
+        named(kind, object_name, namespace)
         for namespace in ("kube-system", m.NAMESPACE)
-        for kind, each in (("ServiceAccount", "default"), ("ConfigMap", "kube-root-ca.crt"), ("ConfigMap", "mesh-ca"))
+        for kind, object_name in (
+            ("ServiceAccount", "default"),
+            ("ConfigMap", "kube-root-ca.crt"),
+            ("ConfigMap", "mesh-ca"),
+        )
     ]
     pod = m.pod("probe", mounted(configMap={"name": name}) | {"serviceAccountName": "default"}, "new")
     assert ask([system, *lists, named("ConfigMap", "own")], [m.manifest("v1", "Namespace", "new"), pod]) == expected
@@ -202,7 +206,7 @@ def test_snapshot_keeps_names_and_references(ask, cli, kind, redact):
 
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_redacted_names_prove_no_absence(ask, cli, kind):
-    cluster = [named(each["kind"], each["metadata"]["name"], "default") for each in (*LISTS, named(kind))]
+    cluster = [named(obj["kind"], obj["metadata"]["name"], "default") for obj in (*LISTS, named(kind))]
     ask(cluster, [m.pod("probe", NEEDS[kind], "default")])
     cli("snapshot", "convert", "c.json", "-o", "s.json", "--redact", "names")
     assert outcome(*cli("gate", "-f", "m.json", "-c", "s.json", "--strict-caveats", "-o", "json")) == UNKNOWN
@@ -221,7 +225,9 @@ def test_old_snapshot_raises_no_doubt_and_starts_no_rollout(ask, cli, kind):
     cli("snapshot", "convert", "c.json", "-o", "s.json")
 
     def without_new_fields(fields):
-        return {key: each for key, each in fields.items() if key not in ("serviceAccountName", "kschedctlReferences")}
+        return {
+            key: value for key, value in fields.items() if key not in ("serviceAccountName", "kschedctlReferences")
+        }
 
     old = json.loads(Path("s.json").read_text(), object_hook=without_new_fields) | {"takenBy": "kschedctl 0.6.0"}
     Path("s.json").write_text(json.dumps(old))
@@ -240,7 +246,9 @@ def test_misspelled_name_is_a_no_with_a_verified_fix(run_on, command, field, kno
     report = json.loads(out)
     path = f"/spec/template/spec/{field}"
     assert (code, report["blocked"][0]["cause"]["settings"][0]["path"]) == (1, path)
-    assert [(each["path"], each["value"]) for each in report["fixes"][0]["changes"][0]["patch"]] == [(path, "orders")]
+    assert [(operation["path"], operation["value"]) for operation in report["fixes"][0]["changes"][0]["patch"]] == [
+        (path, "orders")
+    ]
     assert "ordrs to orders" in run_on(command, [*BASE, *LISTS, *web(), known], release)[1]
 
 

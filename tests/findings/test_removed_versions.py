@@ -13,6 +13,6 @@ def test_removed_version_is_one_blocker(run_on, command, code):
     def ask(version):
         manifests = [m.deployment("web", 1, SPEC), m.manifest(f"networking.k8s.io/{version}", "Ingress", "web")]
         exit_code, out = run_on(command, BASE, manifests, "--strict-caveats", "--no-fixes", "-o", "json")
-        return exit_code, [each["code"] for each in json.loads(out)["findings"] if each["weight"] != "note"]
+        return exit_code, [finding["code"] for finding in json.loads(out)["findings"] if finding["weight"] != "note"]
 
     assert [ask("v1beta1"), ask("v1")] == [(1, [code]), (0, [])]

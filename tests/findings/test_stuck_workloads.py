@@ -148,10 +148,13 @@ def shortfalls(path):
 def test_stuck_workload_is_reported_from_files_and_from_a_redacted_snapshot(cli, name):
     objects, expected = STUCK[name]
     path = cluster_file(objects)
-    rows = [(each.workload.name, each.blocked_by.stage, each.blocked_by.code, each.count) for each in shortfalls(path)]
+    rows = [
+        (shortfall.workload.name, shortfall.blocked_by.stage, shortfall.blocked_by.code, shortfall.count)
+        for shortfall in shortfalls(path)
+    ]
     assert rows == expected
     cli("snapshot", "convert", path, "-o", "s.json", "--redact", "names")
-    assert [each.blocked_by.code for each in shortfalls("s.json")] == [code for _, _, code, _ in expected]
+    assert [shortfall.blocked_by.code for shortfall in shortfalls("s.json")] == [code for _, _, code, _ in expected]
     code, out = cli("explain", "-c", path)
     assert (code, out[0]) == (1, "✗")
 

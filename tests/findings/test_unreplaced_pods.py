@@ -159,4 +159,4 @@ def test_one_quota_figure_covers_all_workloads():
 
     message = "exceeded quota: {}, requested: pods=1, used: pods=4, limited: pods=4"
     refusals = [(message.format("team"), 1), (message.format("team"), 2), (message.format("other"), 5)]
-    assert [each.needed for each in recorded_increases(refusals[0][0], "shop", refusals)] == ["7"]
+    assert [increase.needed for increase in recorded_increases(refusals[0][0], "shop", refusals)] == ["7"]

@@ -69,10 +69,10 @@ def _parsed(arguments: Sequence[str] | None) -> argparse.Namespace:
 
 def _tell(tally: Tally, kinds: Counter[str]) -> None:
     """Print each finding, with its arguments if it is the first of its kind."""
-    for found in tally.findings:
-        told = "" if kinds[found.what] else f"  {' '.join(found.arguments)}"
-        print(f"--only {found.generator} --number {found.number}: {found.what}{told}", flush=True)
-        kinds[found.what] += 1
+    for finding in tally.findings:
+        command_line = "" if kinds[finding.what] else f"  {' '.join(finding.arguments)}"
+        print(f"--only {finding.generator} --number {finding.number}: {finding.what}{command_line}", flush=True)
+        kinds[finding.what] += 1
 
 
 if __name__ == "__main__":

@@ -110,8 +110,8 @@ def arguments_of(rng: Random, ask: Invocation, cluster: Sequence[Any]) -> list[s
     words = ask.words.split()
     if "{changes}" in words:
         at = words.index("{changes}")
-        known = [one for one in _CHANGES if "{workload}" not in one or _names(cluster, *_WORKLOADS)]
-        words[at : at + 1] = [part for one in rng.sample(known, rng.choice((1, 1, 2))) for part in _parts(one)]
+        known = [change for change in _CHANGES if "{workload}" not in change or _names(cluster, *_WORKLOADS)]
+        words[at : at + 1] = [part for change in rng.sample(known, rng.choice((1, 1, 2))) for part in _parts(change)]
     for name, values in _FILLED.items():
         words = [word.replace(name, rng.choice(values(cluster))) if name in word else word for word in words]
     return words
@@ -123,21 +123,26 @@ def _parts(change: str) -> list[str]:
 
 def _names(cluster: Sequence[Any], *kinds: str) -> list[str]:
     """Return `kind/name` for objects that are usable as arguments, limited to `kinds` if given."""
-    found = []
-    for one in cluster:
-        metadata = one.get("metadata") if isinstance(one, dict) else None
-        kind, name = (one.get("kind"), metadata.get("name")) if isinstance(metadata, dict) else (None, None)
+    names = []
+    for obj in cluster:
+        metadata = obj.get("metadata") if isinstance(obj, dict) else None
+        kind, name = (obj.get("kind"), metadata.get("name")) if isinstance(metadata, dict) else (None, None)
         if not isinstance(kind, str) or not isinstance(name, str) or (kinds and kind not in kinds):
             continue
         if name[:1] not in ("-", "") and "\0" not in kind + name:
-            found.append(f"{kind.lower()}/{name}")
-    return found
+            names.append(f"{kind.lower()}/{name}")
+    return names
 
 
 def _labels(cluster: Sequence[Any]) -> list[str]:
-    metadata = [one.get("metadata") for one in cluster if isinstance(one, dict) and one.get("kind") == "Node"]
-    labels = [one.get("labels") for one in metadata if isinstance(one, dict)]
-    texts = [f"{key}={value}" for one in labels if isinstance(one, dict) for key, value in one.items()]
+    metadata = [obj.get("metadata") for obj in cluster if isinstance(obj, dict) and obj.get("kind") == "Node"]
+    labels = [object_metadata.get("labels") for object_metadata in metadata if isinstance(object_metadata, dict)]
+    texts = [
+        f"{key}={value}"
+        for object_labels in labels
+        if isinstance(object_labels, dict)
+        for key, value in object_labels.items()
+    ]
     return [text for text in texts if "\0" not in text]
 
 
@@ -183,7 +188,7 @@ def _old(rng: Random, seed: Seed) -> bytes:
 
 
 def _patch(rng: Random, seed: Seed) -> bytes:
-    targets = [one for one in seed.cluster if isinstance(one, dict)]
+    targets = [obj for obj in seed.cluster if isinstance(obj, dict)]
     if not targets:
         return b"{}"
     target = rng.choice(targets)
@@ -220,9 +225,9 @@ def _arrivals(rng: Random, seed: Seed) -> bytes:
     ]
     for entry in entries:
         entry |= rng.choice(({}, {"duration": 60}, {"end": 100}))
-    for one in list(seed.cluster)[:3]:
-        if isinstance(one, dict) and isinstance(one.get("metadata"), dict):
-            named = {"kind": one.get("kind"), "name": one["metadata"].get("name")}
+    for obj in list(seed.cluster)[:3]:
+        if isinstance(obj, dict) and isinstance(obj.get("metadata"), dict):
+            named = {"kind": obj.get("kind"), "name": obj["metadata"].get("name")}
             merge = {"merge": {"spec": {"unschedulable": True}}}
             entries.append({"at": 5, **rng.choice(({"delete": named}, {"patch": named | merge}))})
     return _damaged(rng, _OWN | {"kind": "Arrivals", "arrivals": entries}, 0, 0, 0, 1, 2)
@@ -256,7 +261,7 @@ def _scenario(rng: Random, seed: Seed) -> bytes:
         ("survives", {rng.choice(("nodes", "zones")): rng.choice((1, 1, 2))}),
     ]
     if not workloads and rng.random() < 0.9:  # references to a missing workload are rejected
-        changes, expectations = ([one for one in part if web not in str(one)] for part in (changes, expectations))
+        changes, expectations = ([obj for obj in part if web not in str(obj)] for part in (changes, expectations))
     scenario = _OWN | {
         "kind": "Scenario",
         "metadata": {"name": "release"},

@@ -67,10 +67,10 @@ def damaged_tree(rng: Random, documents: Sequence[Any], count: int) -> list[Any]
     """Copy the documents with `count` fields removed, duplicated, moved or replaced."""
     copied = copy.deepcopy(list(documents))
     for _ in range(count):
-        found = _somewhere(rng, copied)
-        if found is None:
+        location = _somewhere(rng, copied)
+        if location is None:
             break
-        container, key = found
+        container, key = location
         field = key if isinstance(key, str) else ""
         deed = rng.random()
         if deed < 0.55:

@@ -100,23 +100,25 @@ def violations(done: Done, output: str) -> list[str]:
         done: The result of the run.
         output: The requested output format.
     """
-    found = []
+    problems = []
     if done.code == 124:
-        found.append(f"does not finish within {SECONDS:g} s")
+        problems.append(f"does not finish within {SECONDS:g} s")
     elif done.code not in (0, 1, 2):
-        found.append(f"exit code {done.code}")
+        problems.append(f"exit code {done.code}")
     if "internal error" in done.err or "Traceback" in done.err:
-        found.append(next(line for line in done.err.splitlines() if "internal error" in line or "Traceback" in line))
+        problems.append(
+            next(line for line in done.err.splitlines() if "internal error" in line or "Traceback" in line)
+        )
     if done.code == 2 and not done.err and not done.out:
-        found.append("exit code 2 without a message")
+        problems.append("exit code 2 without a message")
     if len(done.out) + len(done.err) > BYTES:
-        found.append(f"prints {len(done.out) + len(done.err)} bytes")
+        problems.append(f"prints {len(done.out) + len(done.err)} bytes")
     # File content is data, not terminal output, so it need not be escaped.
     if output != "-" and (raw := safe_text(done.out + done.err, keep_newlines=True)) != done.out + done.err:
-        found.append(f"prints {_UNSAFE_SHOWN.findall(raw)[0]} unescaped")
+        problems.append(f"prints {_UNSAFE_SHOWN.findall(raw)[0]} unescaped")
     if done.out and (problem := _unparsed(done.out, output)):
-        found.append(problem)
-    return found
+        problems.append(problem)
+    return problems
 
 
 def _unparsed(text: str, output: str) -> str:

@@ -85,6 +85,6 @@ def observed() -> Mapping[str, tuple[Any, ...]]:
                 note(key, member)
 
     for seed in seeds():
-        for one in (*seed.cluster, *seed.candidates):
-            note("", one)
+        for obj in (*seed.cluster, *seed.candidates):
+            note("", obj)
     return {key: tuple(values.values()) for key, values in known.items()}

@@ -77,8 +77,8 @@ def _upset(rng: Random, api: ApiServer) -> None:
             api.always(path, _reply(rng, kind))
     if rng.random() < 0.1:
         path = rng.choice(_DISCOVERY)
-        found = api.recording.find("admin", path)
-        api.always(path, _with(rng, damaged_tree(rng, [found.body], 2)[0], found.status))
+        recorded = api.recording.find("admin", path)
+        api.always(path, _with(rng, damaged_tree(rng, [recorded.body], 2)[0], recorded.status))
 
 
 def _reply(rng: Random, kind: Kind) -> Reply:
@@ -103,10 +103,10 @@ def _reply(rng: Random, kind: Kind) -> Reply:
 def _items(rng: Random, kind: Kind) -> list[Any]:
     """Return objects from a valid scenario, some with replaced fields, plus some generated ones."""
     maker = Maker(rng, rng.choice((0.0, 0.0, 0.0, 0.02)))
-    found = [one for one in rng.choice(seeds()).cluster if one.get("kind") == kind.kind]
-    items = [maker.changed(one) if rng.random() < 0.3 else one for one in found]
+    objects = [obj for obj in rng.choice(seeds()).cluster if obj.get("kind") == kind.kind]
+    items = [maker.changed(obj) if rng.random() < 0.3 else obj for obj in objects]
     items += [maker.top_level(kind) for _ in range(rng.choice((0, 1, 2)))]
-    return [{field: value for field, value in one.items() if field not in ("apiVersion", "kind")} for one in items]
+    return [{field: value for field, value in obj.items() if field not in ("apiVersion", "kind")} for obj in items]
 
 
 def _with(rng: Random, body: Any, code: int) -> Reply:

@@ -225,18 +225,18 @@ class Maker:
     def _changed(self, given: Any, type_: inspect.Type, field: str, depth: int) -> Any:
         rng = self.rng
         if isinstance(type_, inspect.UnionType):
-            structs = [one for one in type_.types if not isinstance(one, inspect.NoneType)]
+            structs = [member_type for member_type in type_.types if not isinstance(member_type, inspect.NoneType)]
             type_ = structs[0] if len(structs) == 1 else type_
         if isinstance(type_, inspect.StructType) and type_.fields and isinstance(given, dict):
-            one = rng.choice(type_.fields)
+            chosen_field = rng.choice(type_.fields)
             if depth == 0 and rng.random() < 0.8:
-                one = next((f for f in type_.fields if f.encode_name == "spec"), one)
-            inner = given.get(one.encode_name)
+                chosen_field = next((f for f in type_.fields if f.encode_name == "spec"), chosen_field)
+            inner = given.get(chosen_field.encode_name)
             if inner and rng.random() < 0.8:
-                value = self._changed(inner, one.type, one.encode_name, depth + 1)
+                value = self._changed(inner, chosen_field.type, chosen_field.encode_name, depth + 1)
             else:
-                value = self.of_type(one.type, one.encode_name, depth + 1)
-            return given | {one.encode_name: value}
+                value = self.of_type(chosen_field.type, chosen_field.encode_name, depth + 1)
+            return given | {chosen_field.encode_name: value}
         if isinstance(type_, inspect.VarTupleType) and isinstance(given, list) and given:
             at = rng.randrange(len(given))
             return [*given[:at], self._changed(given[at], type_.item_type, field, depth), *given[at + 1 :]]
@@ -277,8 +277,8 @@ class Maker:
 
     def _struct(self, type_: inspect.StructType, depth: int) -> dict[str, Any]:
         share = 0.9 if depth == 0 else 0.6 if depth < 3 else 0.35
-        fields = [one for one in type_.fields if self.rng.random() < share and depth <= _DEEPEST]
-        return {one.encode_name: self.of_type(one.type, one.encode_name, depth + 1) for one in fields}
+        fields = [field for field in type_.fields if self.rng.random() < share and depth <= _DEEPEST]
+        return {field.encode_name: self.of_type(field.type, field.encode_name, depth + 1) for field in fields}
 
     def _key(self, field: str) -> str:
         if field == "annotations" and self.rng.random() < 0.5:
@@ -289,7 +289,7 @@ class Maker:
 
 def _kind_of(given: dict[str, Any]) -> Kind | None:
     named = given.get("apiVersion"), given.get("kind")
-    return KIND_BY_GVK.get(named) if all(isinstance(one, str) for one in named) else None
+    return KIND_BY_GVK.get(named) if all(isinstance(field, str) for field in named) else None
 
 
 @cache

@@ -342,7 +342,10 @@ def test_capacity_ends_at_the_quota_and_a_job_has_one_flavor(ask, release, sets)
 def test_what_is_not_simulated_is_an_unknown_in_every_command(ask, objects, code):
     for command in (SIMULATE, "explain release.json -c cluster.json"):
         exit_code, report = ask(command, cluster=objects, release=q.job())
-        assert (exit_code, [each for each in caveats(report) if each.startswith("queue")]) == (0, [code] * bool(code))
+        assert (exit_code, [caveat for caveat in caveats(report) if caveat.startswith("queue")]) == (
+            0,
+            [code] * bool(code),
+        )
 
 
 def test_recorded_wait_outranks_the_simulation(ask):
@@ -368,7 +371,7 @@ def test_snapshot_gives_the_same_decision(ask, options):
     Path("snapshot.json").write_text(cli.run("snapshot", "convert", "cluster.json", *options).stdout)
     _, after = ask("explain -c snapshot.json")
     decisions = [report.get("items", [report])[0]["kueue"] for report in (before, after)]
-    assert [(each["code"], each["podsThatFit"], len(each["quotaUsers"])) for each in decisions] == [
+    assert [(decision["code"], decision["podsThatFit"], len(decision["quotaUsers"])) for decision in decisions] == [
         ("kueue-quota-in-use", 2, 1)
     ] * 2
     items = json.loads(Path("snapshot.json").read_text())["items"]

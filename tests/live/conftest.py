@@ -22,8 +22,8 @@ def server(request: pytest.FixtureRequest, retry_clock: RetryClock) -> Iterator[
 def kubeconfig(server: ApiServer, tmp_path: Path) -> Path:
     """Write a kubeconfig with a context for each recorded user. The current context is admin."""
     cluster = {"server": server.url, "certificate-authority": str(CERTIFICATE)}
-    users = [{"name": who, "user": {"token": token}} for who, token in TOKENS.items()]
-    contexts = [{"name": who, "context": {"cluster": "c", "user": who}} for who in TOKENS]
+    users = [{"name": user, "user": {"token": token}} for user, token in TOKENS.items()]
+    contexts = [{"name": user, "context": {"cluster": "c", "user": user}} for user in TOKENS]
     path = tmp_path / "kubeconfig"
     path.write_text(
         json.dumps(
@@ -43,7 +43,7 @@ def kubeconfig(server: ApiServer, tmp_path: Path) -> Path:
 @pytest.fixture
 def as_(kubeconfig: Path) -> Callable[[str], Connection]:
     """Return a function that connects as the given user."""
-    return lambda who: connect(str(kubeconfig), who)
+    return lambda user: connect(str(kubeconfig), user)
 
 
 @pytest.fixture

@@ -41,8 +41,8 @@ def renewals(objects):
 
 
 def test_leases_are_read_by_name(admin, server):
-    for each in LEASES:
-        server.always(PATH.format(*each["metadata"].values()), Reply(200, each))
+    for lease in LEASES:
+        server.always(PATH.format(*lease["metadata"].values()), Reply(200, lease))
     assert renewals(take(admin).objects) == RENEWALS
     assert not any(request.path.endswith("/leases") for request in server.seen)
 

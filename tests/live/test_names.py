@@ -39,7 +39,7 @@ def test_first_failure_ends_a_kind_and_weakens_nothing(admin, server, reply):
     server.always(PATH.format("serviceaccounts"), table("default"))
     snapshot = take(admin, namespace="default")
     assert names(snapshot) == {"default": ("ServiceAccount/default",)}
-    assert [each.weakens for each in snapshot.header.missing if each.resource == "configmaps"] == [""]
+    assert [gap.weakens for gap in snapshot.header.missing if gap.resource == "configmaps"] == [""]
     assert sum(seen.path.endswith("/configmaps") for seen in server.seen) == 1
 
 

@@ -40,7 +40,9 @@ class Fault:
 def draw(root: Path, seed: int) -> list[Fault]:
     """Return all faults in a random order. Each is equally likely, whether or not a test runs its line."""
     paths = sorted(path for package in PACKAGES for path in (root / package).rglob("*.py"))
-    faults = [each for path in paths for each in faults_in(path.relative_to(root).as_posix(), path.read_text("utf-8"))]
+    faults = [
+        fault for path in paths for fault in faults_in(path.relative_to(root).as_posix(), path.read_text("utf-8"))
+    ]
     random.Random(seed).shuffle(faults)
     return faults
 

@@ -77,6 +77,6 @@ def _function_statements(source: str) -> list[set[int]]:
         is_docstring = isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)
         is_annotation = isinstance(node, ast.AnnAssign) and node.value is None
         if isinstance(node, ast.stmt) and not (is_docstring or is_annotation or isinstance(node, ast.Nonlocal)):
-            inner = [each.lineno for each in ast.walk(node) if isinstance(each, ast.stmt) and each is not node]
+            inner = [child.lineno for child in ast.walk(node) if isinstance(child, ast.stmt) and child is not node]
             statements[node.lineno] = {node.lineno, *range(node.lineno, min(inner, default=node.end_lineno + 1))}
     return list(statements.values())

@@ -35,7 +35,7 @@ def verdict(gate):
         nodes = [*NODES, *SYSTEM, *(obj | {"metadata": obj["metadata"] | {"uid": "1"}} for obj in existing)]
         done, result = gate(base, head, "--strict-caveats", "--no-fixes", running=running, nodes=nodes)
         caveats = result["simulation"]["cluster"]["caveats"]
-        return done.code, {each["code"] for each in caveats if each["weight"] != "note"}
+        return done.code, {caveat["code"] for caveat in caveats if caveat["weight"] != "note"}
 
     return run
 

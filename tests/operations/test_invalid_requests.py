@@ -38,7 +38,7 @@ def test_fail_mode_may_be_a_string(change):
     cluster = kschedctl.Cluster.load("cluster.json")
     questions = [kschedctl.SimulationQuestion(changes=[change(mode)]) for mode in ("gone", "unreachable")]
 
-    assert [kschedctl.simulate(cluster, each).verdict for each in questions] == ["yes", "no"]
+    assert [kschedctl.simulate(cluster, question).verdict for question in questions] == ["yes", "no"]
 
 
 @pytest.mark.slow

@@ -101,13 +101,13 @@ def test_timeline_pod_states_follow_events():
 
 
 def test_recreated_pod_keeps_its_timeline_row():
-    story = [
+    events = [
         event(0, "Scheduled", "db-0", node="n1"),
         event(30, "Gone", "db-0"),
         event(30, "Queued", "db-0", queue="Active", by="UnscheduledPodAdd"),
         event(40, "Scheduled", "db-0", node="n2"),
     ]
-    (lanes,) = timeline_charts(story, 50)
+    (lanes,) = timeline_charts(events, 50)
 
     assert lanes.lanes[0].told == [
         (0, "bound to n1"),

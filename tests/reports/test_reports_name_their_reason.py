@@ -38,7 +38,7 @@ def web(cpu, replicas=None, **fields):
 
 
 def open_codes(report):
-    return {each["code"] for each in report["findings"] if each["weight"] == "unknown"}
+    return {finding["code"] for finding in report["findings"] if finding["weight"] == "unknown"}
 
 
 @pytest.mark.slow
@@ -55,7 +55,7 @@ def test_omitted_replicas_get_the_same_fixes_as_the_live_count(run, command):
 @pytest.mark.parametrize(("written", "fixed"), [("1200", "1200m"), ("500", "500m"), ("9000", "500m")])
 def test_first_fix_adds_a_missing_unit_if_that_fits(run, command, written, fixed):
     report = run(f"{command} r.json", app("web", "a1", "b1"), r=web(written, 2)).report
-    assert [each["value"] for each in report["fixes"][0]["changes"][0]["patch"]] == [fixed]
+    assert [operation["value"] for operation in report["fixes"][0]["changes"][0]["patch"]] == [fixed]
     assert f"{written}000m" not in report["blocked"][0]["cause"]["text"]
 
 
@@ -64,7 +64,7 @@ def test_first_fix_adds_a_missing_unit_if_that_fits(run, command, written, fixed
 def test_plan_has_one_cause_and_the_zone_of_its_nodes(run, zones, zone):
     catalog = VERSION | {"kind": "Catalogue", "shapes": [{"name": "standard", "like": "b1", **zones}]}
     command = "plan -f r.json --catalogue k.json"
-    assert [each["nodeZone"] for each in run(command, r=web("3", 5), k=catalog).report["nodes"]] == [zone]
+    assert [node["nodeZone"] for node in run(command, r=web("3", 5), k=catalog).report["nodes"]] == [zone]
     assert run(f"{command} -o table").stdout.count("Cause:") == 1
 
 
@@ -100,8 +100,10 @@ def test_rejected_pod_without_a_verdict_has_a_finding(run, command, field):
         command if "sweep" in command else f"{command} r.json", r=web("1", 2, **{field: "absent"}), g=scenario, w=sweep
     )
     assert (result.exit_code, result.report["verdict"]) == (2, "unknown")
-    assert any("absent" in each["message"] for each in result.report["findings"] if each["weight"] == "unknown")
-    assert all(each["weight"] != "blocker" for each in result.report["findings"])
+    assert any(
+        "absent" in finding["message"] for finding in result.report["findings"] if finding["weight"] == "unknown"
+    )
+    assert all(finding["weight"] != "blocker" for finding in result.report["findings"])
 
 
 def test_scenario_that_cannot_run_has_a_finding(run):
@@ -125,4 +127,6 @@ def test_replacement_above_a_default_limit_names_the_limit_range(run, command, f
     spec = {"limits": [{"type": "Container", field: {"cpu": "200m"}}]}
     cluster = [m.manifest("v1", "LimitRange", "caps", m.NAMESPACE, spec=spec), *app("web", "a1", "b1")]
     settings = run(f"{command} --no-fixes", cluster).report["blocked"][0]["cause"]["settings"]
-    assert ("caps", f"/spec/limits/0/{field}/cpu") in [(each["object"]["name"], each["path"]) for each in settings]
+    assert ("caps", f"/spec/limits/0/{field}/cpu") in [
+        (setting["object"]["name"], setting["path"]) for setting in settings
+    ]

@@ -34,7 +34,7 @@ ENCRYPTED = m.manifest("v1", "Secret", "hidden", "shop", stringData={"DOMAIN": "
 
 
 def application(*sources, name="shop"):
-    spec = {"sources": [{"repoURL": URL} | each for each in sources], "destination": {"namespace": "shop"}}
+    spec = {"sources": [{"repoURL": URL} | source for source in sources], "destination": {"namespace": "shop"}}
     return m.manifest("argoproj.io/v1alpha1", "Application", name, "argocd", spec=spec)
 
 
@@ -291,8 +291,8 @@ def test_objects_of_a_broken_application_are_not_pruned(follow):
     working = argo({"path": "parent"}) | PLAIN | parent
 
     assert follow("Argo CD", working, working | {"parent/kustomization.yaml": [{"resources": ["missing.yaml"]}]}) == 1
-    base = [each for path in Path("rendered/base").iterdir() for each in yaml.safe_load_all(path.read_text())]
-    assert [(each["kind"], each["metadata"]["name"]) for each in base] == [("Application", "shop")]
+    base = [obj for path in Path("rendered/base").iterdir() for obj in yaml.safe_load_all(path.read_text())]
+    assert [(obj["kind"], obj["metadata"]["name"]) for obj in base] == [("Application", "shop")]
 
 
 def test_invalid_manifest_in_a_directory_is_not_skipped(follow):

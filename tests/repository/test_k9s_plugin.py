@@ -20,7 +20,10 @@ def test_selection_reaches_the_command_as_text(name, tmp_path):
     program.chmod(0o755)
     odd = "a b'\"$(echo c);"
     row = {"KUBECONFIG": "x:y z", "CONTEXT": odd, "NAMESPACE": "shop", "RESOURCE_NAME": "pods", "NAME": odd}
-    command = [PLUGINS[name]["command"], *(Template(each).safe_substitute(row) for each in PLUGINS[name]["args"])]
+    command = [
+        PLUGINS[name]["command"],
+        *(Template(argument).safe_substitute(row) for argument in PLUGINS[name]["args"]),
+    ]
     environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "KSCHEDCTL_CLUSTER": "other.json"}
 
     result = subprocess.run(command, env=environment, input="\n", capture_output=True, text=True, check=True)

@@ -23,8 +23,8 @@ def tight_cluster(seed):
     """Nine nearly full nodes with small workloads, PDBs, spread constraints and images."""
     rng = random.Random(seed)
     objects = [node(f"n{i}", cpu="2", labels={ZONE: "abc"[i % 3], HOST: f"n{i}"}) for i in range(9)]
-    for each in rng.sample(objects, 4):
-        each["status"]["images"] = [{"names": ["app:1"], "sizeBytes": 900_000_000}]
+    for obj in rng.sample(objects, 4):
+        obj["status"]["images"] = [{"names": ["app:1"], "sizeBytes": 900_000_000}]
     for app in (f"app{i}" for i in range(7)):
         selector = {"matchLabels": {"app": app}}
         spread = {

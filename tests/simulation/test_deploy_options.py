@@ -148,7 +148,7 @@ def test_new_pod_may_preempt_before_pruned_pods_are_gone(ask, priority, expected
 
 def kustomization(name, *dependencies, **spec):
     header = dict(zip(("apiVersion", "kind"), KUSTOMIZATION, strict=True))
-    spec |= {"path": f"./{name}", "dependsOn": [{"name": each} for each in dependencies]}
+    spec |= {"path": f"./{name}", "dependsOn": [{"name": dependency} for dependency in dependencies]}
     return header | {"metadata": {"name": name, "namespace": "flux-system"}, "spec": spec}
 
 

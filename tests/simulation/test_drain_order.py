@@ -110,7 +110,7 @@ def test_skipping_the_requests_to_a_used_up_pdb_changes_no_eviction(monkeypatch,
     def evictions(seed):
         session = Session(objects(random_budgeted_cluster(random.Random(seed))), CONFIGURATION)
         drained_pods = drain_nodes(session, SchedulingOptions(), ["old-1", "old-2"]).pods
-        return [(each.wave, [pdb.name for pdb in each.blocking_pdbs]) for each in drained_pods]
+        return [(drained_pod.wave, [pdb.name for pdb in drained_pod.blocking_pdbs]) for drained_pod in drained_pods]
 
     seeds = range(sample_size(30, at_least=10))
     with_shortcut = list(map(evictions, seeds))

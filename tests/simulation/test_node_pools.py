@@ -15,7 +15,7 @@ def nodes(label):
 def test_tables_and_upgrades_know_the_same_pools(ask, label):
     simulation = ask("simulate -f r.json -c c.json", c=nodes(label), r=[workload("Deployment", "web", 1)])[1]
     upgrade = ask("drain -l os=linux --replace -c c.json")[1]["upgrade"]
-    assert {room["pool"] for room in simulation["rooms"]} == {"blue", "green"}
+    assert {usage["pool"] for usage in simulation["rooms"]} == {"blue", "green"}
     assert [pool["name"] for pool in upgrade["pools"]] == ["blue", "green"]
 
 

@@ -109,8 +109,8 @@ def test_kubelet_version_is_simulated_unless_one_is_given(ask, command, kubelet,
     cluster = [node("a", nodeInfo={"kubeletVersion": kubelet})]
     _, report = ask(f"{command} p.json -c c.json {flags}", c=cluster, p=pod("p"))
     assert report["scheduler"]["version"].startswith(version)
-    found = [one for one in report["cluster"]["caveats"] if one["code"] == "version-assumed"]
-    assert [one["mayChangeAnswer"] for one in found] == counts
+    caveats = [caveat for caveat in report["cluster"]["caveats"] if caveat["code"] == "version-assumed"]
+    assert [caveat["mayChangeAnswer"] for caveat in caveats] == counts
 
 
 @pytest.mark.parametrize("source", ["c.json", "s.json"])

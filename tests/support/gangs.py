@@ -94,11 +94,11 @@ def _line(decision: Decision | GroupDecision) -> str:
         return f"{decision.pod.name}: {decision.selected_node or decision.event}"
     names = decision.cluster.nodes.names
     records = decision.cluster.pods.records
-    said = [_member(member, names) for member in decision.members()]
+    members = [_member(member, names) for member in decision.members()]
     victims = sorted(records[pod].name for pod in decision.victims)
     evicts = f" evicts {' '.join(victims)}" if victims else ""
     message = f" ({decision.root_verdict.message})" if decision.root_verdict.message else ""
-    return f"{decision.root.key[1]}: {decision.root_verdict.outcome}{message}{evicts}; {', '.join(said)}"
+    return f"{decision.root.key[1]}: {decision.root_verdict.outcome}{message}{evicts}; {', '.join(members)}"
 
 
 def _member(member: MemberDecision, names: list[str]) -> str:

@@ -43,23 +43,23 @@ def random_packing(seed, most):
         most: Exclusive upper bound on the number of nodes of each type.
     """
     rng = random.Random(seed)
-    rooms = [rng.randint(3, 6), rng.randint(7, 12)]
+    sizes = [rng.randint(3, 6), rng.randint(7, 12)]
     prices = [rng.randint(2, 4), rng.randint(4, 8)]
     requests = [rng.randint(1, 3), rng.randint(2, 3)]
     counts = [rng.randint(1, 3), rng.randint(1, 3)]
     cheapest = min(
         a * prices[0] + b * prices[1]
         for a, b in product(range(most), repeat=2)
-        if packs([rooms[0]] * a + [rooms[1]] * b, counts, requests)
+        if packs([sizes[0]] * a + [sizes[1]] * b, counts, requests)
     )
     fields = {
         "price": np.array(prices, float),
         "shape": np.array([0, 1]),
         "limit": [None, None],
-        "room": np.array([[room, 110] for room in rooms], float),
+        "room": np.array([[size, 110] for size in sizes], float),
         "count": np.array(counts),
         "request": np.array([[request, 1] for request in requests], float),
-        "most": np.array([[room // request for room in rooms] for request in requests]),
+        "most": np.array([[size // request for size in sizes] for request in requests]),
         "at_home": np.zeros(2, np.int64),
     }
     return fields, cheapest

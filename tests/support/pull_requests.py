@@ -52,5 +52,7 @@ def job(name, spec, **annotations):
 
 def save(path, documents):
     Path(path).parent.mkdir(parents=True, exist_ok=True)
-    Path(path).write_text("---\n".join(each if isinstance(each, str) else yaml.safe_dump(each) for each in documents))
+    Path(path).write_text(
+        "---\n".join(document if isinstance(document, str) else yaml.safe_dump(document) for document in documents)
+    )
     return path

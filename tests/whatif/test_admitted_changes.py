@@ -65,8 +65,8 @@ def case(cluster, changes, release=(), command="simulate --orders 1", **files):
 
 
 def findings(cluster, changes, release=()):
-    found = case(cluster, changes, release).report()["findings"]
-    return {f["code"]: f["weight"] for f in found if f["weight"] != "note" and f["code"] != "kind-absent"}
+    reported = case(cluster, changes, release).report()["findings"]
+    return {f["code"]: f["weight"] for f in reported if f["weight"] != "note" and f["code"] != "kind-absent"}
 
 
 def error(changes, release=()):
@@ -123,8 +123,8 @@ def test_patch_can_remove_a_misspelled_field_of_a_manifest():
     ],
 )
 def test_admission_sees_what_a_patch_wrote(changes, expected, release):
-    found = findings([*LIVE, *NAMES, enforcing("baseline")], changes, release)
-    assert expected.items() <= found.items() if expected else not found
+    reported = findings([*LIVE, *NAMES, enforcing("baseline")], changes, release)
+    assert expected.items() <= reported.items() if expected else not reported
 
 
 def test_patch_keeps_the_stored_security_settings_and_references():
@@ -170,8 +170,8 @@ def test_update_keeps_the_name_label_of_a_job(label):
     name = live["metadata"]["name"]
     for value in (name, "other"):
         patch = {"spec": {"template": {"metadata": {"labels": {label: value}}}}}
-        found = findings([*LIVE, live], [strategic(patch, f"shop/job/{name}")])
-        assert ("apply-rejected" in found) == (value != name)
+        reported = findings([*LIVE, live], [strategic(patch, f"shop/job/{name}")])
+        assert ("apply-rejected" in reported) == (value != name)
 
 
 def test_object_quota_counts_manifests_and_earlier_changes():

@@ -137,7 +137,7 @@ def test_pvc_is_recreated_only_if_no_scheduled_pod_uses_it():
         s.pod("b", spec=mount, deletionTimestamp=s.ago(0)),
         s.pod("c", spec=s.with_pvc("other")),
     ]
-    assert [each.name for each in state_after([claim, *others], deletion, deletion, manifests=[claim]).recreated] == [
+    assert [obj.name for obj in state_after([claim, *others], deletion, deletion, manifests=[claim]).recreated] == [
         "data"
     ]
     with pytest.raises(UsageError):
@@ -147,7 +147,7 @@ def test_pvc_is_recreated_only_if_no_scheduled_pod_uses_it():
 def test_manifests_that_were_not_read_from_files_are_patched():
     release = ManifestSet(tuple(parsed(web(), patched(web(), metadata={"namespace": "other"}))))
     patch = JsonPatch("shop/deploy/web", [{"op": "replace", "path": "/spec/replicas", "value": 3}])
-    assert [each.spec.replicas for each in with_patches(release, [patch], None).objects] == [3, 1]
+    assert [obj.spec.replicas for obj in with_patches(release, [patch], None).objects] == [3, 1]
 
 
 @pytest.mark.parametrize(
@@ -162,7 +162,9 @@ def test_copies_of_a_job_ignore_its_state(workload):
 )
 def test_copies_of_a_stateful_set_follow_its_replicas(nodes, names):
     objects = parsed(*running(m.stateful_set("db", 2, s.SPEC), *nodes))
-    assert [each.name for each in create_extra_replicas(ApiState(objects), ReplicaSource(objects[0]), 2)] == names
+    assert [
+        replica.name for replica in create_extra_replicas(ApiState(objects), ReplicaSource(objects[0]), 2)
+    ] == names
 
 
 QUOTA = m.quota({"pods": "0"})

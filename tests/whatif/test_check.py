@@ -95,14 +95,14 @@ def test_fault_is_one_cause_and_its_twin_is_clean(tmp_path, name):
     assert checked(tmp_path, *faulty, fail_on=RiskEffect(effect)).verdict == "no"
     twin = checked(tmp_path, *healthy, fail_on=RiskEffect.BLOCKS_MAINTENANCE)
     assert not risks(twin)
-    assert {each.code for each in twin.cluster.caveats if each.may_change_answer} <= {"kind-absent", "no-pods"}
+    assert {caveat.code for caveat in twin.cluster.caveats if caveat.may_change_answer} <= {"kind-absent", "no-pods"}
 
 
 @pytest.mark.parametrize("name", ["label", "taint", "quota", "no surge", "one node", "one zone", "pdb"])
 def test_first_fix_passes_the_whole_check(tmp_path, name):
     report = checked(tmp_path, *FAULTS[name][0], fixes=True, fail_on=RiskEffect.BLOCKS_MAINTENANCE)
     assert report.groups[0].remedies[0].complete
-    assert (report.fixes[0].proof, [each.name for each in report.fixes[0].helps]) == ("passes", ["web"])
+    assert (report.fixes[0].proof, [workload.name for workload in report.fixes[0].helps]) == ("passes", ["web"])
 
 
 def test_cordon_is_lifted_before_nodes_are_added(tmp_path):
@@ -146,7 +146,7 @@ def test_single_replica_that_finds_no_node_is_not_expected(tmp_path):
         *nodes(),
         *(obj for node in ("a1", "a2", "b1", "b2") for obj in app(node, node, cpu=3000, strategy=NO_SURGE)),
     )
-    (risk,) = (each for each in report.failing if (each.workload.name, each.event) == ("a1", "node-loss"))
+    (risk,) = (risk for risk in report.failing if (risk.workload.name, risk.event) == ("a1", "node-loss"))
     assert (risk.effect, risk.targets, risk.cause.code) == ("down", ["a1"], "InsufficientResource")
     (cpu,) = (pool for pool in report.pools if pool.resource == "cpu")
     assert (cpu.after.requested, cpu.after.allocatable) == (12000, 12000)
@@ -198,7 +198,7 @@ def test_namespace_and_selector_narrow_the_workloads(tmp_path):
     objects = [*FAULTS["label"][0], *app("api", "a2", "b2", namespace="other")]
     for narrowing in ({"namespace": "other"}, {"selector": "app=api"}):
         report = checked(tmp_path, *objects, **narrowing)
-        assert ([each.workload.name for each in report.workloads], report.risks) == (["api"], [])
+        assert ([risk.workload.name for risk in report.workloads], report.risks) == (["api"], [])
     with pytest.raises(UsageError):
         checked(tmp_path, *objects, selector="app=none")
 
@@ -208,7 +208,7 @@ def test_mutating_webhook_makes_pod_security_uncertain(tmp_path):
     webhook = m.manifest("admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration", "harden")
     webhook["webhooks"] = [{"name": "harden.example.com", "rules": [rule], "clientConfig": {}}]
     report = checked(tmp_path, *FAULTS["pod security"][0], webhook)
-    assert [each.weight for each in report.cluster.caveats if each.code == "pod-security"] == ["unknown"]
+    assert [caveat.weight for caveat in report.cluster.caveats if caveat.code == "pod-security"] == ["unknown"]
 
 
 @pytest.mark.parametrize("seed", range(12))
@@ -256,7 +256,9 @@ def test_step_is_verified_only_if_the_whole_check_passes_with_it(tmp_path):
     report = checked(tmp_path, *nodes(), *web, fixes=True, fail_on="degraded")
     steps = [group.remedies[0] for group in report.groups if group.remedies]
 
-    proofs = {sum(each.count for change in step.changes for each in change.nodes): step.proof for step in steps}
+    proofs = {
+        sum(addition.count for change in step.changes for addition in change.nodes): step.proof for step in steps
+    }
     assert (proofs[1], proofs[4]) == ("partial", "passes")
 
 

@@ -139,7 +139,7 @@ def contradictions(objects):
 def test_scopes_of_a_failure(name):
     objects, *expected = CASES[name]
     result = contradictions(objects)
-    assert [f"{each.stage} {each.scope.kind}" for each in result.within(SCOPES)] == expected
+    assert [f"{contradiction.stage} {contradiction.scope.kind}" for contradiction in result.within(SCOPES)] == expected
     assert result.node_names == ["a1"] * ("start Node" in expected)
 
 
@@ -193,4 +193,6 @@ POOL_CASES = {
 @pytest.mark.parametrize("name", POOL_CASES)
 def test_failure_to_add_a_node(name):
     objects, is_failing = POOL_CASES[name]
-    assert [each.scope.name for each in contradictions(objects).of_pools(["general"])] == ["general"] * is_failing
+    assert [contradiction.scope.name for contradiction in contradictions(objects).of_pools(["general"])] == [
+        "general"
+    ] * is_failing

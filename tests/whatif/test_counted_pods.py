@@ -121,7 +121,7 @@ def test_compare_report_is_the_same_with_counted_or_created_pods(monkeypatch, tm
     cluster, release = _release(seed)
     for name, items in (("cluster", cluster), ("release", release)):
         (tmp_path / f"{name}.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
-    huge = next(one for one in release if one["metadata"]["name"] == "huge")
+    huge = next(obj for obj in release if obj["metadata"]["name"] == "huge")
     changes = rng.choice(
         [
             [AddNode(like="n1", count=2)],
@@ -132,7 +132,9 @@ def test_compare_report_is_the_same_with_counted_or_created_pods(monkeypatch, tm
         ]
     )
     other = scheduler_of(version=rng.choice(["1.34", "1.37"]))
-    sides = [Cluster.load(str(tmp_path / "cluster.json"), scheduler=one) for one in (scheduler_of(), other)]
+    sides = [
+        Cluster.load(str(tmp_path / "cluster.json"), scheduler=scheduler) for scheduler in (scheduler_of(), other)
+    ]
     question = ComparisonQuestion(manifests=[str(tmp_path / "release.json")], changes=changes)
     reports = []
     for one_by_one in (1, 10 * REPLICAS):

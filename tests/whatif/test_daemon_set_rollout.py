@@ -60,9 +60,9 @@ def test_max_surge_starts_new_pods_alongside_the_old_ones(update, steps):
 def test_surge_is_stuck_on_a_node_that_cannot_fit_both_pods():
     small = cluster(node("n1", cpu="1"), node("n2", cpu="2"), node("n3", cpu="2"))
 
-    one, result = roll(small, agents(maxUnavailable=0, maxSurge=1))
-    assert (one.updated, one.old) == (0, 3)
-    assert "Insufficient cpu" in one.stuck
+    rollout, result = roll(small, agents(maxUnavailable=0, maxSurge=1))
+    assert (rollout.updated, rollout.old) == (0, 3)
+    assert "Insufficient cpu" in rollout.stuck
     assert remaining_old_pods(result) == ["agent-n1", "agent-n2", "agent-n3"]
 
     two, result = roll(small, agents(maxUnavailable=0, maxSurge=2))
@@ -76,9 +76,9 @@ def test_surge_is_stuck_on_a_node_that_cannot_fit_both_pods():
 def test_unschedulable_new_pod_uses_up_max_unavailable():
     nodes = [node("n1", cpu="1"), node("n2", cpu="2"), node("n3", cpu="2")]
 
-    one, result = roll(cluster(*nodes), agents(cpu="2"))
-    assert (one.updated, one.old) == (0, 2)
-    assert one.stuck.startswith("default/agent-")
+    rollout, result = roll(cluster(*nodes), agents(cpu="2"))
+    assert (rollout.updated, rollout.old) == (0, 2)
+    assert rollout.stuck.startswith("default/agent-")
     assert remaining_old_pods(result) == ["agent-n2", "agent-n3"]
 
     two, result = roll(cluster(*nodes), agents(cpu="2", maxUnavailable=2))

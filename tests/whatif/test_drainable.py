@@ -62,8 +62,8 @@ def test_check_passes_only_if_the_pdb_allows_a_disruption(rule, replicas, passed
 
 def test_pdb_counts_pods_added_by_the_release():
     before = {"expectedPods": 1, "currentHealthy": 1, "desiredHealthy": 1, "disruptionsAllowed": 0}
-    one = pod("web-0", "n1", labels={"app": "web"}, owner=controlled("StatefulSet", "web"))
-    cluster = [*NODES, workload("StatefulSet", "web", 1), one, pdb(before, minAvailable=1)]
+    replica = pod("web-0", "n1", labels={"app": "web"}, owner=controlled("StatefulSet", "web"))
+    cluster = [*NODES, workload("StatefulSet", "web", 1), replica, pdb(before, minAvailable=1)]
 
     assert messages(drainable(cluster)) == [
         "n1 cannot be drained: PodDisruptionBudget default/web allows no disruption: 1 of 1 pods healthy, "

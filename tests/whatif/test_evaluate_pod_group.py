@@ -116,10 +116,10 @@ def test_gang_pod_is_gated_without_its_peers_in_1_35():
 
 def test_repeated_evaluation_does_not_count_a_pod_twice():
     where = session(*TWO, gang("g", 2), version=V1_37, gates=GATES["1.37"])
-    [one] = [made(data) for data in members("g", 1)]
-    assert isinstance(one, Pod)
+    [only_member] = [made(data) for data in members("g", 1)]
+    assert isinstance(only_member, Pod)
     for _ in range(3):
-        with evaluate_pod(where, one, ()) as decision:
+        with evaluate_pod(where, only_member, ()) as decision:
             assert isinstance(decision, Decision)
             assert str(decision.outcome) == "Gated"
 

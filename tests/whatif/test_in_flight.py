@@ -169,7 +169,7 @@ def test_in_flight_and_immediate_effects_agree_without_preemption(seed):
         kind = rng.choice(kinds)
         spec = kind["spec"] | {"priority": rng.choice((0, 0, 50))}
         cluster.append(kind | {"metadata": kind["metadata"] | {"name": f"p{i:02}"}, "spec": spec})
-    one, other = (run(cluster, effects=effects, preemption=False) for effects in EffectsModel)
+    first, other = (run(cluster, effects=effects, preemption=False) for effects in EffectsModel)
 
-    assert placements(one) == placements(other)
-    assert any(placements(one).values())
+    assert placements(first) == placements(other)
+    assert any(placements(first).values())

@@ -30,7 +30,7 @@ def assert_sources(release, lines, names):
     documents = release.documents_by_id()
     assert [obj.name for obj in release.objects] == names
     assert [documents[id(obj)]["metadata"]["name"] for obj in release.objects] == names
-    assert [each.data["metadata"]["name"] for each in release.raw_input.documents] == [*names, "skipped"]
+    assert [document.data["metadata"]["name"] for document in release.raw_input.documents] == [*names, "skipped"]
     for name in names:
         place = release.locate_field(WorkloadKey("Pod", "default", name), ("metadata", "name"))
         assert place.line == lines.index(f"name: {name}") + 1

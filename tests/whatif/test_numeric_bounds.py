@@ -13,8 +13,8 @@ from kschedctl.whatif.node_planning.node_type_catalog import load_catalog
 
 SCHEMAS = sorted(
     path
-    for room in ("scenarios", "fleet", "sweeps")
-    for path in Path(str(files(f"kschedctl.whatif.{room}"))).glob("*.schema.json")
+    for package in ("scenarios", "fleet", "sweeps")
+    for path in Path(str(files(f"kschedctl.whatif.{package}"))).glob("*.schema.json")
 )
 HUGE = "1" + "0" * 400
 HEAD = '"apiVersion": "kschedctl.dev/v1alpha1"'

@@ -128,9 +128,9 @@ def test_only_a_close_result_is_worth_repeating(release, cluster, node_count, pa
 
 @pytest.mark.parametrize(("slacks", "titles"), [({"a": 5, "b": 4}, "b"), ({"a": 3, "c": 1, "b": 1, "d": 0}, "dbc")])
 def test_three_tightest_trials_are_repeated(slacks, titles):
-    assert [each.title for each in tightest((slack, Question(title=key)) for key, slack in slacks.items())] == [
-        *titles
-    ]
+    assert [
+        question.title for question in tightest((slack, Question(title=key)) for key, slack in slacks.items())
+    ] == [*titles]
 
 
 @pytest.mark.parametrize(
@@ -151,4 +151,4 @@ def test_likelihood_of_a_risk(runs, expected):
         [RiskImpact(name, event, RiskEffect.DEGRADED if pods else RiskEffect.DOWN, pods) for name, pods in run.items()]
         for run in runs
     ]
-    assert {(each.workload, each.running): each.likelihood for each in _merged_orders(impacts)} == expected
+    assert {(impact.workload, impact.running): impact.likelihood for impact in _merged_orders(impacts)} == expected

@@ -33,7 +33,8 @@ API = "db.example.com/v1"
 )
 def test_edit_is_a_setting_unless_it_may_count_size_or_place_pods(before, after, is_setting):
     assert (
-        changes_only_settings(*(m.manifest(API, "Database", "a", spec=each) for each in (before, after))) == is_setting
+        changes_only_settings(*(m.manifest(API, "Database", "a", spec=revision) for revision in (before, after)))
+        == is_setting
     )
 
 
@@ -69,5 +70,5 @@ NAMESAKE = patched(web(), metadata={"name": "orders-proxy"})
 def test_restarted_workloads_are_unknown_if_the_operator_manages_pods_itself(live, restarted):
     objects = parsed(*live)
     workloads = restarted_workloads(WorkloadKey("Database", "shop", "orders"), API, objects)
-    assert (workloads and [each.full_name for each in workloads]) == restarted
-    assert not any(each in objects for each in workloads or ())
+    assert (workloads and [workload.full_name for workload in workloads]) == restarted
+    assert not any(workload in objects for workload in workloads or ())

@@ -31,7 +31,7 @@ def impacts(event, objects, node_count=2, is_refused=False, mode=FailMode.GONE):
     workloads = pods_by_workload(simulator.api_state)
     refusals = dict.fromkeys(workloads if is_refused else (), BlockReason(Stage.CREATE, "refused", None, ""))
     search = RiskSearch(simulator, workloads, lambda _, __, keys: dict.fromkeys(keys), refusals, mode, 1)
-    return [f"{each.effect} {each.running}" for each in search.impacts(RiskEvent(event))]
+    return [f"{impact.effect} {impact.running}" for impact in search.impacts(RiskEvent(event))]
 
 
 # With ten nodes, a proof would skip the trial if it overlooked the refusal.
@@ -87,4 +87,4 @@ def test_most_valuable_node_offers_the_most_beside_its_own_pods():
     ).cluster
     cpu, *others = pool_usages(cluster)
     assert (cpu.nodes, cpu.worst_node, cpu.after.requested, cpu.after.allocatable) == (2, "b", 5000, 6000)
-    assert [each.resource for each in others] == ["memory", "example.com/used", "pods"]
+    assert [usage.resource for usage in others] == ["memory", "example.com/used", "pods"]

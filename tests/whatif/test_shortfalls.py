@@ -270,4 +270,4 @@ def test_missing_count(objects, count):
     ],
 )
 def test_refused_workloads(name, workloads):
-    assert [each.name for each in refused_workloads(*loaded(CASES[name][0]), lambda _: True)] == workloads
+    assert [workload.name for workload in refused_workloads(*loaded(CASES[name][0]), lambda _: True)] == workloads

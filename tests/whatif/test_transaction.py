@@ -90,12 +90,12 @@ def test_placement_can_be_restricted_to_given_nodes() -> None:
 
 
 def test_place_all_schedules_pods_in_the_given_order() -> None:
-    one = pod("one", cpu="400m")
+    first = pod("one", cpu="400m")
     two = pod("two", cpu="300m")
     with Transaction(shop()) as trial:
-        assert [p.node for p in trial.place_all([one, two])] == ["n1", None]
+        assert [p.node for p in trial.place_all([first, two])] == ["n1", None]
     with Transaction(shop()) as trial:
-        assert [p.node for p in trial.place_all([two, one])] == ["n1", None]
+        assert [p.node for p in trial.place_all([two, first])] == ["n1", None]
 
 
 def test_place_preempts_only_if_preempt_is_set() -> None:

@@ -88,7 +88,9 @@ def validate_init_containers(pod_context: PodValidationContext) -> Problems:
 def validate_ephemeral_containers(pod_context: PodValidationContext) -> Problems:
     """Validate ephemeral containers. A new pod may not have any, but their other errors are reported too."""
     regular_names = {
-        c["name"].text for list_name in ("containers", "initContainers") for c in pod_context.spec[list_name].items
+        container["name"].text
+        for list_name in ("containers", "initContainers")
+        for container in pod_context.spec[list_name].items
     }
     seen_names = set(regular_names)
     for container in pod_context.spec["ephemeralContainers"].items:

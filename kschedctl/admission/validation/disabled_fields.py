@@ -64,7 +64,7 @@ def _removed_paths(original_value: Any, stripped_value: Any, path: str) -> Itera
 def _deep_copy(value: Any) -> Any:
     """Deep-copy JSON-like data."""
     if isinstance(value, dict):
-        return {key: each if type(each) is str else _deep_copy(each) for key, each in value.items()}
+        return {key: child if type(child) is str else _deep_copy(child) for key, child in value.items()}
     return [_deep_copy(nested_value) for nested_value in value] if isinstance(value, list | tuple) else value
 
 

@@ -56,7 +56,7 @@ def validate_pod(pod: Field, typed_spec: PodSpec, gates: AdmissionGates) -> Prob
     """
     spec = pod["spec"]
     metadata = pod["metadata"]
-    containers = [c for list_name in _CONTAINER_LISTS for c in spec[list_name].items]
+    containers = [container for list_name in _CONTAINER_LISTS for container in spec[list_name].items]
     yield from validate_pod_annotations(metadata["annotations"], spec, containers, gates)
     yield from _validate_spec(spec, metadata, containers, typed_spec, gates)
     # Token volumes need no check for a service account: the ServiceAccount admission plugin has set `default`.
@@ -74,7 +74,7 @@ def validate_pod_template(template: Field, typed_spec: PodSpec, gates: Admission
     """Follow upstream ValidatePodTemplateSpec. `template` must come from `template_document`."""
     spec = template["spec"]
     annotations = template["metadata"]["annotations"]
-    containers = [c for list_name in _CONTAINER_LISTS for c in spec[list_name].items]
+    containers = [container for list_name in _CONTAINER_LISTS for container in spec[list_name].items]
     # The API server leaves `metadata` out of these paths.
     annotations = template["annotations"].with_value_of(annotations)
     yield from validate_labels(template["labels"].with_value_of(template["metadata"]["labels"]), gates)

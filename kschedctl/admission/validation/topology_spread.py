@@ -13,7 +13,9 @@ _NOT_POSITIVE = "must be greater than zero"
 
 def validate_spread_constraints(constraints: Field, gates: AdmissionGates) -> Problems:
     """Validate the constraints. Each `(topologyKey, whenUnsatisfiable)` pair must be unique."""
-    pairs = [(c["topologyKey"].text, c["whenUnsatisfiable"].text) for c in constraints.items]
+    pairs = [
+        (constraint["topologyKey"].text, constraint["whenUnsatisfiable"].text) for constraint in constraints.items
+    ]
     for i, constraint in enumerate(constraints.items):
         if constraint["maxSkew"].number <= 0:
             yield constraint["maxSkew"].invalid_value(constraint["maxSkew"].number, _NOT_POSITIVE)

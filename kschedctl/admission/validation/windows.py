@@ -117,7 +117,9 @@ def _validate_no_linux_fields(spec: Field, containers: list[Field]) -> Problems:
     linux_fields = [spec["securityContext"][name] for name in _LINUX_ONLY_POD_FIELDS]
     linux_fields += [spec["hostUsers"], spec["shareProcessNamespace"]]
     linux_fields += [spec[name] for name in ("hostPID", "hostIPC") if spec[name].is_true]
-    linux_fields += [c["securityContext"][name] for c in containers for name in _LINUX_ONLY_CONTAINER_FIELDS]
+    linux_fields += [
+        container["securityContext"][name] for container in containers for name in _LINUX_ONLY_CONTAINER_FIELDS
+    ]
     for linux_field in linux_fields:
         if linux_field.is_set and linux_field.value != []:
             yield linux_field.forbidden("cannot be set for a windows pod")

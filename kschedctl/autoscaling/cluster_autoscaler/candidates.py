@@ -151,7 +151,7 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
             message += f", because {overhead}" if overhead and message.startswith("Insufficient") else ""
         reason = no_scale_up_reason(self.group.name, NoScaleUpCode.INCOMPATIBLE, message)
         # NodeResourcesFit runs after the filters for taints and labels.
-        is_too_small = not remedy and any(each.startswith("Insufficient") for each in filter_reasons)
+        is_too_small = not remedy and any(reason.startswith("Insufficient") for reason in filter_reasons)
         shortages = min((fit.shortages(pod_class) for fit in self.known_fits), key=len) if is_too_small else ()
         return replace(reason, remedy=remedy, is_too_small=is_too_small, shortages=shortages)
 
@@ -236,7 +236,11 @@ def _template_fits(
                 template,
                 TemplateNodeInfo(template.node, snapshot.free_resources(name)),
                 rejections,
-                [overhead_shortage(snapshot.cluster, name, p.pod_class.requests) for p in sample_pods if with_reasons],
+                [
+                    overhead_shortage(snapshot.cluster, name, pod.pod_class.requests)
+                    for pod in sample_pods
+                    if with_reasons
+                ],
                 [pod.pod_class.requests for pod in sample_pods],
             )
             for template, name, rejections in zip(templates, node_names, rejections_by_node, strict=True)
@@ -264,7 +268,7 @@ def _skip_reason(
     reached_limits = []
     for limit in limits:
         if not all(limit.cap_node_count(1, fit.template.node) for fit in template_fits):
-            maximum, used = (format_resource_amount(limit.resource, each) for each in (limit.maximum, limit.used))
+            maximum, used = (format_resource_amount(limit.resource, amount) for amount in (limit.maximum, limit.used))
             reached_limits.append(PoolLimit(limit.resource, maximum, used, cluster_wide=True))
     limited_resources = [limit.resource for limit in reached_limits]
     message = f'exceeded quota: "cluster-wide", resources: {", ".join(limited_resources)}'

@@ -87,12 +87,14 @@ def _unmodeled_features(
 ) -> Iterator[str]:
     unmodeled_flags = [flag_name for flag_name in _UNMODELED_FLAGS if getattr(flags, FLAG_FIELDS[flag_name])]
     unmodeled_flags += [f"expander={flag_name}" for flag_name in ("price", "grpc") if flag_name in flags.expander]
-    if flags.enforce_node_group_min_size and any(g.loaded_size < g.min_size for g in groups.values()):
+    if flags.enforce_node_group_min_size and any(group.loaded_size < group.min_size for group in groups.values()):
         unmodeled_flags.append("enforce-node-group-min-size")
     yield from (f"Cluster Autoscaler's --{flag_name} is not simulated" for flag_name in unmodeled_flags)
     if len(objects.commands) > 1:
         yield f"the cluster runs {len(objects.commands)} Cluster Autoscalers; using the flags of the first"
-    if any(n.name.startswith("gk3-") or n.metadata.labels.get(GKE_POOL, "").startswith("nap-") for n in nodes):
+    if any(
+        node.name.startswith("gk3-") or node.metadata.labels.get(GKE_POOL, "").startswith("nap-") for node in nodes
+    ):
         yield "GKE node auto-provisioning may create node pools, which is not simulated"
     if any("cloud.google.com/compute-class" in node.metadata.labels for node in nodes):
         yield "GKE compute classes are not simulated"
@@ -124,7 +126,9 @@ class _GroupFinder:
                 raise groups_file.error(entry, f"{entry.name} and {other_name} are the same node group")
 
     def find(self) -> tuple[dict[str, AutoscaledGroup], GroupMembership]:
-        selectors = {name: s for name in self._entry_by_group if (s := self._node_selector(name)) is not None}
+        selectors = {
+            name: selector for name in self._entry_by_group if (selector := self._node_selector(name)) is not None
+        }
         membership = GroupMembership(tuple(sorted({*self._status_by_group, *self._entry_by_group})), selectors)
         nodes_by_group = membership.nodes_by_group(self._nodes)
         # A group in the file replaces the discovered groups whose nodes it takes over.

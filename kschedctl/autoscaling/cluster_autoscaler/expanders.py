@@ -53,5 +53,7 @@ def best_options(expansion_options: Sequence[ExpansionOption], expanders: str) -
         if expander_name not in _COST_BY_EXPANDER:  # its choice is random, or depends on an outside service
             break
         costs = list(map(_COST_BY_EXPANDER[expander_name], expansion_options))
-        expansion_options = [each for each, cost in zip(expansion_options, costs, strict=True) if cost == min(costs)]
+        expansion_options = [
+            option for option, cost in zip(expansion_options, costs, strict=True) if cost == min(costs)
+        ]
     return sorted(expansion_options, key=wasted_fraction)

@@ -123,7 +123,7 @@ def _group_problems(entry: GroupEntry) -> Iterator[tuple[FieldPath, str]]:
     label_entries: list[tuple[FieldPath, str, str]] = [
         *((("nodeSelector", key), key, value) for key, value in (entry.node_selector or {}).items()),
         *((("template", "labels", key), key, value) for key, value in template.labels.items()),
-        *((("template", "taints", i), t.key, t.value) for i, t in enumerate(template.taints or ())),
+        *((("template", "taints", i), taint.key, taint.value) for i, taint in enumerate(template.taints or ())),
         *((("zones", i), "zone", zone) for i, zone in enumerate(entry.zones)),
     ]
     for field_path, key, value in label_entries:

@@ -62,7 +62,7 @@ def run_scale_up(
     for pod, message in pod_selection.ignored:
         scale_up.reasons[_pod_key(pod)] = (no_scale_up_reason("", NoScaleUpCode.IGNORED, message),)
     scale_up.unmodeled += autoscaler.unmodeled
-    if not autoscaler.flags.enable_dynamic_resource_allocation and any(p.pod.spec.resource_claims for p in pods):
+    if not autoscaler.flags.enable_dynamic_resource_allocation and any(pod.pod.spec.resource_claims for pod in pods):
         scale_up.unmodeled.append(
             "assuming that Cluster Autoscaler handles ResourceClaims; it needs --enable-dynamic-resource-allocation"
         )
@@ -113,7 +113,9 @@ class ScaleUpRound:
             autoscaler, settings, snapshot, [pods[0] for pods in pod_groups], self._census, with_reasons=self._is_first
         )
         self._usable_candidates = {
-            c.group.name: c for c in self._candidates if c.skip_reason is None and c.best_fit.schedulable_classes
+            candidate.group.name: candidate
+            for candidate in self._candidates
+            if candidate.skip_reason is None and candidate.best_fit.schedulable_classes
         }
 
     def run_while_booting(self, rank: Rank, max_nodes: int) -> ScaleUp:
@@ -173,7 +175,9 @@ class ScaleUpRound:
         """Estimate each group that can help. Nodes that were already requested are used before any others."""
         options = []
         usable_candidates = list(self._usable_candidates.values())
-        for candidate in [c for c in usable_candidates if c.upcoming_nodes][:1] or usable_candidates:
+        for candidate in [candidate for candidate in usable_candidates if candidate.upcoming_nodes][
+            :1
+        ] or usable_candidates:
             template = candidate.best_fit.template
             pod_groups = [self._equivalence_groups[index] for index in sorted(candidate.best_fit.schedulable_classes)]
             max_nodes = self._max_nodes(candidate)
@@ -235,7 +239,10 @@ class ScaleUpRound:
         candidates = [self._usable_candidates[option.group.name] for option in tied_options]
         if len({candidate.best_fit.schedulable_classes for candidate in candidates}) <= 1:
             return False
-        return any(len(option.nodes) >= self._max_nodes(c) for option, c in zip(tied_options, candidates, strict=True))
+        return any(
+            len(option.nodes) >= self._max_nodes(candidate)
+            for option, candidate in zip(tied_options, candidates, strict=True)
+        )
 
     def _assumptions(self, nodes: Sequence[NewNode]) -> Iterator[str]:
         added_by_group = Counter(new_node.pool for new_node in nodes)
@@ -253,8 +260,11 @@ class ScaleUpRound:
     def _gke_total_limit_caveats(self, pool: str, added_by_group: Counter[str]) -> Iterator[str]:
         """Under a total limit, each zone of a GKE pool shows the headroom of the whole pool."""
         zonal_candidates = [candidate for candidate in self._candidates if _gke_pool(candidate) == pool]
-        headrooms = {c.group.max_size - c.group.loaded_size for c in zonal_candidates}
-        pool_growth = sum(c.size.size + added_by_group[c.group.name] - c.group.loaded_size for c in zonal_candidates)
+        headrooms = {candidate.group.max_size - candidate.group.loaded_size for candidate in zonal_candidates}
+        pool_growth = sum(
+            candidate.size.size + added_by_group[candidate.group.name] - candidate.group.loaded_size
+            for candidate in zonal_candidates
+        )
         if len(zonal_candidates) > 1 and len(headrooms) == 1 and pool_growth > min(headrooms):
             yield (
                 f"assuming that the maximum of GKE node pool {pool} applies per zone; "

@@ -55,7 +55,9 @@ class _Network(_Ec2Object, frozen=True):
     @property
     def interfaces(self) -> int:
         """The interfaces of the default network card, the only one that the VPC CNI uses."""
-        default_cards = (c for c in self.network_cards if c.network_card_index == self.default_network_card_index)
+        default_cards = (
+            card for card in self.network_cards if card.network_card_index == self.default_network_card_index
+        )
         return next((card.maximum_network_interfaces for card in default_cards), self.maximum_network_interfaces)
 
 
@@ -133,7 +135,9 @@ def read_ec2_types(document: Document) -> tuple[Ec2InstanceType, ...]:
     try:
         ec2_types = decode(document.data, _Ec2Response).instance_types
     except SchemaMismatchError as error:
-        raise_all([InputError(each.message, place=document.place(*each.path)) for each in error.mismatches])
+        raise_all(
+            [InputError(mismatch.message, place=document.place(*mismatch.path)) for mismatch in error.mismatches]
+        )
     for index, ec2_type in enumerate(ec2_types):
         required_fields = {
             "InstanceType": ec2_type.instance_type,

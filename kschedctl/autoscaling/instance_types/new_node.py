@@ -42,8 +42,14 @@ def build_node(
     if labels is not None:
         template = replace(template, metadata=ObjectMeta(labels=dict(labels)), spec=NodeSpec(taints=tuple(taints)))
     name = name or node_name(instance_type.name, offering.zone)
-    choices = (each for each in instance_type.requirements if each.operator == "In" and each.values)
-    node_labels = {INSTANCE_TYPE: instance_type.name} | {each.key: each.values[0] for each in choices}
+    choices = (
+        requirement
+        for requirement in instance_type.requirements
+        if requirement.operator == "In" and requirement.values
+    )
+    node_labels = {INSTANCE_TYPE: instance_type.name} | {
+        requirement.key: requirement.values[0] for requirement in choices
+    }
     node_labels |= instance_type.labels | template.metadata.labels | {HOSTNAME: name}
     node_labels = cluster_labels.labels_in_zone(cluster_labels.with_kubelet_labels(node_labels), offering.zone)
     return replace(

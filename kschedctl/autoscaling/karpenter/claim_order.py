@@ -55,5 +55,5 @@ class ClaimOrder(Generic[T]):
 @lru_cache(maxsize=256)
 def _go_sort_permutation(ranks: tuple[int, ...]) -> tuple[int, ...]:
     permutation = list(range(len(ranks)))
-    go_sort(permutation, lambda a, b: ranks[a] < ranks[b])
+    go_sort(permutation, lambda left, right: ranks[left] < ranks[right])
     return tuple(permutation)

@@ -47,7 +47,9 @@ def node_price(labels: Mapping[str, str], table: InstanceTypeTable) -> float | N
     instance_type = table.by_name.get(labels.get(INSTANCE_TYPE, ""))
     location = labels.get(ZONE), labels.get(CAPACITY_TYPE)
     offerings = instance_type.offerings if instance_type else ()
-    return next((each.price for each in offerings if (each.zone, each.capacity_type) == location), None)
+    return next(
+        (offering.price for offering in offerings if (offering.zone, offering.capacity_type) == location), None
+    )
 
 
 def is_spot_to_spot(node: Node, claim: PlannedClaim) -> bool:

@@ -61,7 +61,10 @@ class PodConstraints(Struct, frozen=True):
 
     def node_term_alternatives(self) -> list[RequirementTerms]:
         """Return the node selector combined with each required node affinity term. Only the first is in force."""
-        return [build_terms(self.node_selector, t.match_expressions) for t in self.node_terms or (NodeSelectorTerm(),)]
+        return [
+            build_terms(self.node_selector, term.match_expressions)
+            for term in self.node_terms or (NodeSelectorTerm(),)
+        ]
 
     def active_terms(self) -> RequirementTerms:
         """Return the node requirements in force, including the heaviest preference."""

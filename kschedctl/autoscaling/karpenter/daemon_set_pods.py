@@ -79,7 +79,9 @@ def daemon_pods(api: ApiReader, example_pods: Iterable[Pod] = ()) -> list[Pod]:
                 daemon_set_key = pod.namespace, owner.name
                 if _creation_time(pod) > _creation_time(newest_pod_by_owner.setdefault(daemon_set_key, pod)):
                     newest_pod_by_owner[daemon_set_key] = pod
-    pod_by_daemon_set = {(p.namespace, p.metadata.controller.name): p for p in example_pods if p.metadata.controller}
+    pod_by_daemon_set = {
+        (pod.namespace, pod.metadata.controller.name): pod for pod in example_pods if pod.metadata.controller
+    }
     for daemon_set in daemon_sets:
         daemon_set_key = daemon_set.namespace, daemon_set.name
         pod_by_daemon_set[daemon_set_key] = _representative_pod(daemon_set, newest_pod_by_owner.get(daemon_set_key))

@@ -84,7 +84,7 @@ class InstanceTypeTable:
             self._index_type(type_index, instance_type)
 
     def _index_type(self, type_index: int, instance_type: InstanceType) -> None:
-        offering_keys = frozenset((o.zone, o.capacity_type) for o in instance_type.offerings)
+        offering_keys = frozenset((offering.zone, offering.capacity_type) for offering in instance_type.offerings)
         if offering_keys not in self._offering_terms:
             label_sets = [self.offering_labels(*offering_key) for offering_key in offering_keys]
             self._offering_terms[offering_keys] = {
@@ -160,7 +160,11 @@ class InstanceTypeTable:
     def allowed_offerings(self, type_index: int, requirements: Requirements) -> list[Offering]:
         """Return the available offerings of one type that satisfy the requirements."""
         keys = set(self._matching_offering_keys(requirements))
-        return [o for o in self.types[type_index].offerings if o.available and (o.zone, o.capacity_type) in keys]
+        return [
+            offering
+            for offering in self.types[type_index].offerings
+            if offering.available and (offering.zone, offering.capacity_type) in keys
+        ]
 
     def _sorted_offerings(self) -> list[tuple[int, Offering]]:
         def sort_key(indexed_offering: tuple[int, Offering]) -> tuple[float | str, ...]:
@@ -169,7 +173,15 @@ class InstanceTypeTable:
                 return (inf,)
             return offering.price, self.types[type_index].name, offering.zone, offering.capacity_type
 
-        return sorted(((i, o) for i, t in enumerate(self.types) for o in t.offerings if o.available), key=sort_key)
+        return sorted(
+            (
+                (i, offering)
+                for i, instance_type in enumerate(self.types)
+                for offering in instance_type.offerings
+                if offering.available
+            ),
+            key=sort_key,
+        )
 
     def _matching_offering_keys(self, requirements: Requirements) -> Iterator[tuple[str, str]]:
         label_keys = OFFERING_KEYS[:2] if self._zone_labels is None else OFFERING_KEYS
@@ -191,7 +203,9 @@ class InstanceTypeTable:
     def capacity(self, resource: str) -> AmountColumn:
         """Return the capacity of each type."""
         if resource not in self._capacity_columns:
-            self._capacity_columns[resource] = AmountColumn(enumerate(c.get(resource, 0) for c in self.capacities))
+            self._capacity_columns[resource] = AmountColumn(
+                enumerate(capacity.get(resource, 0) for capacity in self.capacities)
+            )
         return self._capacity_columns[resource]
 
     def volume_limit(self, driver: str) -> AmountColumn:

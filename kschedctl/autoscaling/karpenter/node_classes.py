@@ -117,8 +117,13 @@ class NodeClassTypes:
             ]
         if self.earlier_zones:  # the first of equal offerings is launched
             class_types = [
-                replace(each, offerings=tuple(sorted(each.offerings, key=lambda o: o.zone not in self.earlier_zones)))
-                for each in class_types
+                replace(
+                    instance_type,
+                    offerings=tuple(
+                        sorted(instance_type.offerings, key=lambda offering: offering.zone not in self.earlier_zones)
+                    ),
+                )
+                for instance_type in class_types
             ]
         class_types.sort(key=self._size_sort_key)
         zones = {offering.zone for known in class_types for offering in known.offerings}

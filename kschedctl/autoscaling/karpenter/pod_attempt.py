@@ -122,7 +122,9 @@ class PodAttempt:
                 return host, labels, type_options
             if labels not in narrowing_cache:
                 narrowings = self._narrowed_requirements(labels)
-                narrowing_cache[labels] = [each for each in narrowings if isinstance(each, PossibleLabels)]
+                narrowing_cache[labels] = [
+                    narrowing for narrowing in narrowings if isinstance(narrowing, PossibleLabels)
+                ]
             for narrowed_labels in narrowing_cache[labels]:
                 attaching_types = host.options_attaching(pod_data.volumes) if pod_data.volumes else type_options
                 if remaining_types := _remaining_instance_types(host, narrowed_labels, type_options & attaching_types):

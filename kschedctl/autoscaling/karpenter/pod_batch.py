@@ -108,7 +108,11 @@ class PodBatch:
         requirements = default_selector_from_metadata(pod.metadata, self._owner_store).requirements
         expressions = tuple(LabelSelectorRequirement(term.key, term.operator, term.values) for term in requirements)
         selector = LabelSelector({}, expressions)
-        return tuple(replace(c, label_selector=selector) for c in self._settings.default_spread if requirements)
+        return tuple(
+            replace(constraint, label_selector=selector)
+            for constraint in self._settings.default_spread
+            if requirements
+        )
 
     def _is_reschedulable(self, pod: Pod) -> bool:
         """Return whether a pod on a deleting node can be evicted and will need another node."""
@@ -126,7 +130,9 @@ class PodBatch:
         if not pdbs or not first_untolerated_taint(pod.spec.tolerations, [DISRUPTED_TAINT]):
             return True
         pdb = pdbs[0]
-        is_unready = any(c.type == "Ready" and c.status == "False" for c in pod.status.conditions)
+        is_unready = any(
+            condition.type == "Ready" and condition.status == "False" for condition in pod.status.conditions
+        )
         return len(pdbs) == 1 and (
             (is_unready and pdb.unhealthy_pod_eviction_policy == "AlwaysAllow")
             or (pdb.max_unavailable not in (0, "0%") and pdb.min_available != "100%")
@@ -138,7 +144,10 @@ def is_provisionable(pod: Pod) -> bool:
     return (
         not pod.spec.node_name
         and not pod.status.nominated_node_name
-        and any(c.type == "PodScheduled" and c.reason == "Unschedulable" for c in pod.status.conditions)
+        and any(
+            condition.type == "PodScheduled" and condition.reason == "Unschedulable"
+            for condition in pod.status.conditions
+        )
         and not is_owned_by_kind(pod, "DaemonSet", "Node")
     )
 
@@ -165,9 +174,13 @@ def uses_dra(pod: Pod) -> bool:
 
 def _selector_problem(constraints: PodConstraints) -> str:
     if dict(constraints.active_terms()).get(NODE_POOL) == ABSENT:
-        preferences = (each for term in constraints.preferred_node_terms[:1] for each in term.match_expressions)
+        preferences = (
+            expression for term in constraints.preferred_node_terms[:1] for expression in term.match_expressions
+        )
         is_required = dict(constraints.without_preferences().active_terms()).get(NODE_POOL) == ABSENT
-        if not is_required and any((each.key, each.operator) == (NODE_POOL, "DoesNotExist") for each in preferences):
+        if not is_required and any(
+            (expression.key, expression.operator) == (NODE_POOL, "DoesNotExist") for expression in preferences
+        ):
             return f"it treats the preferred node affinity {NODE_POOL} DoesNotExist as required; remove the preference"
         return f"the pod avoids nodes with the label {NODE_POOL}"
     if any(term.match_fields for term in constraints.node_terms):

@@ -67,7 +67,9 @@ class Provisioner:
         daemons = [ExpectedDaemonPod(pod) for pod in daemon_pods]
         self.templates = [
             NodePoolTemplate(pool, type_table, active_nodes, daemons, relax_min_values=settings.relax_min_values)
-            for pool, type_table in sorted(pools, key=lambda p: (p[0].spec.weight or 0, p[0].name), reverse=True)
+            for pool, type_table in sorted(
+                pools, key=lambda entry: (entry[0].spec.weight or 0, entry[0].name), reverse=True
+            )
         ]
         tables = {template.pool.name: template.table for template in self.templates}
         self.existing_nodes = [ExistingHost(node, api, daemons, _volume_limits(node, tables)) for node in active_nodes]
@@ -79,7 +81,7 @@ class Provisioner:
         self._node_pin_by_attempt: dict[PodAttempt, Pin | None] = {}
         self._claim_order = ClaimOrder[PlannedClaim]()
         self._tolerate_prefer_no_schedule = any(
-            t.effect == "PreferNoSchedule" for pool in self.templates for t in pool.taints
+            taint.effect == "PreferNoSchedule" for pool in self.templates for taint in pool.taints
         )
         self._topology = TopologyTracker(api, active_nodes, self.templates, self.batch)
         self._rejected_hosts: dict[Hashable, set[PlannedHost]] = {}
@@ -152,7 +154,11 @@ class Provisioner:
             self._node_pin_by_attempt[attempt] = find(self.existing_nodes)
         self.node_pins[pod.full_name] = self._node_pin_by_attempt[attempt]
         if claim is None and self.templates:  # that not even a new node takes the pod says more
-            new_claims = [PlannedClaim(t, -1, t.instance_types) for t in self.templates if t.instance_types]
+            new_claims = [
+                PlannedClaim(template, -1, template.instance_types)
+                for template in self.templates
+                if template.instance_types
+            ]
             outcomes = (outcome for new_claim in new_claims for outcome in attempt.try_new_claim(new_claim))
             is_limited = any(not isinstance(outcome, ClaimFailure) for outcome in outcomes)
             self.node_pins[pod.full_name] = LIMITS_PIN if is_limited else find(new_claims)

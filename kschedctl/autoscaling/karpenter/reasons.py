@@ -227,7 +227,8 @@ class PoolDiagnosis:
             if requirements[key] != pool_requirements.get(key):  # the pod asks for it
                 continue
             index = min(
-                set_bit_indices(type_mask), key=lambda each: [table.capacities[each].get(n, 0) for n in (CPU, MEMORY)]
+                set_bit_indices(type_mask),
+                key=lambda index: [table.capacities[index].get(resource, 0) for resource in (CPU, MEMORY)],
             )
             if values := sorted(table.distinct_values(1 << index, key, ANY_VALUE)):
                 example = f" (for {table.types[index].name})" * (key != INSTANCE_TYPE)
@@ -259,7 +260,7 @@ class PoolDiagnosis:
         for resource_name, amount in self._pod.requests.items():
             largest_free = self._template.available(resource_name).largest(type_mask)
             if amount > largest_free:
-                amounts = (in_scheduler_units(resource_name, each) for each in (amount, max(largest_free, 0)))
+                amounts = (in_scheduler_units(resource_name, quantity) for quantity in (amount, max(largest_free, 0)))
                 required_text, free_text = format_distinct_amounts(resource_name, amounts)
                 message = f"no instance type has {required_text} {resource_name} free (at most {free_text})"
                 return message + self._overhead_clause(resource_name, amount, type_mask)
@@ -268,7 +269,7 @@ class PoolDiagnosis:
     def _overhead_clause(self, resource: str, amount: int, type_mask: int) -> str:
         """Name the DaemonSets if the pod would fit on the largest type without them."""
         allocatable = self._template.table.allocatable
-        index = max(set_bit_indices(type_mask), key=lambda each: allocatable[each].get(resource, 0))
+        index = max(set_bit_indices(type_mask), key=lambda index: allocatable[index].get(resource, 0))
         if (total := allocatable[index].get(resource, 0)) < amount:
             return ""
         requests = {

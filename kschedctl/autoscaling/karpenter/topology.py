@@ -58,7 +58,10 @@ class TopologyTracker:
                 groups.append(self._register(group, term.label_selector, constraints.tolerations))
         groups += [group for group in self._inverse_group_by_key.values() if group.selects(pod)]
         required_terms = dict(constraints.node_term_alternatives()[0])
-        return [TopologyRule(g, required_terms.get(g.key, ANY_VALUE), g.selects(pod)) for g in dict.fromkeys(groups)]
+        return [
+            TopologyRule(group, required_terms.get(group.key, ANY_VALUE), group.selects(pod))
+            for group in dict.fromkeys(groups)
+        ]
 
     def record(self, pod: PodData, hostname: str, taints: Sequence[Taint], labels: Requirements) -> None:
         """Count a placed pod. If its domain is undecided, only anti-affinity counts it, in every possible one."""
@@ -105,7 +108,9 @@ class TopologyTracker:
         namespaces = set(term.namespaces)
         if term.namespace_selector is not None:
             selector = lenient_selector(term.namespace_selector)
-            namespaces.update(n.name for n in self._api.all(Namespace) if selector.matches(n.metadata.labels))
+            namespaces.update(
+                namespace.name for namespace in self._api.all(Namespace) if selector.matches(namespace.metadata.labels)
+            )
             if selector.matches_everything:  # the input may lack Namespace objects
                 namespaces.add(namespace)
         elif not namespaces:
@@ -125,9 +130,14 @@ class TopologyTracker:
             return existing_group
         self._groups_counting_pod.clear()
         self._add_pool_domains(group, tolerations)
-        for each in self._nodes if group.key != HOSTNAME else ():
-            domain = each.labels.get(group.key)
-            if domain is not None and domain not in group.counts and each.node and self._counts_node(group, each.node):
+        for existing_node in self._nodes if group.key != HOSTNAME else ():
+            domain = existing_node.labels.get(group.key)
+            if (
+                domain is not None
+                and domain not in group.counts
+                and existing_node.node
+                and self._counts_node(group, existing_node.node)
+            ):
                 group.counts[domain] = 0
         for namespace in group.namespaces:
             # A missing selector counts every existing pod, although it selects no new one.
@@ -183,7 +193,10 @@ class TopologyTracker:
 def _group_hash_key(group: TopologyGroup, selector: LabelSelector | None) -> Hashable:
     selector_key = selector and (
         frozenset(selector.match_labels.items()),
-        frozenset((each.key, each.operator, _odd_count_items(each.values)) for each in selector.match_expressions),
+        frozenset(
+            (expression.key, expression.operator, _odd_count_items(expression.values))
+            for expression in selector.match_expressions
+        ),
     )
     return (group.kind, group.key, group.namespaces, group.max_skew, selector_key)
 

@@ -84,7 +84,10 @@ def _topology_alternatives(source: _VolumeSource) -> list[RequirementTerms]:
     # Karpenter assumes that a local volume can be recreated on another node.
     is_local = source.spec.local is not None or source.spec.host_path is not None
     return [
-        build_terms(None, (each for each in term.match_expressions if not (is_local and each.key == HOSTNAME)))
+        build_terms(
+            None,
+            (expression for expression in term.match_expressions if not (is_local and expression.key == HOSTNAME)),
+        )
         for term in source.spec.node_affinity.required.node_selector_terms
         if term.match_expressions
     ]

@@ -136,9 +136,16 @@ class _Search:
 
     def _on_existing_nodes(self, best: _Candidate, candidates: Sequence[_Candidate]) -> Iterator[Mismatch]:
         kinds = _kinds(best)
-        for candidate in islice((c for c in candidates if c is best or _kinds(c) == kinds), _MAX_NAMED_NODES):
+        for candidate in islice(
+            (candidate for candidate in candidates if candidate is best or _kinds(candidate) == kinds),
+            _MAX_NAMED_NODES,
+        ):
             yield from candidate.mismatches
-        others = (c for c in candidates if (c.is_eligible and not c.is_reserved) or c.is_only_cordoned)
+        others = (
+            candidate
+            for candidate in candidates
+            if (candidate.is_eligible and not candidate.is_reserved) or candidate.is_only_cordoned
+        )
         for first, *_ in group_pairs((_kinds(other), other) for other in others if _kinds(other) != kinds).values():
             yield from first.mismatches
         yield from self._selecting_requirements()
@@ -172,8 +179,8 @@ class _Search:
 
     def _compare_node(self, node: Node) -> _Candidate:
         reasons = sorted(self._reasons_by_node[node.name], key=lambda reason: reason is not self._facts.main)
-        found = (mismatch for reason in reasons for mismatch in self._compare_reason(reason, node))
-        judged = (self._witnesses.judged(mismatch, node) for mismatch in dict.fromkeys(found))
+        compared = (mismatch for reason in reasons for mismatch in self._compare_reason(reason, node))
+        judged = (self._witnesses.judged(mismatch, node) for mismatch in dict.fromkeys(compared))
         mismatches = [self._with_holders(mismatch, node) for mismatch in judged]
         mismatches.sort(
             key=lambda mismatch: (mismatch.distance == Distance.TRANSIENT, mismatch.distance > Distance.NEAR)
@@ -230,7 +237,9 @@ class _Search:
         fields = {(mismatch.needs, mismatch.key) for mismatch in best.lasting if mismatch.distance != Distance.CHANGED}
         closed = filter(self._is_closed, self._nodes) if fields else ()
         for node in islice(closed, _MAX_NAMED_NODES):
-            changed = (m for m in self._compare_node(node).mismatches if m.distance == Distance.CHANGED)
+            changed = (
+                mismatch for mismatch in self._compare_node(node).mismatches if mismatch.distance == Distance.CHANGED
+            )
             yield from (
                 mismatch for mismatch in changed if mismatch.needs and (mismatch.needs, mismatch.key) in fields
             )
@@ -287,7 +296,9 @@ class _Search:
 
 
 def _kinds(candidate: _Candidate) -> tuple[object, ...]:
-    return tuple((m.needs, m.has and m.has.path, m.distance) for m in candidate.mismatches)
+    return tuple(
+        (mismatch.needs, mismatch.has and mismatch.has.path, mismatch.distance) for mismatch in candidate.mismatches
+    )
 
 
 def _is_taint(mismatch: Mismatch) -> bool:

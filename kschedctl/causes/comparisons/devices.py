@@ -79,7 +79,10 @@ def resource_claims(facts: PodFacts, reason: ReasonGroup, node: Node) -> Iterato
     cause = reason.cause
     holder = Setting(object=NamedObject(kind=cause.kind, namespace=cause.namespace, name=cause.name), path="")
     has = REPLICAS if node.name in facts.own_nodes else holder if cause.name else None
-    yield from (replace(m, has=has, via=tuple(filter(None, [m.has]))) if has else m for m in mismatches)
+    yield from (
+        replace(mismatch, has=has, via=tuple(filter(None, [mismatch.has]))) if has else mismatch
+        for mismatch in mismatches
+    )
 
 
 class _NodeDevices:
@@ -91,9 +94,13 @@ class _NodeDevices:
         self._node = node
         self._selectors = facts.session.autoscaling.loaded.cached(DeviceSelectors, lambda: DeviceSelectors(lists=True))
         self._all_slices = list(cluster.objects.all(ResourceSlice).values())
-        own = [s for s in self._all_slices if s.spec.node_name == node.name]
+        own = [resource_slice for resource_slice in self._all_slices if resource_slice.spec.node_name == node.name]
         # Those of a node that does not exist may have a wrong name.
-        shared = [s for s in self._all_slices if (s.spec.node_name or "") not in cluster.nodes.row_of]
+        shared = [
+            resource_slice
+            for resource_slice in self._all_slices
+            if (resource_slice.spec.node_name or "") not in cluster.nodes.row_of
+        ]
         self._slices = [*own, *shared][:_MAX_SLICES]
 
     def compare_claim(self, spec: ResourceClaimSpec, field: Setting) -> Iterator[Mismatch]:
@@ -167,9 +174,9 @@ class _NodeDevices:
             field = field_of(source, "spec", "nodeSelector")
             yield from out_of_reach(Labels.of(node).compare_terms(spec.node_selector, field, node.name))
         pool = [
-            s.spec.pool
-            for s in self._all_slices
-            if s.spec.pool.name == spec.pool.name and s.spec.driver == spec.driver
+            resource_slice.spec.pool
+            for resource_slice in self._all_slices
+            if resource_slice.spec.pool.name == spec.pool.name and resource_slice.spec.driver == spec.driver
         ]
         if any(other.generation > spec.pool.generation for other in pool):
             yield Mismatch(None, field_of(source, "spec", "pool", "generation"))
@@ -192,7 +199,8 @@ class _NodeDevices:
             taint = Taint(key=rule.spec.taint.key, value=rule.spec.taint.value, effect=rule.spec.taint.effect)
             has = field_of(rule, "spec", "taint")
             mismatches += (
-                replace(m, has=has) for m in compare_taints([taint], has, request.tolerations, tolerations_field)
+                replace(mismatch, has=has)
+                for mismatch in compare_taints([taint], has, request.tolerations, tolerations_field)
             )
         for name, amount in request.capacity.requests.items() if request.capacity else ():
             capacity = device.capacity.get(name) or device.capacity.get(name.removeprefix(f"{source.spec.driver}/"))
@@ -240,18 +248,22 @@ class _NodeDevices:
         device_field = field_of(source, "spec", "devices", index)
         clauses = [] if "||" in expression or "?" in expression else expression.split("&&")
         is_flat = all(clause.count("(") == clause.count(")") for clause in clauses)
-        failed = [c for c in clauses if is_flat and not self._matches(c, source.spec.driver, device)]
+        failed = [clause for clause in clauses if is_flat and not self._matches(clause, source.spec.driver, device)]
         text = " ".join(failed) or expression
         strings = _STRING.findall(text)
         words = _WORD.findall(text)
         values = {field_of(source, "spec", "driver"): source.spec.driver} if "device.driver" in text else {}
         for name, attribute in device.attributes.items():
-            if (short_name := name.rpartition("/")[2]) in words or any(is_similar(short_name, w) for w in words):
+            if (short_name := name.rpartition("/")[2]) in words or any(is_similar(short_name, word) for word in words):
                 values[field_of(device_field, "attributes", name)] = attribute.string_value or ""
         for name in device.capacity:
-            if (short_name := name.rpartition("/")[2]) in words or any(is_similar(short_name, w) for w in words):
+            if (short_name := name.rpartition("/")[2]) in words or any(is_similar(short_name, word) for word in words):
                 values[field_of(device_field, "capacity", name)] = ""
         return [
-            Mismatch(needs, has, distance=min((name_distance(value, s) for s in strings), default=Distance.DIFFERENT))
+            Mismatch(
+                needs,
+                has,
+                distance=min((name_distance(value, string) for string in strings), default=Distance.DIFFERENT),
+            )
             for has, value in values.items()
         ] or [Mismatch(needs, field_of(device_field, "capacity" if ".capacity" in text else "attributes"))]

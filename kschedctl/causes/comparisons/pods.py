@@ -95,7 +95,10 @@ def _closest_pod(facts: PodFacts, term: PodAffinityTerm, field: Setting) -> list
         labels = Labels(record.pod.labels, _field_in_owner(facts, record, _POD_LABELS))
         mismatches = labels.compare_selector(term.label_selector, field_of(field, "labelSelector"))
         # Among pods whose labels merely differ, none is the one that was meant.
-        mismatches = (m if m.distance <= Distance.NEAR else replace(m, has=None, via=()) for m in mismatches)
+        mismatches = (
+            mismatch if mismatch.distance <= Distance.NEAR else replace(mismatch, has=None, via=())
+            for mismatch in mismatches
+        )
         return [*mismatches, *_compare_namespace(facts, term, field, record.namespace)]
 
     def rank(mismatches: list[Mismatch]) -> tuple[bool, int]:

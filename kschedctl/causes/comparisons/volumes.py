@@ -170,9 +170,15 @@ class _Claim:
         published = self._objects.all(CsiStorageCapacity).values()
         own = [capacity for capacity in published if capacity.storage_class_name == self._class_name]
         # One whose class does not exist may be meant for this one.
-        stray = (c for c in published if self._objects.find(StorageClass, c.storage_class_name) is None)
+        stray = (
+            capacity for capacity in published if self._objects.find(StorageClass, capacity.storage_class_name) is None
+        )
         labels = node.metadata.labels.items()
-        local = [c for c in own if c.node_topology and c.node_topology.match_labels.items() <= labels]
+        local = [
+            capacity
+            for capacity in own
+            if capacity.node_topology and capacity.node_topology.match_labels.items() <= labels
+        ]
         by_size = sorted(local or [*own, *stray], key=lambda capacity: -(volume_limit(capacity) or 0))
         best = closest(self._compare_published(capacity, node) for capacity in by_size[:_MAX_CANDIDATES])
         return [Mismatch(field_of(driver, "spec", "storageCapacity"), self._class_field)] if best is None else best

@@ -74,11 +74,11 @@ def stuck_drain(attempt: FailedAttempt) -> DrainDeadlock | None:
     pods = list(attempt.pods_on(nodes))
     waiting = _waiting_pdbs(attempt.decision, nodes, {record.namespace for record in pods})
     pdb_by_pod = {record.id: pdb.full_name for pdb, records in waiting for record in records}
-    if not all(any(each.id in pdb_by_pod for each in attempt.pods_on([node])) for node in nodes):
+    if not all(any(record.id in pdb_by_pod for record in attempt.pods_on([node])) for node in nodes):
         return None
     return DrainDeadlock(
         nodes=nodes,
-        pdbs=sorted({pdb_by_pod[each.id] for each in pods if each.id in pdb_by_pod}),
+        pdbs=sorted({pdb_by_pod[record.id] for record in pods if record.id in pdb_by_pod}),
         controller=drain_controller({key for record in pods for key in record.pod.metadata.labels}),
     )
 
@@ -91,13 +91,15 @@ def _waiting_pdbs(
     own = decision.pod
     if not cluster.objects.has_any(PodDisruptionBudget):
         return
-    unbound = [each for each in cluster.pods.records if cluster.pods.node[each.id] < 0 and not each.pod.node_name]
+    unbound = [
+        record for record in cluster.pods.records if cluster.pods.node[record.id] < 0 and not record.pod.node_name
+    ]
     stuck_nodes = set(nodes)
     other_nodes = [node for node in cluster.nodes.objects if node.name not in stuck_nodes]
     for pdb in cluster.objects.all(PodDisruptionBudget).values():
         if pdb.namespace not in namespaces or not (pending := _selected(pdb, unbound)):
             continue
-        if not all(each.pod_class is own.pod_class or _is_kept_off(each, other_nodes) for each in pending):
+        if not all(record.pod_class is own.pod_class or _is_kept_off(record, other_nodes) for record in pending):
             continue
         yield pdb, _protected_while_pending(pdb, len(pending), cluster)
 
@@ -106,7 +108,9 @@ def _protected_while_pending(pdb: PodDisruptionBudget, pending_count: int, clust
     """Return the pods that cannot be evicted, if the pending pods make the difference."""
     pods = cluster.pods
     running = [
-        each for each in _selected(pdb, pods.records) if pods.node[each.id] >= 0 and not pods.terminating[each.id]
+        record
+        for record in _selected(pdb, pods.records)
+        if pods.node[record.id] >= 0 and not pods.terminating[record.id]
     ]
     expected = pdb.status.expected_pods or len(running) + pending_count
     if pdb.spec.max_unavailable is not None:
@@ -117,13 +121,19 @@ def _protected_while_pending(pdb: PodDisruptionBudget, pending_count: int, clust
     if not len(running) <= needed < len(running) + pending_count:
         return []
     return [
-        each for each in running if each.pod.source and is_ready(each.pod.source) and not is_daemon_set_pod(each.pod)
+        record
+        for record in running
+        if record.pod.source and is_ready(record.pod.source) and not is_daemon_set_pod(record.pod)
     ]
 
 
 def _selected(pdb: PodDisruptionBudget, records: Sequence[PodRecord]) -> list[PodRecord]:
     selector = lenient_selector(pdb.spec.selector)
-    return [each for each in records if each.namespace == pdb.namespace and selector.matches(each.pod.metadata.labels)]
+    return [
+        record
+        for record in records
+        if record.namespace == pdb.namespace and selector.matches(record.pod.metadata.labels)
+    ]
 
 
 def _is_kept_off(record: PodRecord, nodes: Sequence[Node]) -> bool:
@@ -150,7 +160,7 @@ def with_cordon_purpose(origin: Origin, attempt: FailedAttempt) -> Origin:
 
 
 def _has_local_volume(attempt: FailedAttempt) -> bool:
-    return any(each.is_on_one_host for each in attempt.origins.by_cause.values())
+    return any(origin.is_on_one_host for origin in attempt.origins.by_cause.values())
 
 
 def retired_pool(attempt: FailedAttempt) -> Iterator[Remark]:
@@ -165,7 +175,7 @@ def retired_pool(attempt: FailedAttempt) -> Iterator[Remark]:
     if not (successor and zone) or any(node_pool(node) != pool for node in cordoned):
         return
     new_nodes = {node.name for node in nodes if node_pool(node) == successor}
-    codes = {each.cause.code for each in attempt.reasons if not new_nodes.isdisjoint(each.nodes)}
+    codes = {reason.cause.code for reason in attempt.reasons if not new_nodes.isdisjoint(reason.nodes)}
     if codes == {CauseCode.VOLUME_TOPOLOGY}:
         yield Remark(
             "RetiredPool",

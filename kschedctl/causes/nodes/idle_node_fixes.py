@@ -53,7 +53,7 @@ def idle_node_fixes(context: FixContext) -> Iterator[ChangeStep]:
     nodes = [cluster.nodes.objects[row] for row in sorted(rows, key=lambda row: bool(spread_mask[row]))[:_MAX_NODES]]
     taints = {node.name: untolerated_taints(context, node) for node in nodes}
     used_keys = _keys_in_use(context) if any(taints.values()) else set()
-    nodes = [node for node in nodes if all(_is_stray(context, node, each, used_keys) for each in taints[node.name])]
+    nodes = [node for node in nodes if all(_is_stray(context, node, taint, used_keys) for taint in taints[node.name])]
     labels = _missing_labels(context, nodes)
     tainted = [(node, taints[node.name]) for node in nodes if taints[node.name]]
     if labels or tainted:
@@ -84,7 +84,7 @@ def _is_stray(context: FixContext, node: Node, taint: Taint, used_keys: set[str]
         labels.issubset(other.metadata.labels.items())
         and other.status.allocatable.keys() == node.status.allocatable.keys()
         and other.status.allocatable.get("cpu") == node.status.allocatable.get("cpu")
-        and not any(each.is_hard for each in other.spec.taints)
+        and not any(taint.is_hard for taint in other.spec.taints)
         for other in context.cluster.nodes.objects
     )
 
@@ -95,7 +95,10 @@ def _missing_labels(context: FixContext, nodes: Sequence[Node]) -> _Labels:
     for counts in context.pre_filter_phase.states.get(SPREAD_PLUGIN) or ():
         key = counts.constraint.topology_key
         values = counts.constraint.column.values
-        codes = sorted(np.flatnonzero(counts.eligible_domains).tolist(), key=lambda c: (counts.counts[c], values[c]))
+        codes = sorted(
+            np.flatnonzero(counts.eligible_domains).tolist(),
+            key=lambda domain: (counts.counts[domain], values[domain]),
+        )
         unlabeled = [node.name for node in nodes if key not in node.metadata.labels and _may_label(node, key)]
         for name, code in zip(sorted(unlabeled), cycle(codes)):
             labels.setdefault(name, {})[key] = values[code]
@@ -122,12 +125,12 @@ def _setup_step(
     phrases = []
     notes = []
     if labels:  # only the user knows each node's domain, so there is no command
-        keys = " and ".join(sorted({key for each in labels.values() for key in each}))
+        keys = " and ".join(sorted({key for node_labels in labels.values() for key in node_labels}))
         values = format_names(["/".join(labels[name].values()) for name in sorted(labels)], 3)
         phrases.append(f"label {_empty_text(sorted(labels))} with {'their' if len(labels) > 1 else 'its'} real {keys}")
         notes.append(f"simulated with {values}")
     if cleared:
-        taints = sorted({str(taint) for each in cleared.values() for taint in each})
+        taints = sorted({str(taint) for cleared_taints in cleared.values() for taint in cleared_taints})
         targets = format_names(sorted(cleared), 3) if labels else _empty_text(sorted(cleared))
         phrases.append(f"remove taint {format_names(taints, 2)} from {targets}")
         notes.append("no workload names that taint, but first ask why it is there")

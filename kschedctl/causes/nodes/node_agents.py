@@ -69,7 +69,7 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
         """See `BlockCause.details`."""
         first, *others = self.fault.facts
         yield Remark("NodeAgent", f"DaemonSet {self.provider} should take care of that, but {first}")
-        yield from (Remark("NodeAgent", each) for each in others)
+        yield from (Remark("NodeAgent", other) for other in others)
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
@@ -92,7 +92,7 @@ def missing_agent(facts: PodFacts) -> AgentFault | None:
 
 def unready_nodes(attempt: FailedAttempt) -> AgentFault | None:
     """Detect other nodes that would take the pod if a faulty agent had removed its startup taint."""
-    for reason in (each for each in attempt.reasons if each.cause.code == CauseCode.UNTOLERATED_TAINT):
+    for reason in (reason for reason in attempt.reasons if reason.cause.code == CauseCode.UNTOLERATED_TAINT):
         if reason is attempt.main or not reason.cause.key.endswith(_STARTUP_TAINT_SUFFIX):
             continue
         nodes = list(map(attempt.node, only_rejected_by(reason, attempt.reasons)))
@@ -111,7 +111,7 @@ def _agent_fault(
     is_meant = bool(reserved) or reason.cause.code in (CauseCode.UNTOLERATED_TAINT, CauseCode.CSI_DRIVER_MISSING)
     for need in _needs(cluster, spec, reason, nodes):
         # Products ship a DaemonSet for each platform, so one that selects the nodes goes first.
-        agents = [each for each in need.agents if _selected(each, nodes)] or need.agents
+        agents = [agent for agent in need.agents if _selected(agent, nodes)] or need.agents
         faults = [_fault(cluster, agent, nodes) for agent in agents]
         if not faults or not all(faults) or (fault := faults[0]) is None:
             continue
@@ -131,7 +131,11 @@ def _agent_fault(
 
 def _reserved(spec: PodSpec, nodes: Sequence[Node]) -> list[Node]:
     """Return the nodes that are meant for a pod, as a taint shows that it tolerates by name."""
-    own = [each for each in spec.tolerations if each.key and not each.key.startswith("node.kubernetes.io/")]
+    own = [
+        toleration
+        for toleration in spec.tolerations
+        if toleration.key and not toleration.key.startswith("node.kubernetes.io/")
+    ]
     return [node for node in nodes if any(is_tolerated(own, taint) for taint in node.spec.taints)]
 
 
@@ -150,7 +154,9 @@ def _needs(cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Seq
     elif code == CauseCode.VOLUME_TOPOLOGY:
         required = bound_volume_affinity(reason.cause, cluster.objects)
         for term in required.node_selector_terms if required else ():
-            for label in (each.key for each in term.match_expressions if _is_missing(each.key, nodes)):
+            for label in (
+                expression.key for expression in term.match_expressions if _is_missing(expression.key, nodes)
+            ):
                 text = f"no eligible node has label {label}, which the pod's volume needs"
                 yield _Need(text, csi_agents(cluster, label))
 
@@ -162,11 +168,15 @@ def _fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Node], *, fo
     if served := {node.name for node in selected if should_run_on(spec, node)}:
         return _pod_fault(cluster, agent, served)
     taint = next(
-        each
-        for each in selected[0].spec.taints
-        if each.effect != "PreferNoSchedule" and not is_tolerated(spec.tolerations, each)
+        taint
+        for taint in selected[0].spec.taints
+        if taint.effect != "PreferNoSchedule" and not is_tolerated(spec.tolerations, taint)
     )
-    values = [each.value for each in spec.tolerations if each.key == taint.key and each.value not in ("", taint.value)]
+    values = [
+        toleration.value
+        for toleration in spec.tolerations
+        if toleration.key == taint.key and toleration.value not in ("", taint.value)
+    ]
     tainted = _names([node for node in selected if taint in node.spec.taints])
     return _Fault(
         (f"it does not tolerate taint {taint} of {tainted}" + (f" (only the value {values[0]})" if values else ""),),
@@ -236,8 +246,10 @@ def _pod_problem(pod: Pod, *, is_bound: bool) -> tuple[str, str] | None:
     if not (is_bound or pod.spec.node_name):
         return "pending", f"Get that pod scheduled (kschedctl explain pod/{target})"
     statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
-    state = next((each.waiting_reason for each in statuses if each.waiting_reason), "")
-    if not (state or any((each.type, each.status) == ("Ready", "False") for each in pod.status.conditions)):
+    state = next((status.waiting_reason for status in statuses if status.waiting_reason), "")
+    if not (
+        state or any((condition.type, condition.status) == ("Ready", "False") for condition in pod.status.conditions)
+    ):
         return None
     return "not ready" + f" ({state})" * bool(state), f"Repair that pod ({inspection_command(pod, state)})"
 
@@ -311,7 +323,12 @@ def _maker(key: str) -> str:
 def _missing_labels(spec: PodSpec, nodes: Sequence[Node]) -> list[str]:
     required = required_node_affinity(spec)
     terms = required.node_selector_terms if required else ()
-    keys = [each.key for term in terms for each in term.match_expressions if each.operator in ("In", "Exists", "Gt")]
+    keys = [
+        expression.key
+        for term in terms
+        for expression in term.match_expressions
+        if expression.operator in ("In", "Exists", "Gt")
+    ]
     return [key for key in dict.fromkeys([*(spec.node_selector or {}), *keys]) if _is_missing(key, nodes)]
 
 

@@ -98,9 +98,9 @@ def terms_text(selector: NodeSelector | None, key: str = "") -> str:
     """Describe a node selector, or only its requirements on `key`."""
     terms = [
         " and ".join(
-            _requirement_text(each.key, each.operator, each.values)
-            for each in (*term.match_expressions, *term.match_fields)
-            if key in ("", each.key)
+            _requirement_text(requirement.key, requirement.operator, requirement.values)
+            for requirement in (*term.match_expressions, *term.match_fields)
+            if key in ("", requirement.key)
         )
         for term in (selector.node_selector_terms if selector else ())
     ]
@@ -139,17 +139,17 @@ class WrongEffect(ComparisonCause, frozen=True, kw_only=True):
 def wrong_effect(attempt: FailedAttempt) -> WrongEffect | None:
     """Detect a toleration with the wrong effect."""
     tolerations = attempt.decision.pod.pod.spec.tolerations
-    for reason in (each for each in attempt.reasons if each.cause.code == CauseCode.UNTOLERATED_TAINT):
+    for reason in (reason for reason in attempt.reasons if reason.cause.code == CauseCode.UNTOLERATED_TAINT):
         key = reason.cause.key
-        own = [each for each in tolerations if each.key == key and each.effect]
+        own = [toleration for toleration in tolerations if toleration.key == key and toleration.effect]
         if not own or key.startswith(_RESERVING_TAINTS):
             continue
-        corrected = [*tolerations, *(replace(each, effect="") for each in own)]
+        corrected = [*tolerations, *(replace(toleration, effect="") for toleration in own)]
         nodes = map(attempt.node, only_rejected_by(reason, attempt.reasons))
-        taints = {node.name: [each for each in node.spec.taints if each.is_hard] for node in nodes}
+        taints = {node.name: [taint for taint in node.spec.taints if taint.is_hard] for node in nodes}
         names = [name for name, hard in taints.items() if hard and all(map(partial(is_tolerated, corrected), hard))]
         if names:
-            taint = max(taints[names[0]], key=lambda each: each.key == key)
+            taint = max(taints[names[0]], key=lambda taint: taint.key == key)
             outlives_template = attempt.origins.outlives_template
             return WrongEffect(effect=own[0].effect, taint=taint, nodes=names, needs_pod_deletion=outlives_template)
     return None
@@ -160,7 +160,7 @@ def with_open_zones(origin: Origin, attempt: FailedAttempt) -> Origin:
     if attempt.main.cause.code not in SELECTING_CAUSES or attempt.main.cause.key != ZONE:
         return origin
     closing = (CauseCode.UNTOLERATED_TAINT, CauseCode.CORDONED)
-    closed = {node for each in attempt.reasons if each.cause.code in closing for node in each.nodes}
+    closed = {node for reason in attempt.reasons if reason.cause.code in closing for node in reason.nodes}
     zones = {attempt.node(node).metadata.labels.get(ZONE, "") for node in attempt.nodes if node not in closed}
     return replace(origin, zones=tuple(sorted(zones - {""})))
 
@@ -206,14 +206,16 @@ def _near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
             hint = f"Change {check} to allow nodes that stay, before draining" * attempt.is_drained
             used.append((len(fitting), Remark("OtherPool", text, hint)))
     if used and (attempt.is_drained or (attempt.is_shortage and not attempt.remarks)):
-        yield max(used, key=lambda each: each[0])[1]
+        yield max(used, key=lambda usage: usage[0])[1]
 
 
 def _single_failures(attempt: FailedAttempt) -> Iterator[tuple[ReasonGroup, list[str]]]:
     """Yield each reason with the nodes that stay and fail only on it."""
     failure_counts = Counter(node for reason in attempt.reasons for node in reason.nodes)
     for code in (CauseCode.CORDONED, *_NODE_CHECKS):
-        for reason in (each for each in attempt.reasons if each.cause.code == code and each.cause.key != HOSTNAME):
+        for reason in (
+            reason for reason in attempt.reasons if reason.cause.code == code and reason.cause.key != HOSTNAME
+        ):
             is_reserved = code == CauseCode.UNTOLERATED_TAINT and reason.cause.key.startswith(_RESERVING_TAINTS)
             fitting = [node for node in reason.nodes if failure_counts[node] == 1 and not attempt.is_departing(node)]
             if fitting and not is_reserved:
@@ -261,7 +263,7 @@ def _near_label(key: str, value: str, labels: Mapping[str, str]) -> str:
     if key in labels:
         return f"{key}={labels[key]}" if closest_name(labels[key], [value]) else ""
     name = key.rpartition("/")[2].lower()
-    for other_key in (each for each in labels if labels[each] == value):
+    for other_key in (label for label in labels if labels[label] == value):
         other_name = other_key.rpartition("/")[2].lower()
         if name in other_name or other_name in name or closest_name(other_name, [name]):
             return f"{other_key}={value}"
@@ -270,7 +272,7 @@ def _near_label(key: str, value: str, labels: Mapping[str, str]) -> str:
 
 def with_mislabeled_nodes(cause: FilterRejection) -> FilterRejection:
     """Blame the label of nodes that would take the pod, if the selector works for other nodes."""
-    if cause.code == CauseCode.NODE_SELECTOR or all(each.code != "MislabeledNodes" for each in cause.surroundings):
+    if cause.code == CauseCode.NODE_SELECTOR or all(remark.code != "MislabeledNodes" for remark in cause.surroundings):
         return cause
     outlives_template = cause.origins.outlives_template
     return replace(

@@ -67,8 +67,8 @@ def with_awaited_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
 
 def _selects(facts: PodFacts, namespace: str, labels: Mapping[str, str]) -> bool:
     """kube-scheduler counts only the pods that match all terms."""
-    found = facts.session.cluster.objects.find(Namespace, namespace)
-    namespace_labels = found.metadata.labels if found else {}
+    namespace_object = facts.session.cluster.objects.find(Namespace, namespace)
+    namespace_labels = namespace_object.metadata.labels if namespace_object else {}
     return all(term.matches(namespace, namespace_labels, labels) for term in facts.pod.pod_class.terms.required)
 
 

@@ -93,11 +93,13 @@ def job_deadlock(facts: PodFacts) -> JobDeadlock | None:
     if own_job not in jobs.values() or not nodes or not _needs_their_pods(facts, jobs):
         return None
     rows = {cluster.nodes.row_of[node.name] for node in nodes}
-    holders = [each for each in cluster.pods.records if each.id in jobs and int(cluster.pods.node[each.id]) in rows]
+    holders = [
+        record for record in cluster.pods.records if record.id in jobs and int(cluster.pods.node[record.id]) in rows
+    ]
     amounts = Counter[WorkloadKey]()
-    for each in holders:
-        amounts[jobs[each.id]] += each.pod_class.requests.get(resource, 0)
-    cause = JobDeadlock(resource=resource, job=own_job, amounts=amounts, holders=[each.name for each in holders])
+    for holder in holders:
+        amounts[jobs[holder.id]] += holder.pod_class.requests.get(resource, 0)
+    cause = JobDeadlock(resource=resource, job=own_job, amounts=amounts, holders=[record.name for record in holders])
     return cause if len(amounts) > 1 and (cause.is_certain or amounts[cause.rival]) else None
 
 
@@ -105,15 +107,15 @@ def _waiting_jobs(facts: PodFacts) -> dict[int, WorkloadKey]:
     """Return the job of each running pod that makes no progress until a pending one starts."""
     pods = facts.session.cluster.pods
     members = defaultdict[WorkloadKey | None, list[PodRecord]](list)
-    bound = [each for each in pods.records if pods.node[each.id] >= 0]
-    for each in bound:
-        members[_job(facts, each)].append(each)
-    waiting = {_job(facts, each) for each in pods.records if pods.node[each.id] < 0 and not each.pod.node_name}
+    bound = [record for record in pods.records if pods.node[record.id] >= 0]
+    for member in bound:
+        members[_job(facts, member)].append(member)
+    waiting = {_job(facts, record) for record in pods.records if pods.node[record.id] < 0 and not record.pod.node_name}
     # A driver makes progress with one of its pods. A distributed job needs all of them.
-    jobs = {each.id: job for job in waiting if job and job.kind != "Pod" for each in members[job]}
-    for each in bound:
-        if (key := WorkloadKey("Pod", each.namespace, each.name)) in waiting and not members[key]:
-            jobs[each.id] = key
+    jobs = {record.id: job for job in waiting if job and job.kind != "Pod" for record in members[job]}
+    for member in bound:
+        if (key := WorkloadKey("Pod", member.namespace, member.name)) in waiting and not members[key]:
+            jobs[member.id] = key
     return jobs
 
 
@@ -128,12 +130,12 @@ def _needs_their_pods(facts: PodFacts, jobs: Mapping[int, WorkloadKey]) -> bool:
     for row in (cluster.nodes.row_of[node.name] for node in facts.blocked_nodes):
         missing = facts.pod.pod_class.requests[resource] - int(free[row])
         held = 0
-        for each in (cluster.pods.records[pod] for pod in cluster.usage.pods[row]):
-            finishes = each.id not in jobs and each.pod.spec.restart_policy in ("Never", "OnFailure")
-            if finishes or cluster.pods.terminating[each.id]:
-                missing -= each.pod_class.requests.get(resource, 0)
-            elif each.id in jobs:
-                held += each.pod_class.requests.get(resource, 0)
+        for record in (cluster.pods.records[pod] for pod in cluster.usage.pods[row]):
+            finishes = record.id not in jobs and record.pod.spec.restart_policy in ("Never", "OnFailure")
+            if finishes or cluster.pods.terminating[record.id]:
+                missing -= record.pod_class.requests.get(resource, 0)
+            elif record.id in jobs:
+                held += record.pod_class.requests.get(resource, 0)
         if missing <= 0:
             return False
         has_fitting_node = has_fitting_node or held >= missing
@@ -176,11 +178,11 @@ class WholeJob(BlockCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        needs, has, _, *amounts = self._amounts()
+        needs, available, _, *amounts = self._amounts()
         roles = ", ".join(f"{role} {amount}" for role, amount in zip(self.by_role, amounts, strict=True))
         return (
-            f"{self.job.kind} {self.job.name} needs {needs} {self.resource} at once ({roles}), but only {has} are "
-            "available to it"
+            f"{self.job.kind} {self.job.name} needs {needs} {self.resource} at once ({roles}), "
+            f"but only {available} are available to it"
         )
 
     def details(self) -> Iterator[Remark]:
@@ -193,8 +195,8 @@ class WholeJob(BlockCause, frozen=True, kw_only=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        needs, has, missing, *_ = self._amounts()
-        return f"Lower the job's total by {missing}, from {needs} to {has} {self.resource}"
+        needs, available, missing, *_ = self._amounts()
+        return f"Lower the job's total by {missing}, from {needs} to {available} {self.resource}"
 
 
 def whole_job(facts: PodFacts) -> WholeJob | None:
@@ -203,12 +205,16 @@ def whole_job(facts: PodFacts) -> WholeJob | None:
     job = facts.workload
     if facts.main.cause.code != CauseCode.INSUFFICIENT_RESOURCE or not (roles := _roles(facts)):
         return None
-    excluded = {node for each in facts.reasons if each.cause.code in NODE_EXCLUDING_CAUSES for node in each.nodes}
+    excluded = {
+        node for reason in facts.reasons if reason.cause.code in NODE_EXCLUDING_CAUSES for node in reason.nodes
+    }
     rows = [row for row, name in enumerate(cluster.nodes.names) if name not in excluded and cluster.present.mask[row]]
     # A member that runs on a node that this pod cannot use does not compete with it.
-    rivals = [(each, role) for each, role in roles if cluster.pods.node[each.id] in (-1, *rows)]
-    shortages = (each for each in facts.reasons if each.cause.code == facts.main.cause.code and not each.too_large)
-    for resource in sorted((each.cause.key for each in shortages), key=lambda name: "/" not in name):
+    rivals = [(record, role) for record, role in roles if cluster.pods.node[record.id] in (-1, *rows)]
+    shortages = (
+        reason for reason in facts.reasons if reason.cause.code == facts.main.cause.code and not reason.too_large
+    )
+    for resource in sorted((shortage.cause.key for shortage in shortages), key=lambda name: "/" not in name):
         by_role = Counter[str]()
         held = 0
         column = cluster.resources.names.index(resource)
@@ -230,10 +236,10 @@ def _roles(facts: PodFacts) -> list[tuple[PodRecord, str]]:
     if kind is None or is_service or HASH_LABEL in facts.pod.pod.labels:
         return []
     members = {}
-    for each in (each for each in facts.session.cluster.pods.records if each.namespace == job.namespace):
-        if each.pod.source and (chain := facts.ownership.owner_chain(each.pod.source))[-1:] == (job,):
-            members[each.name] = (
-                each,
-                (each.pod.labels.get(kind.role_label) or chain[0].name).removeprefix(f"{job.name}-"),
+    for record in (record for record in facts.session.cluster.pods.records if record.namespace == job.namespace):
+        if record.pod.source and (chain := facts.ownership.owner_chain(record.pod.source))[-1:] == (job,):
+            members[record.name] = (
+                record,
+                (record.pod.labels.get(kind.role_label) or chain[0].name).removeprefix(f"{job.name}-"),
             )
     return list(members.values())

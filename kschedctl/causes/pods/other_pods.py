@@ -94,9 +94,13 @@ def too_few_domains(facts: PodFacts) -> TooFewDomains | None:
     values = sorted({node.metadata.labels.get(key, "") for node in facts.blocked_nodes})
     if workload is None or not values or "" in values:
         return None
-    hard = [each for each in spec.topology_spread_constraints if each.when_unsatisfiable == "DoNotSchedule"]
+    hard = [
+        constraint
+        for constraint in spec.topology_spread_constraints
+        if constraint.when_unsatisfiable == "DoNotSchedule"
+    ]
     if is_spread := code == CauseCode.SPREAD_MIN_DOMAINS:
-        needed = max((each.min_domains or 1 for each in hard if each.topology_key == key), default=0)
+        needed = max((constraint.min_domains or 1 for constraint in hard if constraint.topology_key == key), default=0)
     else:
         needed = (workload.spec.replicas or 1) * _repels_itself(workload, spec, key)
     if needed <= len(values):
@@ -110,14 +114,14 @@ def too_few_domains(facts: PodFacts) -> TooFewDomains | None:
         values=values,
         node_count=len(facts.blocked_nodes),
         needed=needed,
-        spreads_over_zones=ZONE in {each.topology_key for each in hard} - {key},
+        spreads_over_zones=ZONE in {constraint.topology_key for constraint in hard} - {key},
     )
 
 
 def _replicated_owner(facts: PodFacts) -> Deployment | StatefulSet | None:
     chain = facts.ownership.owner_chain(facts.pod.pod.source) if facts.pod.pod.source else ()
     owners = map(facts.ownership.workload, chain)
-    return next((each for each in owners if isinstance(each, Deployment | StatefulSet)), None)
+    return next((owner for owner in owners if isinstance(owner, Deployment | StatefulSet)), None)
 
 
 def _repels_itself(workload: Deployment | StatefulSet, spec: PodSpec, key: str) -> bool:
@@ -147,7 +151,7 @@ def emptiest_domains(attempt: FailedAttempt) -> Iterator[Remark]:
         is_emptiest = counts.eligible_domains & (counts.counts == counts.minimum)
         rows = np.flatnonzero(counts.eligible & np.append(is_emptiest, False)[column.codes])
         nodes = {names[row] for row in rows if row < len(names)}
-        obstacles = [each for each in reasons if each.cause != main.cause and not nodes.isdisjoint(each.nodes)]
+        obstacles = [reason for reason in reasons if reason.cause != main.cause and not nodes.isdisjoint(reason.nodes)]
         if not obstacles:
             continue
         domains = sorted(domain_name(column.values[code]) for code in np.flatnonzero(is_emptiest))
@@ -179,7 +183,7 @@ def port_daemon_set(attempt: FailedAttempt) -> Iterator[Remark]:
     cause = attempt.main.cause
     if cause.code != CauseCode.HOST_PORT or cause.name or is_daemon_set_pod(attempt.decision.pod.pod):
         return
-    for record in (each for each in attempt.pods_on(attempt.nodes[:1]) if is_daemon_set_pod(each.pod)):
+    for record in (record for record in attempt.pods_on(attempt.nodes[:1]) if is_daemon_set_pod(record.pod)):
         if any(f"{port}/{protocol}" == cause.key for _, protocol, port in host_ports(record.pod.spec)):
             yield Remark(
                 "PortHolder",

@@ -33,7 +33,9 @@ def priority_fixes(context: FixContext) -> Iterator[ChangeStep]:
     priority_floor = record.priority - 1 if record.pod.preemption_policy == "Never" else record.priority
     classes = context.cluster.objects.all(PriorityClass).values()
     higher_classes = [
-        c for c in classes if priority_floor < c.value <= _MAX_USER_PRIORITY and c.preemption_policy != "Never"
+        priority_class
+        for priority_class in classes
+        if priority_floor < priority_class.value <= _MAX_USER_PRIORITY and priority_class.preemption_policy != "Never"
     ]
     new_class = None
     if is_daemon and not higher_classes and priority_floor < _DAEMON_PRIORITY:
@@ -42,7 +44,9 @@ def priority_fixes(context: FixContext) -> Iterator[ChangeStep]:
             api_version="scheduling.k8s.io/v1", kind="PriorityClass", metadata=metadata, value=_DAEMON_PRIORITY
         )
         higher_classes = [new_class]
-    for priority_class in sorted(higher_classes, key=lambda c: (c.value, c.name))[:_MAX_CLASSES]:
+    for priority_class in sorted(
+        higher_classes, key=lambda priority_class: (priority_class.value, priority_class.name)
+    )[:_MAX_CLASSES]:
         operations = [add_with_parents(context.document, priority_class.name, "spec", "priorityClassName")]
         operations += [
             remove_op("spec", key) for key in ("priority", "preemptionPolicy") if key in context.document["spec"]

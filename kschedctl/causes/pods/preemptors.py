@@ -140,11 +140,11 @@ def _outranking_pods(facts: PodFacts, keys: Sequence[WorkloadKey]) -> dict[Workl
         if record.pod.priority > facts.pod.pod.priority
         if table.node[record.id] >= 0 or cluster.nominated_node(record.id)
     ]
-    found = pods_by_owner(records, cluster)
+    owned_pods = pods_by_owner(records, cluster)
     for record in records:
         if group := record.pod.spec.pod_group:
-            found.setdefault(WorkloadKey("PodGroup", record.namespace, group), []).append(record)
-    return {key: found[key] for key in keys if key in found}
+            owned_pods.setdefault(WorkloadKey("PodGroup", record.namespace, group), []).append(record)
+    return {key: owned_pods[key] for key in keys if key in owned_pods}
 
 
 def _node_without(facts: PodFacts, removed: Sequence[PodRecord], pending: Sequence[PodRecord]) -> str | None:

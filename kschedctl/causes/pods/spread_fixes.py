@@ -35,7 +35,9 @@ def spread_fixes(context: FixContext, node_rows: Ints) -> Iterator[ChangeStep]:
     if not constraints:
         yield from _override_defaults(context)
         return
-    hard_indexes = [index for index, each in enumerate(constraints) if each.when_unsatisfiable == DO_NOT_SCHEDULE]
+    hard_indexes = [
+        index for index, constraint in enumerate(constraints) if constraint.when_unsatisfiable == DO_NOT_SCHEDULE
+    ]
     rejecting_counts = {
         index: counts
         for index, counts in zip(hard_indexes, hard_constraint_counts, strict=True)
@@ -120,8 +122,8 @@ def _override_defaults(context: FixContext) -> Iterator[ChangeStep]:
     default_constraints = getattr(context.framework.profile.args(PLUGIN_NAME), "default_constraints", ())
     selector = LabelSelector(match_labels=dict(context.record.pod.labels))
     constraints = [
-        msgspec.to_builtins(replace(c, when_unsatisfiable=SCHEDULE_ANYWAY, label_selector=selector))
-        for c in default_constraints
+        msgspec.to_builtins(replace(constraint, when_unsatisfiable=SCHEDULE_ANYWAY, label_selector=selector))
+        for constraint in default_constraints
     ]
     if constraints:
         operation = add_with_parents(context.document, constraints, "spec", _CONSTRAINTS_FIELD)

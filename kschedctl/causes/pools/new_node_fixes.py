@@ -70,7 +70,15 @@ def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> I
         template = _with_topology(source_node, topology) if needs_other_zone else source_node
         templates = {_zone(template): (template, source_node)}
         for node in (nodes[other_row] for other_row in type_rows if spreads_over_zones and not needs_other_zone):
-            if len({(node_pool(n), n.status.allocatable.get("cpu")) for n in (node, source_node)}) == 1:
+            if (
+                len(
+                    {
+                        (node_pool(compared_node), compared_node.status.allocatable.get("cpu"))
+                        for compared_node in (node, source_node)
+                    }
+                )
+                == 1
+            ):
                 templates.setdefault(_zone(node), (node, node))
         if _zone(template) not in evacuated_zones and _is_within_reach(source_node, template):
             yield _add_nodes_step(context, list(templates.values()), is_zonal, 1)
@@ -100,7 +108,9 @@ def _spreads_over_zones(context: FixContext) -> bool:
     owner = context.pod.metadata.controller
     anti_affinity = spec.affinity.pod_anti_affinity if spec.affinity else None
     topology_keys = [
-        c.topology_key for c in spec.topology_spread_constraints if c.when_unsatisfiable == "DoNotSchedule"
+        constraint.topology_key
+        for constraint in spec.topology_spread_constraints
+        if constraint.when_unsatisfiable == "DoNotSchedule"
     ]
     topology_keys += [term.topology_key for term in (anti_affinity.required if anti_affinity else ())]
     return ZONE in topology_keys or bool(owner and owner.kind == "StatefulSet" and _volume_topology(context))
@@ -198,7 +208,7 @@ def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
     if not _needs_devices(context):
         for name in filter(names_accelerator, {name for node in nodes for name in node.status.allocatable}):
             suitable_mask &= context.allocatable(name) == 0
-        slice_specs = (s.spec for s in cluster.objects.all(ResourceSlice).values())
+        slice_specs = (resource_slice.spec for resource_slice in cluster.objects.all(ResourceSlice).values())
         gpu_node_names = {spec.node_name for spec in slice_specs if names_accelerator(spec.driver)}
         suitable_mask &= np.array([node.name not in gpu_node_names for node in nodes], bool)
     if cluster.objects.has_any(NodePool):  # a trial with the autoscaler shows what those pools would create
@@ -213,7 +223,7 @@ def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
     return [
         row
         for row in node_rows[distance_from_fit[node_rows].argsort(kind="stable")].tolist()
-        if all(t.key.startswith("node.kubernetes.io/") for t in untolerated_taints(context, nodes[row]))
+        if all(taint.key.startswith("node.kubernetes.io/") for taint in untolerated_taints(context, nodes[row]))
         and CONTROL_PLANE_ROLES.isdisjoint(nodes[row].metadata.labels)
     ]
 
@@ -279,7 +289,7 @@ def _new_node_objects(
     """Build new nodes with the DaemonSet pods, CSI drivers and devices of `source_node`."""
     cluster = context.cluster
     row = cluster.nodes.row_of[source_node.name]
-    node_pods = [cluster.pods.records[p].pod.source for p in cluster.usage.pods[row]]
+    node_pods = [cluster.pods.records[pod_id].pod.source for pod_id in cluster.usage.pods[row]]
     nodes = list(cluster.nodes.objects)
     related_objects = [*cluster.objects.all(DaemonSet).values(), *cluster.objects.all(ResourceSlice).values()]
     csi_node = cluster.objects.find(CsiNode, source_node.name)

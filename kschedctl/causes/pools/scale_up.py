@@ -84,16 +84,18 @@ def with_pool_reasons(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -> 
 
 def _fixable(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -> list[NoScaleUpReason]:
     codes = (NoScaleUpCode.LIMIT, NoScaleUpCode.UNAVAILABLE)
-    if (fixable := [each for each in reasons if each.code in codes or each.remedy]) or cause.code not in _SELECTIONS:
+    if (
+        fixable := [reason for reason in reasons if reason.code in codes or reason.remedy]
+    ) or cause.code not in _SELECTIONS:
         return fixable
     # A selector that matches an empty pool is correct.
     remedy = "Lower the pod's requests, or give {} an instance type that fits them"
-    too_small = (each for each in reasons if each.is_too_small)
-    return [replace(each, remedy=remedy.format(pool_title(each.autoscaler, each.pool))) for each in too_small]
+    too_small = (reason for reason in reasons if reason.is_too_small)
+    return [replace(reason, remedy=remedy.format(pool_title(reason.autoscaler, reason.pool))) for reason in too_small]
 
 
 def _unknown_pools(reasons: Iterable[NoScaleUpReason]) -> list[str]:
-    return [each.pool for each in reasons if each.code == NoScaleUpCode.UNKNOWN and each.pool]
+    return [reason.pool for reason in reasons if reason.code == NoScaleUpCode.UNKNOWN and reason.pool]
 
 
 def _with_unknown_pools(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -> BlockCause:
@@ -103,7 +105,7 @@ def _with_unknown_pools(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -
         f"If the pod is meant for NodePool {format_names(pools, 2)}, check that its requirements allow an instance "
         "type that fits the pod"
     )
-    if groups := _unknown_pools(each for each in reasons if each.autoscaler != AutoscalerName.KARPENTER):
+    if groups := _unknown_pools(reason for reason in reasons if reason.autoscaler != AutoscalerName.KARPENTER):
         hint = (
             f"If the pod is meant for node group {format_names(groups, 2)}, check that the group's cloud tags or "
             "template declare every label and resource that the pod needs. Cluster Autoscaler knows an empty group "

@@ -19,7 +19,9 @@ _MAX_COUNTS: Final = 6
 
 def device_fixes(context: FixContext, node_rows: Ints) -> Iterator[ChangeStep]:
     """Request fewer devices, or remove a condition."""
-    claim_name_by_entry = {s.name: s.resource_claim_name for s in context.record.pod.status.resource_claim_statuses}
+    claim_name_by_entry = {
+        status.name: status.resource_claim_name for status in context.record.pod.status.resource_claim_statuses
+    }
     for pod_claim in context.spec.resource_claims:
         claim_name = pod_claim.resource_claim_name or claim_name_by_entry.get(pod_claim.name)
         claim = context.cluster.objects.find(ResourceClaim, claim_name or "", context.record.namespace)
@@ -60,4 +62,8 @@ def _relax_claim(claim: ResourceClaim, claim_source: ClaimSource) -> Iterator[Ch
 def _smaller_counts(device_count: int) -> list[int]:
     """Return the smaller device counts to try, largest first."""
     upper_bound = min(device_count, MAX_DEVICES + 1)
-    return [n for n in range(upper_bound - 1, 0, -1) if n >= upper_bound - _MAX_COUNTS or n in (upper_bound // 2, 1)]
+    return [
+        count
+        for count in range(upper_bound - 1, 0, -1)
+        if count >= upper_bound - _MAX_COUNTS or count in (upper_bound // 2, 1)
+    ]

@@ -151,7 +151,9 @@ def _with_lower_request(spec: PodSpec, resource: str, max_request: int) -> PodSp
 
     # Each init container runs with the sidecars before it, and the app containers run with all sidecars.
     sidecar_indexes = [i for i in range(init_count) if containers[i].is_sidecar]
-    init_phases = [[i, *(s for s in sidecar_indexes if s < i)] for i in range(init_count) if i not in sidecar_indexes]
+    init_phases = [
+        [i, *(index for index in sidecar_indexes if index < i)] for i in range(init_count) if i not in sidecar_indexes
+    ]
     for running_indexes in (*init_phases, [*range(init_count, len(containers)), *sidecar_indexes]):
         while (excess := _pod_request(resource, with_only(running_indexes)) - max_request) > 0:
             largest = max(running_indexes, key=lambda i: _requested_amount(resource, containers[i].resources))

@@ -23,9 +23,13 @@ def request_parts_text(resource: str, spec: PodSpec) -> str:
 
 def request_setters(resource: str, spec: PodSpec) -> tuple[tuple[str, str], ...]:
     """Return the type and name of the containers that determine a request. Empty for pod-level resources."""
-    init_names = {each.name for each in spec.init_containers if not each.is_sidecar}
-    containers = [each for each in contributing_containers(resource, spec) if resource in each.resources.requests]
-    return tuple(("init container" if each.name in init_names else "container", each.name) for each in containers)
+    init_names = {container.name for container in spec.init_containers if not container.is_sidecar}
+    containers = [
+        container for container in contributing_containers(resource, spec) if resource in container.resources.requests
+    ]
+    return tuple(
+        ("init container" if container.name in init_names else "container", container.name) for container in containers
+    )
 
 
 def request_parts(resource: str, spec: PodSpec) -> Iterator[tuple[str, Quantity]]:

@@ -61,7 +61,7 @@ def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> I
         return
     written: PodSpec = controller_template_spec(pod.source, objects.find) or pod.source.spec
     name, amount = _largest_request(resource, pod.spec, written)
-    container = next((each for each in written.all_containers if each.name == name), None)
+    container = next((container for container in written.all_containers if container.name == name), None)
     if container is None or resource in container.resources.requests:
         return
     if resource in container.resources.limits:
@@ -69,19 +69,23 @@ def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> I
             remarks=(Remark("DefaultRequest", f"container {name} sets no request, so its limit applies"),),
             hint=f"Set resources.requests.{resource} on container {name} to what it needs",
         )
-    unset = (each for each in written.containers if resource not in (*each.resources.requests, *each.resources.limits))
-    names = list(dict.fromkeys([name, *(each.name for each in unset)]))
+    unset = (
+        container
+        for container in written.containers
+        if resource not in (*container.resources.requests, *container.resources.limits)
+    )
+    names = list(dict.fromkeys([name, *(container.name for container in unset)]))
     yield from _limit_range_default(resource, amount, names, pod, objects)
 
 
 def _largest_request(resource: str, spec: PodSpec, written: PodSpec) -> tuple[str, Quantity]:
     """Return the container with the largest request. Defaulted requests count together, as sidecars add up."""
     amounts = {
-        each.name: amount
-        for each in spec.all_containers
-        if (amount := parse_quantities(each.resources.requests).get(resource)) is not None
+        container.name: amount
+        for container in spec.all_containers
+        if (amount := parse_quantities(container.resources.requests).get(resource)) is not None
     }
-    unset = (each.name for each in written.containers if resource not in each.resources.requests)
+    unset = (container.name for container in written.containers if resource not in container.resources.requests)
     defaulted = {name: amounts[name] for name in unset if name in amounts}
     if defaulted and sum(defaulted.values(), ZERO) > max(amounts.values()):
         amounts = defaulted
@@ -118,7 +122,9 @@ def _default_requests(
     resource: str, namespace: str, objects: ObjectStore
 ) -> Iterator[tuple[LimitRange, int, str, Quantity]]:
     """Yield the field of each container limit that gives the default request. The others are only fallbacks."""
-    for limit_range in (each for each in objects.all(LimitRange).values() if each.namespace == namespace):
+    for limit_range in (
+        limit_range for limit_range in objects.all(LimitRange).values() if limit_range.namespace == namespace
+    ):
         for index, item in enumerate(limit_range.spec.limits):
             fields = {
                 "defaultRequest": item.default_request,
@@ -166,7 +172,7 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
     nodes = [node for node in nodes if all(name in attempt.node(node).status.allocatable for name in extended)]
     attempt = replace(attempt, nodes=nodes)
     amounts = _amounts_by_owner(attempt, resource)
-    movable = [_movable_amounts(attempt, n, resource) for n in nodes]
+    movable = [_movable_amounts(attempt, node, resource) for node in nodes]
     if not amounts:
         return
     owner, own_amounts = max(amounts.items(), key=lambda pair: sum(pair[1]))
@@ -185,7 +191,7 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
         yield Remark("LargestConsumer", f"{owner} holds the most ({pods})")
     elif sum(own_amounts) > total * (0.5 if nodes[1:] else _MIN_SHARE_OF_ONE_NODE):
         is_scalable = own_amounts[1:] and owner.kind in ("Deployment", "StatefulSet")
-        spec = next(each for each in attempt.pods_on(nodes) if attempt.owner_of(each) == owner).pod.spec
+        spec = next(record for record in attempt.pods_on(nodes) if attempt.owner_of(record) == owner).pod.spec
         paths = ["/spec/replicas"] if is_scalable else []
         paths.append(pointer(*template_path(owner.kind)) + resource_setting(spec, "requests", resource).path)
         yield Remark(
@@ -196,20 +202,20 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
 
 
 def _amounts_by_owner(attempt: FailedAttempt, resource: str) -> dict[WorkloadKey, list[int]]:
-    pods = (each for each in attempt.pods_on(attempt.nodes) if each.pod_class.requests.get(resource))
+    pods = (record for record in attempt.pods_on(attempt.nodes) if record.pod_class.requests.get(resource))
     by_owner = pods_by_owner(filter(is_movable, pods), attempt.cluster)
-    return {owner: [each.pod_class.requests[resource] for each in records] for owner, records in by_owner.items()}
+    return {owner: [record.pod_class.requests[resource] for record in records] for owner, records in by_owner.items()}
 
 
 def _movable_amounts(attempt: FailedAttempt, node: str, resource: str) -> list[int]:
-    return [each.pod_class.requests.get(resource, 0) for each in attempt.pods_on([node]) if is_movable(each)]
+    return [record.pod_class.requests.get(resource, 0) for record in attempt.pods_on([node]) if is_movable(record)]
 
 
 def _is_fragmented(request: int, total: int, free: Sequence[int], movable: Sequence[Sequence[int]]) -> bool:
     """Return whether a node would fit the request without those of its pods that are small enough for another node."""
-    most, second_most, *_ = sorted([*free, 0], reverse=True)
+    most_free, second_most, *_ = sorted([*free, 0], reverse=True)
     return sum(free) >= max(request, total * _MIN_FRAGMENTED_SHARE) and any(
-        own_free + sum(amount for amount in amounts if amount <= (second_most if own_free == most else most))
+        own_free + sum(amount for amount in amounts if amount <= (second_most if own_free == most_free else most_free))
         >= request
         for own_free, amounts in zip(free, movable, strict=True)
     )

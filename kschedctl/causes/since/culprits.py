@@ -54,7 +54,11 @@ def culprit_sets(
         if not (difference.added and difference.evidence[0].owner == workload)
     }
     # Most differences in a busy cluster are new images, and only a policy or a node agent makes one matter.
-    relevant = (d for d in ranks if ranks[d][0] <= _Distance.SAME_OBJECT or not d.evidence[0].path.endswith("/image"))
+    relevant = (
+        difference
+        for difference in ranks
+        if ranks[difference][0] <= _Distance.SAME_OBJECT or not difference.evidence[0].path.endswith("/image")
+    )
     left = sorted(relevant, key=ranks.__getitem__)
     for _ in range(_MAX_SETS):
         tiers = group_pairs((ranks[difference][0], difference) for difference in left)

@@ -134,7 +134,9 @@ class Rewinder:
         if old_template != template:
             outdated = set(map(id, outdated_pods(current, replica_sets, store.pods_of)))
             updated = [pod for pod in pods if id(pod) not in outdated]
-            now, before = (replace(t, spec=default_pod_spec(t.spec)) for t in (template, old_template))
+            now, before = (
+                replace(revision, spec=default_pod_spec(revision.spec)) for revision in (template, old_template)
+            )
             replacements |= dict(zip(map(id, updated), _pods_with_template(updated, now, before), strict=True))
         surplus = (replica_count(current) or 0) - (replica_count(restored) or 0)
         if surplus > 0:
@@ -221,7 +223,10 @@ def _rebased(value: Any, now: Any, before: Any) -> Any:
         return value
     if isinstance(value, Struct) and now is not None and before is not None:
         names = (PodSpec if isinstance(value, PodSpec) else type(value)).__struct_fields__
-        return replace(value, **{n: _rebased(getattr(value, n), getattr(now, n), getattr(before, n)) for n in names})
+        return replace(
+            value,
+            **{name: _rebased(getattr(value, name), getattr(now, name), getattr(before, name)) for name in names},
+        )
     if value == now:
         return before
     if isinstance(value, Mapping):

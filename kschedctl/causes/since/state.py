@@ -62,7 +62,9 @@ def other_cluster_evidence(earlier: RecordedState, current: RecordedState) -> st
     old_uids, uids = ({obj.metadata.uid for obj in state.store.all(Namespace)} - {""} for state in states)
     if old_uids and uids:
         return "no namespace has the same UID" if old_uids.isdisjoint(uids) else ""
-    old_objects, objects = ([obj for kind in (Node, *WORKLOAD_TYPES) for obj in s.store.all(kind)] for s in states)
+    old_objects, objects = (
+        [obj for kind in (Node, *WORKLOAD_TYPES) for obj in state.store.all(kind)] for state in states
+    )
     if ({obj.metadata.uid for obj in old_objects} - {""}) & {obj.metadata.uid for obj in objects}:
         return ""
     old_servers, servers = ({header.origin.server for header in state.headers} - {""} for state in states)

@@ -168,10 +168,14 @@ def _scale_up_fix(deployment: Deployment, bounds: ReplicaBounds | None, count: i
 def _narrowed_selector(api_state: ApiState, pdb: PdbState) -> Iterator[ChangeStep]:
     """Yield the selector of the only workload that a PDB is needed for, if it selects the pods of several."""
     namespace = pdb.source.namespace
-    others = [each for each in api_state.all(PodDisruptionBudget) if each.namespace == namespace]
-    selectors = [parse_label_selector(each.spec.selector) for each in others if each.name != pdb.source.name]
+    others = [pdb for pdb in api_state.all(PodDisruptionBudget) if pdb.namespace == namespace]
+    selectors = [parse_label_selector(other.spec.selector) for other in others if other.name != pdb.source.name]
     pods = [pod for pod in api_state.candidate_pods(namespace, pdb.selector).values() if pdb.selects(pod)]
-    own = {api_state.workload_of(pod) for pod in pods if not any(s.matches(pod.metadata.labels) for s in selectors)}
+    own = {
+        api_state.workload_of(pod)
+        for pod in pods
+        if not any(selector.matches(pod.metadata.labels) for selector in selectors)
+    }
     workload = api_state.ownership.workload(own.pop()) if len(own) == 1 else None
     if (
         isinstance(workload, Deployment | StatefulSet)

@@ -146,10 +146,10 @@ class FixContext:
         """Return the mask of nodes with an untolerated hard taint other than the cordon's."""
         taints = self.cluster.nodes.taints
         is_untolerated = [
-            t.key != CORDON_TAINT
-            and t.is_hard
-            and not is_tolerated(self.spec.tolerations, t, allow_comparison=self.allows_comparison_operators)
-            for t in taints
+            taint.key != CORDON_TAINT
+            and taint.is_hard
+            and not is_tolerated(self.spec.tolerations, taint, allow_comparison=self.allows_comparison_operators)
+            for taint in taints
         ]
         return np.asarray(self.cluster.nodes.taint_counts[:, np.array(is_untolerated, bool)].any(axis=1))
 
@@ -222,7 +222,8 @@ def typo_steps(pod: Pod, session: Session) -> Steps:
     """Return a step for each value in a pod's spec that names nothing in the cluster, but nearly does."""
     suspects = near_misses(WorkloadKey("Pod", pod.namespace, pod.name), pod.spec, ("spec",), Vocabulary(session))
     return tuple(
-        ChangeStep(FixKind.TYPO, each.text, (PodPatch(each.operations),), evidence=each.evidence) for each in suspects
+        ChangeStep(FixKind.TYPO, suspect.text, (PodPatch(suspect.operations),), evidence=suspect.evidence)
+        for suspect in suspects
     )
 
 

@@ -193,8 +193,12 @@ def bound_volume_affinity(cause: Cause, objects: ObjectStore) -> NodeSelector | 
 def _domains(required: NodeSelector | None, key_suffix: str) -> list[str]:
     """Return the values that a node affinity allows for the labels with this suffix."""
     terms = required.node_selector_terms if required else ()
-    expressions = (each for term in terms for each in term.match_expressions if each.operator == "In")
-    return sorted({value for each in expressions if each.key.endswith(key_suffix) for value in each.values})
+    expressions = (
+        expression for term in terms for expression in term.match_expressions if expression.operator == "In"
+    )
+    return sorted(
+        {value for expression in expressions if expression.key.endswith(key_suffix) for value in expression.values}
+    )
 
 
 def _location(volume: PersistentVolume) -> str:
@@ -204,7 +208,7 @@ def _location(volume: PersistentVolume) -> str:
 
 def _claims_in(location: str, spec: PodSpec, namespace: str, objects: ObjectStore) -> Iterator[str]:
     """Yield a pod's PVCs that are bound in one place. The scheduler stops at the first, but each pins the pod."""
-    sources = (each.persistent_volume_claim for each in spec.volumes)
+    sources = (volume.persistent_volume_claim for volume in spec.volumes)
     for name in dict.fromkeys(source.claim_name for source in sources if source):
         claim = objects.find(PersistentVolumeClaim, name, namespace)
         volume = objects.find(PersistentVolume, claim.spec.volume_name) if claim else None

@@ -45,7 +45,7 @@ class ProvisioningFailed(BlockCause, frozen=True, kw_only=True):
 
 def failed_provisioning(facts: PodFacts) -> ProvisioningFailed | None:
     """Detect a recorded failure. The PV controller also records one whenever no static PV matches."""
-    record = next((each for each in facts.records if each.reason == "ProvisioningFailed"), None)
+    record = next((record for record in facts.records if record.reason == "ProvisioningFailed"), None)
     if record is None or facts.symptom.code == "StaticBinding":
         return None
     return ProvisioningFailed(owner=named(record.subject), claim=record.subject.name, message=record.message)
@@ -180,11 +180,13 @@ def storage_capacity(facts: PodFacts) -> BlockCause | None:
     if claim is None or (storage_class := objects.find(StorageClass, claim_class_name(claim))) is None:
         return None
     published = [
-        each for each in objects.all(CsiStorageCapacity).values() if each.storage_class_name == storage_class.name
+        capacity
+        for capacity in objects.all(CsiStorageCapacity).values()
+        if capacity.storage_class_name == storage_class.name
     ]
-    by_size = sorted(published, key=lambda each: -(volume_limit(each) or 0))
+    by_size = sorted(published, key=lambda capacity: -(volume_limit(capacity) or 0))
     labels = {label for node in nodes for label in node.metadata.labels.items()}
-    largest = next((each for each in by_size if _covers(each, nodes, labels)), None)
+    largest = next((capacity for capacity in by_size if _covers(capacity, nodes, labels)), None)
     if largest is not None and (limit := volume_limit(largest)):
         return ClaimTooLarge(owner=named(claim), claim=claim, size=format_resource_amount("storage", limit))
     return NoCapacityPublished(

@@ -33,14 +33,18 @@ _MAX_CLASSES: Final = 3
 
 def provisioning_classes(catalog: StorageCatalog, preferred_class: str = "") -> list[StorageClass]:
     """List dynamic StorageClasses, preferring WaitForFirstConsumer, then `preferred_class`, then the default."""
-    storage_classes = [c for c in catalog.classes.values() if c.provisioner and c.provisioner != NO_PROVISIONER]
+    storage_classes = [
+        storage_class
+        for storage_class in catalog.classes.values()
+        if storage_class.provisioner and storage_class.provisioner != NO_PROVISIONER
+    ]
     return sorted(
         storage_classes,
-        key=lambda c: (
-            c.volume_binding_mode != WAIT_FOR_FIRST_CONSUMER,
-            c.name != preferred_class,
-            c.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) != "true",
-            c.name,
+        key=lambda storage_class: (
+            storage_class.volume_binding_mode != WAIT_FOR_FIRST_CONSUMER,
+            storage_class.name != preferred_class,
+            storage_class.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) != "true",
+            storage_class.name,
         ),
     )[:_MAX_CLASSES]
 
@@ -82,7 +86,9 @@ def claim_name_patch(context: FixContext, claim_use: ClaimUse, claim: str) -> Po
 
 def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> ChangeStep:
     """Create a StorageClass. Only the user knows its provisioner, so there is no command."""
-    provisioner = next((c.provisioner for c in provisioning_classes(catalog)), "csi.example.com")
+    provisioner = next(
+        (storage_class.provisioner for storage_class in provisioning_classes(catalog)), "csi.example.com"
+    )
     storage_class = StorageClass(
         api_version="storage.k8s.io/v1",
         kind="StorageClass",

@@ -56,10 +56,11 @@ def missing_default_texts(claim: PersistentVolumeClaim, objects: ObjectStore) ->
     classes = objects.all(StorageClass).values()
     if claim.spec.storage_class_name is not None or CLASS_ANNOTATION in claim.metadata.annotations or not classes:
         return None
-    if any(each.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) == "true" for each in classes):
+    if any(storage_class.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) == "true" for storage_class in classes):
         return None
+    class_names = sorted(storage_class.name for storage_class in classes)
     return (
-        f"the cluster has no default StorageClass (only {format_names(sorted(each.name for each in classes))})",
+        f"the cluster has no default StorageClass (only {format_names(class_names)})",
         "Create or mark a default StorageClass (this PVC and later ones without a class get it)",
     )
 

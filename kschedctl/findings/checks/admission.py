@@ -282,7 +282,7 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
     next_step = violation.next_step
     if is_proven and not next_step and (first.part.endswith(("eviction", "deletion")) or first.subject.kind == "Node"):
         next_step = "" if check is APPLY_REJECTED else REFUSED_REQUEST
-    if all(any(found.is_immutable for found in objection.violations) for objection in objections):
+    if all(any(violation.is_immutable for violation in objection.violations) for objection in objections):
         next_step = _recreation_step(subjects)
     is_blocking = is_proven or check in (NAMESPACE_MISSING, PRIORITY_NEEDS_QUOTA)
     has_pods = first.stage is not Stage.APPLY

@@ -108,7 +108,7 @@ def missing_pod_findings(cluster: ClusterInput, namespace: str | None = None) ->
     ignored = {completeness.OBJECT_MALFORMED, *([NAMESPACE_ONLY] if has_namespace else ())}
     ignored.add(completeness.CLUSTER_FIELD_UNKNOWN)
     findings = (*recorded_notes(cluster), *missing_pods_or_nodes(cluster))
-    return [each for each in findings if each.weight is Weight.UNKNOWN and each.check.id not in ignored]
+    return [finding for finding in findings if finding.weight is Weight.UNKNOWN and finding.check.id not in ignored]
 
 
 @runs_on(CreatedPods)
@@ -128,7 +128,11 @@ def unexplained_deployments(cluster: ClusterInput, namespace: str | None) -> Ite
     if ReplicaSet not in cluster.absent and ReplicaSet not in cluster.gaps:
         return
     deployments = (obj for obj in cluster.objects if type(obj) is Deployment and namespace in (None, obj.namespace))
-    if keys := [workload_key(each) for each in deployments if any(map(_shows_shortfall, each.status.conditions))]:
+    if keys := [
+        workload_key(deployment)
+        for deployment in deployments
+        if any(map(_shows_shortfall, deployment.status.conditions))
+    ]:
         text = f"the status of {format_names(list(map(str, keys)), 3)} shows missing pods"
         yield KIND_ABSENT.finding(f"{text}, but the input has no ReplicaSet (kubectl get replicasets -A)", keys)
 

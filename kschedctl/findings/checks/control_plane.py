@@ -36,7 +36,9 @@ def stalled_components(created: CreatedPods) -> Iterator[Finding]:
     from kschedctl.simulation.records import Records
 
     records = loaded.cached(Records, lambda: Records(loaded.objects, loaded.headers))
-    pods = {(each.pod_class.index, bool(each.pod.metadata.creation_timestamp)): each.pod for each in created.pods}
+    pods = {
+        (record.pod_class.index, bool(record.pod.metadata.creation_timestamp)): record.pod for record in created.pods
+    }
     new_pods = [pod for pod in pods.values() if not pod.metadata.creation_timestamp]
     # A change does not depend on the scheduler of pods that were pending before it.
     unbound_pods = [pod for pod in (new_pods if created.effects.changes else pods.values()) if not pod.node_name]

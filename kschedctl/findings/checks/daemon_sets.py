@@ -61,11 +61,13 @@ def skipped_nodes(daemon_set: DaemonSet, session: Session, *, is_asked: bool) ->
         elif not should_run_on(spec, node) and not (
             should_continue_running(spec, node) and _has_pod_on(node.name, daemon_set, session)
         ):
-            taints = [each for each in node.spec.taints if each.is_hard and not is_tolerated(spec.tolerations, each)]
+            taints = [
+                taint for taint in node.spec.taints if taint.is_hard and not is_tolerated(spec.tolerations, taint)
+            ]
             reason = f"it does not tolerate taint {' and '.join(map(str, taints))} of"
             names_by_reason.setdefault(reason, []).append(node.name)
             if not (is_tainted_control_plane(node) or is_fargate_node(node)):
-                doubtful_taints |= {str(each): None for each in taints if not each.key.startswith(TRANSIENT_TAINTS)}
+                doubtful_taints |= {str(taint): None for taint in taints if not taint.key.startswith(TRANSIENT_TAINTS)}
     covered_count = len(nodes) - sum(map(len, names_by_reason.values()))
     if names_by_reason and (is_asked or doubtful_taints or not covered_count):
         key = workload_key(daemon_set)

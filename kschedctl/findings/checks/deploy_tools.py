@@ -100,7 +100,9 @@ def _release(settled: SettledCluster) -> Release:
 
 
 def _controllers(settled: SettledCluster) -> list[ReleaseController]:
-    return [each for each in settled.result.simulator.controllers if isinstance(each, ReleaseController)]
+    return [
+        controller for controller in settled.result.simulator.controllers if isinstance(controller, ReleaseController)
+    ]
 
 
 def _manifests(settled: SettledCluster) -> ManifestSet:
@@ -258,7 +260,7 @@ def helm_hooks(settled: SettledCluster) -> Iterator[Finding]:
     """Report the hooks that Helm cannot create because they exist, and the PVCs among them that it cannot delete."""
     manifests = _manifests(settled)
     cluster = settled.cluster
-    records = [each for each in names_of(manifests.skipped_objects) if is_hook(each)]
+    records = [object_names for object_names in names_of(manifests.skipped_objects) if is_hook(object_names)]
     release = Release([*manifests.objects, *records], cluster.objects) if records else settled.cached(_release)
     hooks = [*release.pre_hooks, *release.post_hooks] if release.tool is HELM else []
     for index, hook in enumerate(hooks):
@@ -271,15 +273,17 @@ def helm_hooks(settled: SettledCluster) -> Iterator[Finding]:
             if key.kind == "Secret" and not release.has_option(hook, Option.DELETE_SUCCEEDED):  # they are never listed
                 earlier = records if manifests.base_objects is None else names_of(manifests.base_objects)
                 has_run = any(map(release.live_object, manifests.objects))
-                exists = has_run and any(each.names == hook.names for each in earlier)
-        if any(each is hook for each in hooks[:index]):  # its second phase
+                exists = has_run and any(object_names.names == hook.names for object_names in earlier)
+        if any(earlier_hook is hook for earlier_hook in hooks[:index]):  # its second phase
             exists = not release.has_option(hook, Option.DELETE_SUCCEEDED)
         if exists and not release.deletes_first(hook):
             text = f"hook {key} exists from an earlier run; Helm 3 fails, and Helm 4 does not run it again"
             yield OBJECT_EXISTS.finding(text, [key], place=manifests.locate_field(key))
         elif isinstance(hook, PersistentVolumeClaim):
             # Even a completed pod keeps the PVC's protection finalizer, unless a TTL deletes its Job.
-            gone = {workload_key(each) for each in hooks[:index] if release.deletes_first(each)}
+            gone = {
+                workload_key(earlier_hook) for earlier_hook in hooks[:index] if release.deletes_first(earlier_hook)
+            }
             users = [obj for obj in cluster.objects if exists and _uses(obj, hook) and _is_holder(obj, gone)]
             if release.has_option(hook, Option.DELETE_SUCCEEDED):
                 users += (o for o in hooks if _uses(o, hook) and not release.has_option(o, Option.DELETE_SUCCEEDED))
@@ -306,5 +310,5 @@ def _uses(obj: TopLevel, claim: TopLevel) -> bool:
         return False
     volumes = (obj if isinstance(obj, Pod) else pod_template(obj)).spec.volumes
     return any(
-        each.persistent_volume_claim.claim_name == claim.name for each in volumes if each.persistent_volume_claim
+        volume.persistent_volume_claim.claim_name == claim.name for volume in volumes if volume.persistent_volume_claim
     )

@@ -94,7 +94,11 @@ def bypassed_budgets(settled_cluster: SettledCluster) -> Iterator[Finding]:
             "This result shows only what would happen if the pods were evicted anyway",
             sorted(workload_key(pdb.source) for pdb in pdbs),
             settings=[Setting(object=named(pdb.source), path="/spec") for pdb in pdbs],
-            blocks=dict.fromkeys(each.workload for each in evicted_pods if any(pdb.selects(each.pod) for pdb in pdbs)),
+            blocks=dict.fromkeys(
+                drained_pod.workload
+                for drained_pod in evicted_pods
+                if any(pdb.selects(drained_pod.pod) for pdb in pdbs)
+            ),
         )
 
 
@@ -121,7 +125,11 @@ def refused_pods(drained_nodes: DrainedNodes) -> Iterator[Finding]:
     options = drained_nodes.result.drain_options
     listed_namespaces = {daemon_set.namespace for daemon_set in drain.api_state.loaded.all(DaemonSet)}
     pods_by_refusal = defaultdict[tuple[str, Weight], list[Pod]](list)
-    for pod in (each.pod for each in drain.pods if not (each.pod.is_terminal or is_static_pod(each.pod))):
+    for pod in (
+        drained_pod.pod
+        for drained_pod in drain.pods
+        if not (drained_pod.pod.is_terminal or is_static_pod(drained_pod.pod))
+    ):
         owner = pod.metadata.controller
         if owner and (owner.api_version, owner.kind) == ("apps/v1", "DaemonSet"):
             if not options.ignore_daemonsets:
@@ -150,7 +158,11 @@ def waits(drained_nodes: DrainedNodes) -> Iterator[Finding]:
         )
     # Without a snapshot time, a terminating pod of the input may still be within its grace period.
     has_snapshot_time = drain.session.cluster.looked_at is not None
-    awaited_pods = (each.pod for each in drain.pods if each.is_evictable or each.action is DrainAction.ENDING)
+    awaited_pods = (
+        drained_pod.pod
+        for drained_pod in drain.pods
+        if drained_pod.is_evictable or drained_pod.action is DrainAction.ENDING
+    )
     stuck_pods = [
         pod
         for pod in filter(None, map(drain.api_state.pod, map(pod_key, awaited_pods)))

@@ -98,9 +98,16 @@ def unused_manifests(scenario: CheckedScenario) -> Iterator[Finding]:
 @runs_on(CheckedScenario)
 def unevaluated_violations(scenario: CheckedScenario) -> Iterator[Finding]:
     """Report a drain or the loss of a node that fails only because PVCs or Nodes were not collected."""
-    if scenario.cluster.lacks_nodes(scenario.result.session) and not all(each.passed for each in scenario.outcomes):
+    if scenario.cluster.lacks_nodes(scenario.result.session) and not all(
+        outcome.passed for outcome in scenario.outcomes
+    ):
         yield NOT_JUDGED.finding(f"the expectations cannot be evaluated: {NO_NODES}")
-    violations = (each for outcome in scenario.outcomes for each in outcome.findings if each.failed or each.drained)
-    for task in filter(None, (part.task for each in violations for part in each.parts or [each])):
+    violations = (
+        violation
+        for outcome in scenario.outcomes
+        for violation in outcome.findings
+        if violation.failed or violation.drained
+    )
+    for task in filter(None, (part.task for violation in violations for part in violation.parts or [violation])):
         for cause in uncollected_claims(scenario.cluster, [task.pod]).values():
             yield NOT_JUDGED.finding(f"{task.workload} cannot be evaluated: {cause}", blocks=[task.workload])

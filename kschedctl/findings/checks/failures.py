@@ -94,7 +94,9 @@ def replicas_lost_together(disruptions: Disruptions) -> Iterator[Finding]:
         first = next(iter(texts))
         key = next((key for key in keys if key in replica_nodes[first][0].metadata.labels), keys[0])
         workload_of = disruptions.result.api_state.workload_of
-        pods = (pod for each in disruptions.displaced if (pod := each.pod.source) and workload_of(pod) in texts)
+        pods = (
+            pod for displaced in disruptions.displaced if (pod := displaced.pod.source) and workload_of(pod) in texts
+        )
         yield ALL_REPLICAS_LOST.finding(
             f"losing {f'one {unit}' if count == 1 else f'{count} {unit}s'} stops all replicas of "
             f"{format_names(list(texts.values()), _MAX_WORKLOADS)} until they are replaced. To fail a gate on this, "
@@ -200,7 +202,9 @@ def _replica_nodes(disruptions: Disruptions) -> dict[WorkloadKey, list[Node]]:
     api_state = disruptions.result.api_state
     cluster = disruptions.result.session.cluster
     nodes_by_workload: dict[WorkloadKey, list[Node]] = {}
-    for record in sorted(disruptions.displaced, key=lambda each: (-(each.pod.spec.priority or 0), each.full_name)):
+    for record in sorted(
+        disruptions.displaced, key=lambda displaced: (-(displaced.pod.spec.priority or 0), displaced.full_name)
+    ):
         pod = record.pod.source
         node = cluster.nodes.objects[int(cluster.pods.node[record.id])]
         is_lost = any(taint.key == UNREACHABLE_TAINT for taint in node.spec.taints)

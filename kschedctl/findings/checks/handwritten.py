@@ -118,7 +118,9 @@ def unknown_priorities(created: CreatedPods) -> Iterator[Finding]:
 def _used_node_labels(created: CreatedPods, labels: Sequence[str]) -> list[str]:
     """Return the labels that the placement rules of the pods name."""
     specs = {record.pod_class.index: record.pod.spec for record in created.pods}.values()
-    rules = msgspec.json.encode([(s.node_selector, s.affinity, s.topology_spread_constraints) for s in specs])
+    rules = msgspec.json.encode(
+        [(spec.node_selector, spec.affinity, spec.topology_spread_constraints) for spec in specs]
+    )
     return [label for label in labels if f'"{label}"'.encode() in rules]
 
 

@@ -67,7 +67,11 @@ def _injections(cluster: ClusterInput) -> list[Injection]:
     """Leave out the well-known injectors, for which labels and annotations show whether they apply."""
     from kschedctl.scheduler.cache.mutation.injected_containers import observed_injections
 
-    return [each for each in observed_injections(cluster.objects) if each.container.name not in INJECTED_CONTAINERS]
+    return [
+        injection
+        for injection in observed_injections(cluster.objects)
+        if injection.container.name not in INJECTED_CONTAINERS
+    ]
 
 
 def _has_uninjected_pods(created: CreatedPods, workload: WorkloadKey) -> bool:
@@ -77,7 +81,9 @@ def _has_uninjected_pods(created: CreatedPods, workload: WorkloadKey) -> bool:
     for manifest in created.manifests:
         if isinstance(manifest, ROLLOUT_KINDS) and workload_key(manifest) == workload:
             live = store.find(type(manifest), manifest.name, manifest.namespace)
-            if live is None or template_changed(*(_without_images(each.spec.template) for each in (live, manifest))):
+            if live is None or template_changed(
+                *(_without_images(revision.spec.template) for revision in (live, manifest))
+            ):
                 return False
     return bool(store.descendant_pods(workload))
 

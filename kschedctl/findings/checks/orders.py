@@ -86,7 +86,9 @@ def disagreeing_repeats(repeats: RepeatedQuestion) -> Iterator[Finding]:
 def _pods_with_several_claims(result: SimulationResult | None) -> Iterator[str]:
     for pod in result.pending if result else ():
         claims = [
-            each.persistent_volume_claim.claim_name for each in pod.pod.spec.volumes if each.persistent_volume_claim
+            volume.persistent_volume_claim.claim_name
+            for volume in pod.pod.spec.volumes
+            if volume.persistent_volume_claim
         ]
         if len(claims) > 1:
             yield f"The pod's PVCs {format_names(claims)} can end up in different zones"

@@ -88,7 +88,7 @@ def node_pressure(created: CreatedPods) -> Iterator[Finding]:
     names_by_workload = dict[WorkloadKey, set[str]]()
     nodes = enumerate(cluster.nodes.objects)
     names = {row: node.name for row, node in nodes if any(taint.key in _PRESSURE_TAINTS for taint in node.spec.taints)}
-    for record in (each for each in created.pods if each.priority < _CRITICAL_PRIORITY) if names else ():
+    for record in (record for record in created.pods if record.priority < _CRITICAL_PRIORITY) if names else ():
         row = cluster.nodes.row_of.get(pinned_node(record.pod), cluster.pods.node[record.id])
         if row in names and record.pod.source:
             names_by_workload.setdefault(_workload(created, record.pod), set()).add(names[row])
@@ -103,9 +103,14 @@ def unready_nodes(created: CreatedPods) -> Iterator[Finding]:
     cluster = created.session.cluster
     is_placed = created.simulator is not None
     for row, node in enumerate(cluster.nodes.objects):
-        is_unready = any(each.type == "Ready" and each.status != "True" for each in node.status.conditions)
+        is_unready = any(
+            condition.type == "Ready" and condition.status != "True" for condition in node.status.conditions
+        )
         pods = created.pods if is_unready and not (node.is_down or node.spec.unschedulable) else ()
-        if any(cluster.pods.node[p.id] == row if is_placed else should_run_on(p.pod.spec, node) for p in pods):
+        if any(
+            cluster.pods.node[record.id] == row if is_placed else should_run_on(record.pod.spec, node)
+            for record in pods
+        ):
             text = f"node {node.name} is not ready, but has no taint that keeps new pods off it"
             yield RECORDED_START_FAILURE.finding(text, next_step=f"Repair or cordon node {node.name}")
 

@@ -110,7 +110,7 @@ def queued_workloads(created: CreatedPods) -> Iterator[Finding]:
     for victim in admission.manager.endless_with_other_timing():
         key = owner_key(victim.source)
         yield QUEUE_ENDLESS.finding(f"{key} can win back its quota after each preemption, again and again", [key])
-    victims = [owner_key(w.source) for w in admission.manager.workloads.values() if w.preemptions]
+    victims = [owner_key(workload.source) for workload in admission.manager.workloads.values() if workload.preemptions]
     if victims and created.simulator is not None:  # a report on one pod lists them itself
         yield QUEUE_PREEMPTS.finding(f"Kueue preempts {format_names(list(map(str, victims)))}", victims)
 

@@ -275,7 +275,10 @@ def _pod_findings(
         workload = store.ownership.top_owner(pod)  # a release may have only the manifest of that
         if workload.kind == "Job" and (job := session.cluster.objects.find(Job, workload.name, workload.namespace)):
             workload = highest_owners(contradictions.records, job)[-1]  # a CronJob's next Job is not in the store
-        scopes = [*contradictions.scopes_of(pod, workload, session), *(WorkloadKey("Node", "", n) for n in nodes)]
+        scopes = [
+            *contradictions.scopes_of(pod, workload, session),
+            *(WorkloadKey("Node", "", node) for node in nodes),
+        ]
         for contradiction in contradictions.within(scopes):
             if contradiction.stage is Stage.CREATE and (pod.metadata.creation_timestamp or dry_run_of(pod.spec)):
                 continue  # the API server has accepted this pod
@@ -312,16 +315,20 @@ def _binding_findings(
     is_unreachable = "failed calling webhook" in record.message
     old_webhook = find_webhook(before, name)[1]
     owner, webhook = find_webhook(after, name)
-    failures = [each for each in failures if not is_webhook_lifted(record.message, each[1].namespace, before, after)]
+    failures = [
+        failure for failure in failures if not is_webhook_lifted(record.message, failure[1].namespace, before, after)
+    ]
     if not failures:
         return
     service = webhook.client_config.service if webhook else None
-    may_be_repaired = webhook != old_webhook or any(service and service.namespace == m.namespace for m in manifests)
-    released = {(each.namespace, each.name) for each in manifests}
+    may_be_repaired = webhook != old_webhook or any(
+        service and service.namespace == manifest.namespace for manifest in manifests
+    )
+    released = {(manifest.namespace, manifest.name) for manifest in manifests}
     proven = [
         workload
-        for each, workload in failures
-        if each.scope == workload
+        for contradiction, workload in failures
+        if contradiction.scope == workload
         and not may_be_repaired
         and (not manifests or (workload.namespace, workload.name) in released)
     ]
@@ -349,7 +356,7 @@ def _is_volume_freed(contradiction: Contradiction, store: Store) -> bool:
     """Return whether all pods that a Multi-Attach error names are gone."""
     record = contradiction.record
     match = re.search(r"Volume is already used by pod\(s\) ([\w.-]+(?:, [\w.-]+)*)$", record.message)
-    return match is not None and not any(store.pod((record.subject.namespace, n)) for n in match[1].split(", "))
+    return match is not None and not any(store.pod((record.subject.namespace, name)) for name in match[1].split(", "))
 
 
 def _ended_by_defaults(contradiction: Contradiction, pod: Pod, session: Session) -> Finding | None:

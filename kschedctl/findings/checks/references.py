@@ -143,19 +143,27 @@ def _references(workload: Workload) -> dict[tuple[str, str], str]:
 
 def _changes_custom_resources(release: ManifestSet) -> bool:
     """Return whether an operator or an unrendered chart may change workloads that the manifests do not have."""
-    documents = [each.data for each in release.skipped_objects]
-    return any(not is_upstream_group(o.api_version) and o.data not in documents for o in release.base_objects or ())
+    documents = [skipped.data for skipped in release.skipped_objects]
+    return any(
+        not is_upstream_group(obj.api_version) and obj.data not in documents for obj in release.base_objects or ()
+    )
 
 
 def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Finding]:
     """Yield a finding for each object and field, but one for all notes."""
     groups: dict[object, list[_Missing]] = {}
-    for each in missing:
-        groups.setdefault(each.weight is Weight.NOTE or (each.workload.namespace, *each[1:]), []).append(each)
+    for missing_reference in missing:
+        groups.setdefault(
+            missing_reference.weight is Weight.NOTE or (missing_reference.workload.namespace, *missing_reference[1:]),
+            [],
+        ).append(missing_reference)
     for group in groups.values():
         workload, reference, path, weight, text, is_pruned = group[0]
         problem = MissingName(text, weight is Weight.BLOCKER, is_pruned=is_pruned)
-        parts = ((each.workload.namespace, *each.reference.split("/", 1)) for each in group)
+        parts = (
+            (missing_reference.workload.namespace, *missing_reference.reference.split("/", 1))
+            for missing_reference in group
+        )
         keys = dict.fromkeys(
             WorkloadKey(kind, "" if kind.endswith("Class") else namespace, name) for namespace, kind, name in parts
         )
@@ -164,7 +172,9 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
             keys,
             weight=weight,
             place=release.locate_field(workload),
-            blocks=dict.fromkeys(each.workload for each in group if weight is Weight.BLOCKER),
+            blocks=dict.fromkeys(
+                missing_reference.workload for missing_reference in group if weight is Weight.BLOCKER
+            ),
             next_step=problem.next_step(next(iter(keys)), workload),
             settings=[Setting(path=path)] if path and weight is not Weight.NOTE else (),
         )

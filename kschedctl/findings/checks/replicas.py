@@ -76,7 +76,9 @@ def unscaled_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
 @runs_on(DrainedNodes)
 def replicas_of_drain(drained: DrainedNodes) -> Iterator[Finding]:
     """Report the added replicas on which a drain depends, if an autoscaler can remove them."""
-    return _temporary_replicas(drained.result, lambda: (each.pod for each in drained.result.pods if each.wave))
+    return _temporary_replicas(
+        drained.result, lambda: (drained_pod.pod for drained_pod in drained.result.pods if drained_pod.wave)
+    )
 
 
 @runs_on(Disruptions)
@@ -84,7 +86,7 @@ def replicas_of_drainable(disruptions: Disruptions) -> Iterator[Finding]:
     """Like `replicas_of_drain`, for the drains of a scenario."""
     if disruptions.drains:
         yield from _temporary_replicas(
-            disruptions.result, lambda: filter(None, (r.pod.source for r in disruptions.displaced))
+            disruptions.result, lambda: filter(None, (record.pod.source for record in disruptions.displaced))
         )
 
 
@@ -106,7 +108,7 @@ def _temporary_replicas(result: SimulationResult, evicted_pods: Callable[[], Ite
     for pod in evicted_pods() if floors else ():
         if (key := api_state.ownership.scale_owner(pod)) in floors:
             bounds, floor, replicas = floors.pop(key)
-            for pdb in (each for each in pdbs.of(pod) if each.blocks_without(replicas - floor)):
+            for pdb in (pdb for pdb in pdbs.of(pod) if pdb.blocks_without(replicas - floor)):
                 yield REPLICAS_MAY_FALL.finding(
                     f"{bounds} can scale {key} from {replicas} back to {floor}, "
                     f"and PDB {pdb.name} then allows no eviction",

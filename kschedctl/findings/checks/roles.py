@@ -38,7 +38,9 @@ def roles_together(applied: AppliedWorkloads) -> Iterator[Finding]:
 def _pod_counts(manifests: AppliedObjects) -> dict[WorkloadKey, tuple[int, int]]:
     """Return the scheduled and the unschedulable pods of each resource that has several roles."""
     candidates = manifests.candidates.candidates if manifests.candidates else ()
-    owned = (each.workload for each in candidates if each.workload and each.workload.metadata.controller)
+    owned = (
+        candidate.workload for candidate in candidates if candidate.workload and candidate.workload.metadata.controller
+    )
     keys = [key for key, count in Counter(map(user_facing_key, owned)).items() if count > 1]
     if not keys:
         return {}

@@ -138,7 +138,7 @@ def unfinished_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
 def still_refused_workloads(scenario: CheckedScenario) -> Iterator[Finding]:
     """Name the workloads that a change to admission lets retry in vain. They are not the release's own pods."""
     result = scenario.result
-    if not result.spec.retries_refused or any(not each.passed or each.excused for each in scenario.outcomes):
+    if not result.spec.retries_refused or any(not outcome.passed or outcome.excused for outcome in scenario.outcomes):
         return
     reasons = {pod.workload: pod.waits_for or pod.cause for pod in result.unscheduled if pod.origin is PodOrigin.NEW}
     reasons |= {pod.workload: pod.waits_for for pod in result.not_created}

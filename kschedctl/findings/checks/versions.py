@@ -63,5 +63,5 @@ def add_on_versions(cluster: ClusterInput) -> Iterator[Finding]:
     """Note the add-ons that are newer than their ports. The checks of each know which changed defaults matter."""
     for add_on in ADD_ONS:
         if (version := add_on.version(cluster.session.cluster.objects.all(Deployment).values()))[:2] > add_on.ported:
-            running, ported = (".".join(map(str, each)) for each in (version, add_on.ported))
+            running, ported = (".".join(map(str, compared_version)) for compared_version in (version, add_on.ported))
             yield OTHER_VERSION.finding(f"{add_on.name} {running} is simulated as {ported}", weight=Weight.NOTE)

@@ -92,7 +92,9 @@ def shared_volumes(created: CreatedPods) -> Iterator[Finding]:
     cluster = created.session.cluster
     simulator = created.simulator
     conflicts = attach_conflicts(cluster, created.pods)
-    for conflict, *_ in group_pairs(((found.pod.namespace, found.claim), found) for found in conflicts).values():
+    for conflict, *_ in group_pairs(
+        ((conflict.pod.namespace, conflict.claim), conflict) for conflict in conflicts
+    ).values():
         source_pod = conflict.pod.pod.source
         workloads = [simulator.api_state.workload_of(source_pod)] if simulator and source_pod else []
         # When copies are only counted, those on the volume's node can start and may be enough.

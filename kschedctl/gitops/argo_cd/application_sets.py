@@ -126,7 +126,11 @@ def _git_parameters(checkout: Checkout, options: Object) -> Iterator[Object]:
         if is_file:  # Git's patterns, in which * also matches a slash
             files = (path for path in root.rglob("*") if ".git" not in path.relative_to(root).parts)
             patterns += [pattern.replace("**/", "") for pattern in patterns]
-            return {f for f in files if any(fnmatchcase(f.relative_to(root).as_posix(), p) for p in patterns)}
+            return {
+                file
+                for file in files
+                if any(fnmatchcase(file.relative_to(root).as_posix(), pattern) for pattern in patterns)
+            }
         return {path for pattern in patterns for path in root.glob(pattern.replace("**", "*")) if path.name[0] != "."}
 
     for path in sorted(path for path in matching_paths(False) - matching_paths(True) if path.is_file() == is_file):

@@ -77,14 +77,16 @@ def _corrected_settings(fixes: Sequence[FixReport]) -> dict[NamedObject, list[Se
     changed = dict[NamedObject, list[Setting]]()
     corrected = dict[NamedObject, list[Setting]]()
     for fix in fixes:
-        for each in fix.corrects:
-            if each.setting.before is not None:
-                changed.setdefault(each.workload, []).append(each.setting)
-        for workload in (each for each in fix.helps if each not in corrected):
-            corrected[workload] = [each.setting for each in fix.corrects if each.workload == workload]
-    settings = {each: [*changed.get(each, ()), *corrected.get(each, ())] for each in changed | corrected}
+        for correction in fix.corrects:
+            if correction.setting.before is not None:
+                changed.setdefault(correction.workload, []).append(correction.setting)
+        for workload in (workload for workload in fix.helps if workload not in corrected):
+            corrected[workload] = [
+                correction.setting for correction in fix.corrects if correction.workload == workload
+            ]
+    settings = {setting: [*changed.get(setting, ()), *corrected.get(setting, ())] for setting in changed | corrected}
     for own in settings.values():  # more replicas only bring out the fault that a fix corrects
-        own[:2] = sorted(own[:2], key=lambda each: each.path == "/spec/replicas")
+        own[:2] = sorted(own[:2], key=lambda setting: setting.path == "/spec/replicas")
     return settings
 
 

@@ -175,10 +175,12 @@ def _risk_table(report: Check) -> Table:
 
 def _matrix(report: Check, workloads: Sequence[NamedObject]) -> HeatMap:
     """Show every workload's worst risk in each event, with all of them and their causes behind the cell."""
-    risks = {(own[0].workload, own[0].event): own for own in grouped(report.risks, lambda r: (r.workload, r.event))}
-    cells = [[_cell(risks.get((each, event), ())) for event in report.events] for each in workloads]
+    risks = {
+        (own[0].workload, own[0].event): own for own in grouped(report.risks, lambda risk: (risk.workload, risk.event))
+    }
+    cells = [[_cell(risks.get((workload, event), ())) for event in report.events] for workload in workloads]
     titles = list(map(workload_title, workloads))
-    events = [sentences.EVENT_LABELS[each] for each in report.events]
+    events = [sentences.EVENT_LABELS[event] for event in report.events]
     note = "Open a cell to see its causes. A dash means that no risk was found."
     return HeatMap("Risks by workload", "workload", "event", titles, events, cells, UNLIMITED, [note])
 
@@ -196,9 +198,11 @@ def _cell(risks: Sequence[WorkloadRisk]) -> HeatCell:
 
 def _by_pool(report: Check) -> tuple[list[str], list[dict[str, PoolReserve]]]:
     """Return the resources, and the pools with the least headroom first."""
-    ranked = sorted(report.pools, key=lambda each: -each.after.requested / max(each.after.allocatable, 1))
-    pools = [{each.resource: each for each in own} for own in grouped(ranked, lambda each: each.pool)]
-    return list(dict.fromkeys(each.resource for each in report.pools)), pools
+    ranked = sorted(report.pools, key=lambda headroom: -headroom.after.requested / max(headroom.after.allocatable, 1))
+    pools = [
+        {headroom.resource: headroom for headroom in own} for own in grouped(ranked, lambda headroom: headroom.pool)
+    ]
+    return list(dict.fromkeys(headroom.resource for headroom in report.pools)), pools
 
 
 def _pool_table(report: Check) -> Table:
@@ -206,7 +210,7 @@ def _pool_table(report: Check) -> Table:
     rows = []
     for pool in pools:
         first = next(iter(pool.values()))
-        free = {name: sentences.free_text(each) for name, each in pool.items()}
+        free = {name: sentences.free_text(headroom) for name, headroom in pool.items()}
         rows.append(
             Row([sentences.pool_name(first, report), first.nodes, *(free.get(name, "") for name in resources)])
         )

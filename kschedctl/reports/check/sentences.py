@@ -171,7 +171,7 @@ def closed_risks_text(risks: Sequence[WorkloadRisk]) -> str:
 
 def pool_name(pool: PoolReserve, report: Check) -> str:
     """Name a pool, which may have no label."""
-    return pool.pool or ("(no pool label)" if any(each.pool for each in report.pools) else "all nodes")
+    return pool.pool or ("(no pool label)" if any(headroom.pool for headroom in report.pools) else "all nodes")
 
 
 def free_text(pool: PoolReserve) -> str:

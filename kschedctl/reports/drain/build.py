@@ -133,7 +133,7 @@ def _blocking_pdb_report(cause: PdbBlocks) -> HeldByBudget:
 
 def _with_awaited_cause(pdb: HeldByBudget, awaited_pods: Sequence[TrackedPod]) -> HeldByBudget:
     """Add why a pod of the PDB was already pending. No other part of the report explains such a pod."""
-    pod = next((each for each in awaited_pods if each.name in pdb.waits_for), None)
+    pod = next((awaited for awaited in awaited_pods if awaited.name in pdb.waits_for), None)
     if pdb.overlapping or pod is None or (cause := group_cause(pod, ())) is None:
         return pdb
     goal = "" if cause.code == "Deadlock" else f"Get {pod.name} ready before draining. "

@@ -115,7 +115,9 @@ def _waves_chart(report: Drain) -> StackedBars:
 
 def _eviction_tree(report: Drain) -> TreeChart:
     """List each node's evicted pods and the pods that their replacements preempt."""
-    victims_by_preemptor = {victims[0].by: victims for victims in grouped(report.evictions, lambda each: each.by)}
+    victims_by_preemptor = {
+        victims[0].by: victims for victims in grouped(report.evictions, lambda eviction: eviction.by)
+    }
     other_scheduler_pod_names = frozenset(other_scheduler_pods(report.pending))
     tree_branches = [
         TreeBranch(

@@ -30,7 +30,7 @@ _QUOTA_HINT: Final = (
 
 def drain_causes(report: Drain) -> list[Fact]:
     """Return the causes: what blocks evictions first, then what stops replacement pods."""
-    waiting = {each.pod for each in report.waits_for_removal}
+    waiting = {waiting.pod for waiting in report.waits_for_removal}
     pending = [group for group in report.pending if not waiting.issuperset(group.pods)]
     is_consequence = bool(report.pending or report.not_created)
     blocked = list(_waiting_pdbs(report))
@@ -39,8 +39,8 @@ def drain_causes(report: Drain) -> list[Fact]:
         *cause_facts(_roots_of_pdbs(report)),
         *cause_facts(pod_problems(report, pending)),
         *(
-            Fact("blocked", each.facts) if is_consequence and not each.cause else cause_facts([each])[0]
-            for each in blocked
+            Fact("blocked", problem.facts) if is_consequence and not problem.cause else cause_facts([problem])[0]
+            for problem in blocked
         ),
     ]
 
@@ -48,7 +48,7 @@ def drain_causes(report: Drain) -> list[Fact]:
 def drain_fixes(report: Drain) -> Iterator[tuple[str, str]]:
     """Yield labeled rows with the fixes and next steps."""
     # If a PDB blocks the drain, the nodes never become empty, so the pending pods need another fix.
-    waiting = {each.pod for each in report.waits_for_removal if not report.deadlocks}
+    waiting = {waiting.pod for waiting in report.waits_for_removal if not report.deadlocks}
     pending = [_before_draining(group) for group in report.pending if not waiting.issuperset(group.pods)]
     by_quota = {
         group.workload
@@ -56,8 +56,8 @@ def drain_fixes(report: Drain) -> Iterator[tuple[str, str]]:
         if group.blocked_by_quota and not (group.blocked_by and group.blocked_by.unset_fields)
     }
     replacements = (
-        replace(each, hint=_QUOTA_HINT) if each.name in by_quota and each.kind == BlockCode.QUOTA else each
-        for each in pod_problems(report, pending)
+        replace(problem, hint=_QUOTA_HINT) if problem.name in by_quota and problem.kind == BlockCode.QUOTA else problem
+        for problem in pod_problems(report, pending)
     )
     problems = [
         *_roots_of_pdbs(report),
@@ -75,7 +75,9 @@ def _own_problems(report: Drain) -> Iterator[Problem]:
         have, them = ("has", "it") if len(names) == 1 else ("have", "them")
         yield Problem([f"{join_names(names)} {have} no controller; --force would delete {them} permanently"])
     for pdbs in grouped((pdb for pdb in report.deadlocks if pdb.overlapping), lambda pdb: tuple(pdb.pods)):
-        text = f"Cannot evict {join_names(pdbs[0].pods)}: {SEVERAL_BUDGETS} ({join_names([p.budget for p in pdbs])})"
+        text = (
+            f"Cannot evict {join_names(pdbs[0].pods)}: {SEVERAL_BUDGETS} ({join_names([pdb.budget for pdb in pdbs])})"
+        )
         yield _with_advice(Problem([text]), pdbs, report)
     own_fault = (pdb for pdb in report.deadlocks if not (pdb.overlapping or pdb.waits_for))
     for pdbs in grouped(own_fault, lambda pdb: pdb.why):

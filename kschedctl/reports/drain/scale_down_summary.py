@@ -78,7 +78,7 @@ def scale_down_causes(reports: Sequence[ScaleDownReport]) -> Iterator[tuple[str,
     for text, members in list(groups.items())[:_MAX_ROWS]:
         nodes = list(dict.fromkeys(node for node, _ in members))
         blocker = members[0][1]
-        owners = format_names(list(dict.fromkeys(owner for _, each in members for owner in each.workloads)), 2)
+        owners = format_names(list(dict.fromkeys(owner for _, blocker in members for owner in blocker.workloads)), 2)
         yield CAUSE_LABEL, f"{_nodes_text(nodes)} stay{'s' * (len(nodes) == 1)}: {text}{owners and f' ({owners})'}"
         if blocker.next_step and not _has_step(blocker):
             steps.append(lower_first(blocker.next_step))
@@ -117,7 +117,7 @@ def _blockers_by_text(managed: Sequence[ScaleDownReport]) -> dict[str, list[tupl
 
 
 def _step(blocker: ScaleDownReason, members: Sequence[tuple[str, ScaleDownReason]], owners: str) -> str:
-    values = ",".join(dict.fromkeys(value for _, each in members for value in each.value.split(",")))
+    values = ",".join(dict.fromkeys(value for _, blocker in members for value in blocker.value.split(",")))
     return _STEPS[_step_key(blocker)].format(
         field=blocker.field, subject=blocker.subject, owners=owners, values=values
     )

@@ -74,13 +74,13 @@ def compare_with_runner_up(decision: Decision) -> Comparison | None:
     for column in score_phase.columns:
         score_gap = int(column.weighted[selected_position] - column.weighted[runner_up_position])
         if score_gap:
-            why = ""  # extenders do not explain their scores
+            reason = ""  # extenders do not explain their scores
             if framework.has_plugin(column.plugin):
                 plugin = framework.plugin(column.plugin)
-                why = plugin.score_gap(
+                reason = plugin.score_gap(
                     decision.pod, decision.cluster, score_phase.feasible, selected_row, runner_up_row
                 )
-            score_gaps.append(ScoreGap(plugin=column.plugin, points=score_gap, why=why))
+            score_gaps.append(ScoreGap(plugin=column.plugin, points=score_gap, why=reason))
     score_gaps.sort(key=lambda gap: -gap.points)
     return Comparison(selected=node_names[selected_row], runner_up=node_names[runner_up_row], gaps=score_gaps)
 

@@ -84,7 +84,9 @@ def _spread_notes(decision: Decision) -> Iterator[str]:
     plugin_args = framework.profile.args(plugin_name)
     default_constraints = getattr(plugin_args, "default_constraints", ())
     if not constraints and default_constraints and framework.has_plugin(plugin_name):
-        keys_text = format_names(list(dict.fromkeys(each.topology_key for each in default_constraints)), _MAX_NAMES)
+        keys_text = format_names(
+            list(dict.fromkeys(constraint.topology_key for constraint in default_constraints)), _MAX_NAMES
+        )
         yield f"The pod has no topologySpreadConstraints, so the scheduler's defaultConstraints apply ({keys_text})"
 
 
@@ -125,12 +127,12 @@ def _not_allocatable_notes(decision: Decision) -> Iterator[str]:
                 continue
             capacity = to_resource_units(resource_name, parse_quantity(quantity))
             if node_allocatable < requested_amount <= capacity:
-                why = (
+                reason = (
                     "its device plugin may be down" if is_extended_resource(resource_name) else "the rest is reserved"
                 )
                 yield (
                     f"{node.name} has {format_resource_amount(resource_name, capacity)} {resource_name} capacity, "
-                    f"but only {format_resource_amount(resource_name, node_allocatable)} is allocatable: {why}"
+                    f"but only {format_resource_amount(resource_name, node_allocatable)} is allocatable: {reason}"
                 )
                 break
 

@@ -71,7 +71,7 @@ def not_started_document(reports: Sequence[Explanation], context: DocumentContex
     pod, not_started_state = pods[0]
     if all(state.starting for _, state in pods):
         # An init container may wait for anything, so nothing shows that it is making progress.
-        in_init = all([each.reason for each in state.containers] == [_INITIALIZING] for _, state in pods)
+        in_init = all([container.reason for container in state.containers] == [_INITIALIZING] for _, state in pods)
         tone, activity = (Tone.PLAIN, "still initializing") if in_init else (Tone.YES, "starting normally")
         verdict = f"{plural(len(pods), 'bound pod')} {'is' if len(pods) == 1 else 'are'} {activity}"
         return with_findings(ReportDocument(Headline(tone, verdict)), reports[0].cluster.caveats)

@@ -65,7 +65,7 @@ def _matching_fields(cause: Cause, pod: Pod | AdmittedPod) -> Iterator[FieldPath
             rules = spec.affinity.pod_anti_affinity if is_anti else spec.affinity.pod_affinity
             terms = enumerate(rules.required if rules else ())
             yield from (
-                (*_FIXED_FIELDS[cause.code], REQUIRED, i) for i, each in terms if each.topology_key == cause.key
+                (*_FIXED_FIELDS[cause.code], REQUIRED, i) for i, term in terms if term.topology_key == cause.key
             )
         case CauseCode.HOST_PORT:
             yield from _host_port_paths(spec, cause.key)

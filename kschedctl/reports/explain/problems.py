@@ -54,15 +54,15 @@ def report_problems(report: Explanation, workloads: Sequence[ShortWorkload] = ()
     else:
         problem, state = _pod_problem(report)
     location = f" on node {report.selected_node}" if shortfall and report.selected_node else ""
-    for each in workloads or [ShortWorkload(workload_of(report), report.pod.count)]:
-        ready = f"{each.ready}/{each.desired}" if each.desired else ""
+    for workload in workloads or [ShortWorkload(workload_of(report), report.pod.count)]:
+        ready = f"{workload.ready}/{workload.desired}" if workload.desired else ""
         yield replace(
             problem,
-            subject=str(each.key),
-            name=str(each.key),
-            pods=each.pods,
+            subject=str(workload.key),
+            name=str(workload.key),
+            pods=workload.pods,
             cells={"ready": ready} if ready else {},
-            state=f"{plural(each.pods, 'pod')} {state}{location}" + f" ({ready} ready)" * bool(ready),
+            state=f"{plural(workload.pods, 'pod')} {state}{location}" + f" ({ready} ready)" * bool(ready),
         )
 
 
@@ -88,7 +88,7 @@ def _shortfall_problem(report: Explanation, shortfall: ShortfallReport) -> Probl
 
 def _pod_problem(report: Explanation) -> tuple[Problem, str]:
     """Return the problem, and how far its pods got."""
-    if blocker := next((each for each in report.cluster.caveats if each.blocks), None):
+    if blocker := next((caveat for caveat in report.cluster.caveats if caveat.blocks), None):
         problem = Problem([blocker.message], key=blocker.summary, kind=blocker.code, hint=blocker.next_step)
         return problem, "not created" if blocker.stage == "create" else "blocked"
     if report.not_started is not None:

@@ -45,7 +45,9 @@ def queue_state(decision: Decision) -> QueueState | None:
         ]
         events = requeue_event_texts(gating_plugins)
         return QueueState(queue="Gated", certain=True, text=f"Gated; {retry_clause(events)}", wakes=events)
-    condition = next((each for each in decision.pod.pod.status.conditions if each.type == _POD_SCHEDULED), None)
+    condition = next(
+        (condition for condition in decision.pod.pod.status.conditions if condition.type == _POD_SCHEDULED), None
+    )
     if condition is None or condition.status != "False":
         return QueueState(
             queue="Active", certain=True, text="Active; its conditions show no scheduling attempt yet", wakes=[]

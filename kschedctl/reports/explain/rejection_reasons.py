@@ -158,10 +158,10 @@ def _reason_group(accumulator: _ReasonAccumulator, name_order: Ints, sorted_name
         min_free=min(free_amounts, default=None),
         max_free=max(free_amounts, default=None),
         closest_free=max(
-            (each.free for each in accumulator.closest_details or eligible_details if each.free is not None),
+            (detail.free for detail in accumulator.closest_details or eligible_details if detail.free is not None),
             default=None,
         ),
-        max_allocatable=max((each.total for each in eligible_details if each.total is not None), default=None),
+        max_allocatable=max((detail.total for detail in eligible_details if detail.total is not None), default=None),
     )
 
 

@@ -58,5 +58,15 @@ def _defaulting_notes(resource: str, pod: AdmittedPod) -> Iterator[str]:
             continue
         if resource in container.resources.limits:
             yield f"{container.name} sets no request, so its limit applies"
-        elif sum_requests(resource, [each for each in pod.spec.all_containers if each.name == container.name]) != ZERO:
+        elif (
+            sum_requests(
+                resource,
+                [
+                    named_container
+                    for named_container in pod.spec.all_containers
+                    if named_container.name == container.name
+                ],
+            )
+            != ZERO
+        ):
             yield f"{container.name} sets no request, so the LimitRange default applies"

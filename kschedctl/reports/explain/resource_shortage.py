@@ -84,10 +84,11 @@ def _classify_shortage(
 def shortage_texts(shortages: Sequence[Room]) -> Iterator[str]:
     """Yield a sentence per resource."""
     # A request that is too large by itself makes every combination fail.
-    shortages = [each for each in shortages if each.verdict == "LargerThanAnyNode"] or shortages
+    shortages = [shortage for shortage in shortages if shortage.verdict == "LargerThanAnyNode"] or shortages
     if any(shortage.verdict == "NotTogether" for shortage in shortages):
         requests_text = " and ".join(
-            f"{format_resource_amount(each.resource, each.needs)} {each.resource}" for each in shortages
+            f"{format_resource_amount(shortage.resource, shortage.needs)} {shortage.resource}"
+            for shortage in shortages
         )
         yield f"Even when empty, no eligible node can provide {requests_text} along with the pod's other requests"
         return

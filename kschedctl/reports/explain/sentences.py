@@ -63,7 +63,9 @@ def cause_lines(report: Explanation, *, with_detail: bool = False) -> list[str]:
 
 
 def _nominated_victims(preemption: PreemptionReport) -> list[Victim]:
-    return next((each.victims for each in preemption.candidates if each.node == preemption.nominated), [])
+    return next(
+        (candidate.victims for candidate in preemption.candidates if candidate.node == preemption.nominated), []
+    )
 
 
 def preempting_text(preemption: PreemptionReport) -> str:
@@ -223,7 +225,9 @@ def preemption_effects(preemption: PreemptionReport) -> Iterator[str]:
 
 def _victims_text(preemption: PreemptionReport) -> str:
     """Name the victims on the nominated node."""
-    nominated = next((each for each in preemption.candidates if each.node == preemption.nominated), None)
+    nominated = next(
+        (candidate for candidate in preemption.candidates if candidate.node == preemption.nominated), None
+    )
     if nominated is None or not nominated.victims:
         return ""
     names = [f"{victim.namespace}/{victim.name} (priority {victim.priority})" for victim in nominated.victims]

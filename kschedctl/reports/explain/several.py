@@ -91,7 +91,9 @@ def summary_document(reports: Sequence[Explanation], fixes: Sequence[FixReport] 
     """Group the failures of pods that were named by cause. If there are none, list each pod's node."""
     evaluated = [report for report in reports if report.shortfall is None]
     total = total_document(evaluated or reports, has_groups=any(report.group for report in reports))
-    caveats = list(dict.fromkeys(each for report in reports for each in report.cluster.caveats if not each.blocks))
+    caveats = list(
+        dict.fromkeys(caveat for report in reports for caveat in report.cluster.caveats if not caveat.blocks)
+    )
     caveat_rows = caveat_facts(caveat for caveat in caveats if caveat.may_change_answer)
     caveat_rows += since_rows(reports)
     if all(map(_starts, reports)):
@@ -122,9 +124,9 @@ def _starts(report: Explanation) -> bool:
 
 
 def _problem_blocks(problems: Sequence[Problem], rows: Sequence[tuple[str, str]]) -> list[Block]:
-    fitting = list(dict.fromkeys(each.name for each in problems if each.kind == SCHEDULABLE))
+    fitting = list(dict.fromkeys(problem.name for problem in problems if problem.kind == SCHEDULABLE))
     return [
-        FactList(cause_facts(each for each in problems if each.kind != SCHEDULABLE)),
+        FactList(cause_facts(problem for problem in problems if problem.kind != SCHEDULABLE)),
         FactList.from_pairs([*[(SCHEDULABLE, f"a node fits now for {format_names(fitting)}")] * bool(fitting), *rows]),
     ]
 
@@ -149,7 +151,10 @@ def stuck_document(
     count = len({problem.name for problem in problems})
     headline = f"{plural(count, 'workload')} {'is' if count == 1 else 'are'} short of "
     headline += plural(sum(problem.pods for problem in problems), "pod")
-    if all((each := report.shortfall) and each.blocked_by.stage == "create" and is_surge(each) for report in reports):
+    if all(
+        (shortfall := report.shortfall) and shortfall.blocked_by.stage == "create" and is_surge(shortfall)
+        for report in reports
+    ):
         headline = f"{plural(count, 'rollout')} {'is' if count == 1 else 'are'} stuck"
     problems = _rooted(problems, reports)
     rows = []

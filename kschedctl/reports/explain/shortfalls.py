@@ -156,7 +156,7 @@ def is_surge(shortfall: ShortfallReport) -> bool:
 
 def recorded_start_failure(report: Explanation) -> StartFailure | None:
     """Classify the first record about attaching, mounting or the sandbox."""
-    return next(filter(None, (start_failure_of(each.reason, each.message) for each in report.records)), None)
+    return next(filter(None, (start_failure_of(record.reason, record.message) for record in report.records)), None)
 
 
 def start_step(report: Explanation, state: NotStarted) -> str:
@@ -172,7 +172,9 @@ def start_step(report: Explanation, state: NotStarted) -> str:
         return RECREATE_STEP if state.replaces_pvc_user else MULTI_ATTACH.next_step
     if failure := recorded_start_failure(report):
         return failure.next_step
-    hint = next((_START_HINTS[each.reason] for each in state.containers if each.reason in _START_HINTS), "")
+    hint = next(
+        (_START_HINTS[container.reason] for container in state.containers if container.reason in _START_HINTS), ""
+    )
     return f"{hint} ({command})" if hint else command
 
 

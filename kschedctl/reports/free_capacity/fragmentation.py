@@ -112,9 +112,9 @@ def node_size_text(node_capacity: NodeRoom) -> str:
 
 _GroupBy = Literal["cluster", "zone", "pool", "shape"]
 _GROUP_KEY_FUNCTIONS: Final[Mapping[_GroupBy, Callable[[NodeRoom], str | None]]] = {
-    "cluster": lambda room: "",
-    "zone": lambda room: room.zone,
-    "pool": lambda room: room.pool,
+    "cluster": lambda node: "",
+    "zone": lambda node: node.zone,
+    "pool": lambda node: node.pool,
     "shape": node_size_text,
 }
 

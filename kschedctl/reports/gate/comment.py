@@ -52,7 +52,7 @@ def _has_nothing_to_show(scenario: ScenarioResult) -> bool:
 def _one_line(report: Gate, context: DocumentContext) -> str:
     excused_count = len({excused.message for scenario in report.scenarios for excused in scenario.excused})
     remarks = [f"the base revision already has {plural(excused_count, 'finding')}"] if excused_count else []
-    clusters = {cluster_text(each.simulation, context.now) for each in report.scenarios if each.simulation}
+    clusters = {cluster_text(scenario.simulation, context.now) for scenario in report.scenarios if scenario.simulation}
     remarks += filter(None, clusters if len(clusters) == 1 else ())
     return sentences.NO_EFFECT + (f" ({'; '.join(remarks)})" if remarks else "")
 

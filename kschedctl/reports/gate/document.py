@@ -66,7 +66,7 @@ def frame(report: Gate, context: DocumentContext) -> ReportDocument:
     headers = {header_line(scenario.simulation, context.now) for scenario in report.scenarios if scenario.simulation}
     scenarios = sorted(report.scenarios, key=lambda scenario: scenario.passed)
     is_release = len(scenarios) == 1 and scenarios[0].is_default  # its headline has the first failure
-    all_kinds = dict.fromkeys(each for scenario in scenarios for each in failures(scenario))
+    all_kinds = dict.fromkeys(failure for scenario in scenarios for failure in failures(scenario))
     kinds = list(filter(None, all_kinds))[is_release:]
     return ReportDocument(
         sentences.headline(report),
@@ -160,7 +160,9 @@ def _checklist(scenario: ScenarioResult) -> Checklist:
     for expectation in scenario.expectations:
         title = f"no worse than the base revision: {expectation.title}" if expectation.excused else expectation.title
         text = title if expectation.passed else f"expectation not met: {expectation.title}"
-        findings = [(each.message, sentences.place_text(scenario, each.source)) for each in expectation.findings]
+        findings = [
+            (violation.message, sentences.place_text(scenario, violation.source)) for violation in expectation.findings
+        ]
         check_items.append(CheckItem(expectation.passed, text, findings))
     headline = Headline(sentences.tone(scenario), scenario.name)
     return Checklist(headline, scenario.description, sentences.outcome_text(scenario), check_items)

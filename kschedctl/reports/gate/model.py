@@ -207,16 +207,19 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
         if not is_met and (self.simulation.undecided or (cluster.unevaluated and not cluster.nodes)):
             return "undecided"
         excused = {
-            part.workload for rule in self.expectations for each in rule.excused for part in each.parts or [each]
+            part.workload
+            for rule in self.expectations
+            for violation in rule.excused
+            for part in violation.parts or [violation]
         }
         failed = [group for group in self.simulation.pending if group.outcome in ("Invalid", "Error")]
         is_excused = bool(failed) and all(
-            excused.issuperset([each.workload, *each.other_workloads]) for each in failed
+            excused.issuperset([violation.workload, *violation.other_workloads]) for violation in failed
         )
         if (self.simulation.failed and not (is_rejected or is_excused)) or (self.simulation.not_judged and not is_met):
             return "error"
-        unevaluated = {name for each in self.caveats if each.code == "not-judged" for name in each.workloads}
-        workloads = {part.workload for each in self.findings for part in each.parts or [each]}
+        unevaluated = {name for caveat in self.caveats if caveat.code == "not-judged" for name in caveat.workloads}
+        workloads = {part.workload for violation in self.findings for part in violation.parts or [violation]}
         return "yes" if is_met else "undecided" if workloads and workloads <= unevaluated else "no"
 
     def failures(self) -> Iterator[Caveat]:

@@ -52,11 +52,11 @@ def _problems(scenario: ScenarioResult, *, in_repository: bool) -> Iterator[Prob
     conflicts = volume_conflicts(scenario.simulation) if scenario.simulation else []
     explained = {workload for blocker in conflicts for workload in blocker.workloads}
     unscheduled = {
-        each.cause for rule in scenario.expectations if rule.rule == "schedulable" for each in rule.findings
+        violation.cause for rule in scenario.expectations if rule.rule == "schedulable" for violation in rule.findings
     }
     for expectation in scenario.expectations:
         kind = capitalized(failure_text(expectation, scenario.simulation)) if expectation.findings else ""
-        for finding in (part for each in expectation.findings for part in each.parts or [each]):
+        for finding in (part for violation in expectation.findings for part in violation.parts or [violation]):
             if scenario.repeats_blocker(finding):
                 continue
             problem = _problem(finding, expectation.title, kind, locate)

@@ -42,7 +42,7 @@ def diagnosis_lines(tracked_pod: TrackedPod) -> list[str]:
     if cause is None or (inspection.advice is not None and not (cause.decisive or cause.object)):
         return [inspection.advice] if inspection.advice else []
     refusals = () if cause.code == "NodePool" or cause.has_fact("NoScaleUp") else tracked_pod.no_scale_up_reasons[:3]
-    return [*cause.lines(), *(f"no scale-up: {each}" for each in refusals)]
+    return [*cause.lines(), *(f"no scale-up: {refusal}" for refusal in refusals)]
 
 
 def responsible_field(tracked_pod: TrackedPod, manifest_set: ManifestSet) -> ManifestField:

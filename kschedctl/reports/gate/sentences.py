@@ -68,7 +68,11 @@ def _release_verdict(scenario: ScenarioResult) -> str:
             return NO_EFFECT
         return "This change adds no failure" if scenario.excused else "The release fits"
     failures = [blocker.summary for blocker in scenario.blockers]
-    failures += (failure_text(each, scenario.simulation) for each in scenario.expectations if not each.passed)
+    failures += (
+        failure_text(expectation, scenario.simulation)
+        for expectation in scenario.expectations
+        if not expectation.passed
+    )
     return f"The release fails: {failures[0]}"
 
 
@@ -101,10 +105,12 @@ def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
     # Say only how far the stuck rollouts got. A violation already quotes a rollout's own reason.
     rollout_rows = stuck_rollouts(simulation, workloads if findings else (), with_reasons=False)
     unfixed = [
-        each for each in scenario.blockers if each.stage != "create" or not is_complete(scenario.fixes_for_question)
+        blocker
+        for blocker in scenario.blockers
+        if blocker.stage != "create" or not is_complete(scenario.fixes_for_question)
     ]
     return [
-        *(("next step", text) for text in dict.fromkeys(each.next_step for each in unfixed) if text),
+        *(("next step", text) for text in dict.fromkeys(blocker.next_step for blocker in unfixed) if text),
         *([("to accept", allow_flags(scenario.blockers))] if scenario.blockers else []),
         *(("rollout", text) for _, text in rollout_rows),
         *scale_up_facts(simulation.cluster),
@@ -124,7 +130,11 @@ def _step_rows(
         return rows
     has_steps = scenario.findings or scenario.fixes_for_question
     rows = list(simulation_steps(simulation, workloads, scenario.fixes_for_question)) if has_steps else []
-    unfixed = [each for each in scenario.expectations if not (each.passed or is_complete(scenario.fixes_for_question))]
+    unfixed = [
+        expectation
+        for expectation in scenario.expectations
+        if not (expectation.passed or is_complete(scenario.fixes_for_question))
+    ]
     hints = [text for expectation in unfixed for text in _next_steps(expectation)]
     if not (hints or rows or scenario.blockers):
         # The simulation gives no advice for a pod that was already pending, which can still fail a gate.

@@ -108,7 +108,9 @@ def _victim_reports(analysis: PreemptionAnalysis, pod_lookup: PodAgeAndOwnerLook
     records = analysis.decision.cluster.pods.records
     if analysis.is_for_pod_group:
         return [
-            victim_report(records[pod], pod_lookup, charges, breaks_budget=any(each.violates_pdb for each in charges))
+            victim_report(
+                records[pod], pod_lookup, charges, breaks_budget=any(charge.violates_pdb for charge in charges)
+            )
             for pod, charges in analysis.pdb_charges.items()
         ]
     if preemption is None or preemption.nominated is None:

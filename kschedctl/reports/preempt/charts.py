@@ -51,7 +51,9 @@ def _victim_branches(victims: Sequence[Displaced]) -> list[TreeBranch]:
 def _node_grids(report: Preemption) -> list[NodeGrid]:
     """Group all nodes by preemption result."""
     nominated = [
-        (each.node, ", ".join(each.victims)) for each in report.candidates if each.node == report.nominated_node
+        (candidate.node, ", ".join(candidate.victims))
+        for candidate in report.candidates
+        if candidate.node == report.nominated_node
     ]
     other_candidates = [
         (candidate.node, sentences.candidate_verdict(candidate, report))

@@ -61,9 +61,9 @@ def summary_document(reports: Sequence[Preemption]) -> Preemption | ReportDocume
         return next((report for report in reversed(reports) if report.outcome == "Unschedulable"), reports[0])
     preempting = [report for report in reports if report.outcome == "Preempts"]
     failing = [report for report in reports if report.outcome not in ("Preempts", "Scheduled")]
-    total, more, failed = (sum(report.pod.count for report in each) for each in (reports, preempting, failing))
+    total, more, failed = (sum(report.pod.count for report in subset) for subset in (reports, preempting, failing))
     headline = schedulable_count_text(total - more - failed, total) + f", {more} more with preemption" * bool(more)
-    caveats = list(dict.fromkeys(each for report in reports for each in report.cluster.caveats))
+    caveats = list(dict.fromkeys(caveat for report in reports for caveat in report.cluster.caveats))
     fact_rows = caveat_facts(caveat for caveat in caveats if caveat.may_change_answer)
     if failing:
         fact_rows.insert(
@@ -73,7 +73,7 @@ def summary_document(reports: Sequence[Preemption]) -> Preemption | ReportDocume
         Headline(Tone.NO if failing else Tone.MIXED if preempting else Tone.YES, headline),
         lead_lines=together_lines([report.pod for report in reports], reports[0].cluster),
         blocks=[
-            FactList(cause_facts(replace(_problem(each), subject=_short_name(each)) for each in failing)),
+            FactList(cause_facts(replace(_problem(report), subject=_short_name(report)) for report in failing)),
             FactList.from_pairs(fact_rows),
             *[_preemptions_table(preempting)] * bool(preempting),
         ],

@@ -245,13 +245,13 @@ def walk_victims(victims: Sequence[Displaced]) -> Iterator[Displaced]:
 
 _OUTCOME_PHRASES: Final[Mapping[FateName, Callable[[int], str]]] = MappingProxyType(
     {
-        "Moves": lambda n: f"{n} recreated",
-        "Preempts": lambda n: f"{n} preempt{_verb_suffix(n)} other pods",
-        "Pending": lambda n: f"{n} stay{_verb_suffix(n)} pending",
-        "Gone": lambda n: f"{n} deleted permanently",
-        "Leaving": lambda n: f"{n} {'was' if n == 1 else 'were'} already terminating",
-        "Static": lambda n: f"{n} keep{_verb_suffix(n)} running",
-        "Unknown": lambda n: f"{n} not simulated",
+        "Moves": lambda count: f"{count} recreated",
+        "Preempts": lambda count: f"{count} preempt{_verb_suffix(count)} other pods",
+        "Pending": lambda count: f"{count} stay{_verb_suffix(count)} pending",
+        "Gone": lambda count: f"{count} deleted permanently",
+        "Leaving": lambda count: f"{count} {'was' if count == 1 else 'were'} already terminating",
+        "Static": lambda count: f"{count} keep{_verb_suffix(count)} running",
+        "Unknown": lambda count: f"{count} not simulated",
     }
 )
 

@@ -42,11 +42,16 @@ def _workloads_chart(workloads: Sequence[WorkloadPlacement]) -> StackedBars:
     """Chart pod outcomes per workload. If there are too many, keep those with the most unscheduled pods."""
     title = "Pods by workload"
     if (omitted_count := len(workloads) - _MAX_BARS) > 0:
-        workloads = sorted(workloads, key=lambda each: (each.placed - each.wanted, -each.wanted))[:_MAX_BARS]
+        workloads = sorted(workloads, key=lambda workload: (workload.placed - workload.wanted, -workload.wanted))[
+            :_MAX_BARS
+        ]
         title += f"; {plural(omitted_count, 'more workload')} not shown"
     return StackedBars(
         title,
         ["scheduled", "pending", "rejected", "not created"],
-        [(each.title, [each.placed, each.pending, each.refused, each.not_created]) for each in workloads],
+        [
+            (workload.title, [workload.placed, workload.pending, workload.refused, workload.not_created])
+            for workload in workloads
+        ],
         [Tone.YES, Tone.NO, Tone.NO, Tone.MIXED],
     )

@@ -103,9 +103,11 @@ def split_waiting_replicas(
     def is_waiting(group: NotCreatedGroup) -> bool:
         return group.blocked_by is not None and group.blocked_by.code == BlockCode.EARLIER_REPLICA
 
-    explained = {each.workload for each in others} | {each.workload for each in not_created if not is_waiting(each)}
-    followers = [each for each in not_created if is_waiting(each) and each.workload in explained]
-    return [each for each in not_created if each not in followers], sentences.not_created_rows(followers)
+    explained = {other.workload for other in others} | {
+        refused.workload for refused in not_created if not is_waiting(refused)
+    }
+    followers = [refused for refused in not_created if is_waiting(refused) and refused.workload in explained]
+    return [refused for refused in not_created if refused not in followers], sentences.not_created_rows(followers)
 
 
 def pod_problems(
@@ -197,8 +199,8 @@ def stranded_victims(report: Simulation, explained: Iterable[Blocked] = ()) -> I
 
 def unexplained_groups(report: Simulation, codes: Container[str] = ("priority-class-missing",)) -> list[PendingGroup]:
     """Return the pending pods, except the invalid ones that a blocker with one of these codes explains."""
-    blockers = (each for each in report.cluster.caveats if each.blocks and each.code in codes)
-    explained = {name for each in blockers for name in each.workloads}
+    blockers = (caveat for caveat in report.cluster.caveats if caveat.blocks and caveat.code in codes)
+    explained = {name for blocker in blockers for name in blocker.workloads}
     return [group for group in report.pending if not (group.outcome == "Invalid" and group.workload in explained)]
 
 

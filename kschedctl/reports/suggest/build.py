@@ -97,16 +97,16 @@ def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterat
         return
     settings = [
         Setting(
-            object=_named(each.owner),
-            path=each.path,
-            value=each.now,
-            before=each.before,
-            source=each.source,
-            label=each.label,
+            object=_named(evidence.owner),
+            path=evidence.path,
+            value=evidence.now,
+            before=evidence.before,
+            source=evidence.source,
+            label=evidence.label,
         )
-        if each.source
-        else Setting(object=_named(each.owner), path=each.path, value=each.now or None)
-        for each in step.evidence
+        if evidence.source
+        else Setting(object=_named(evidence.owner), path=evidence.path, value=evidence.now or None)
+        for evidence in step.evidence
     ] or [
         Setting(object=_named(target), path=operation["path"].removesuffix("/-"))
         for change in step.changes
@@ -115,12 +115,12 @@ def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterat
     ]
     is_for_all = len(fix.helps) == 1 or not fix.steps[1:]
     by_owner = {_named(key): list[Setting]() for key in sorted(step.workloads or (fix.helps if is_for_all else ()))}
-    shared = [each for each in settings if each.object not in by_owner][:_MAX_SHARED_SETTINGS]
+    shared = [setting for setting in settings if setting.object not in by_owner][:_MAX_SHARED_SETTINGS]
     for setting in settings:
         if setting.object in by_owner:
             by_owner[setting.object].append(setting)
     for workload, own in by_owner.items():
-        yield from (Correction(workload=workload, setting=each) for each in (*own, *shared))
+        yield from (Correction(workload=workload, setting=setting) for setting in (*own, *shared))
 
 
 def _named(key: WorkloadKey | Reference) -> NamedObject:

@@ -77,7 +77,9 @@ def failed_step_lines(upgrade: UpgradeReport | None) -> Iterator[str]:
     """Describe the step that fails, if one does."""
     if upgrade is not None and upgrade.blocked_step is not None:
         step = upgrade.steps[-1]
-        additions = [each.added for each in upgrade.steps if each.added and each.pool == step.pool]
+        additions = [
+            other_step.added for other_step in upgrade.steps if other_step.added and other_step.pool == step.pool
+        ]
         surge_nodes = additions[-1] if additions else []
         step_text = f"Drains {join_names([node.name for node in step.drained])}{_in_zones_text(step.drained)}"
         if step.removes_surge:

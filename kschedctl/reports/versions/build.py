@@ -89,10 +89,10 @@ def _differing_nodes(first_report: Explanation, second_report: Explanation) -> I
         if second_version_node is None:
             continue
         versions = node, second_version_node
-        verdicts = ["" if each.status is None else ", ".join(each.status.reasons) for each in versions]
-        total_scores = [each.total for each in versions]
+        verdicts = ["" if version.status is None else ", ".join(version.status.reasons) for version in versions]
+        total_scores = [version.total for version in versions]
         plugin_names = {**node.scores, **second_version_node.scores}
-        scores = {plugin: [_weighted_score(each, plugin) for each in versions] for plugin in plugin_names}
+        scores = {plugin: [_weighted_score(version, plugin) for version in versions] for plugin in plugin_names}
         differing_scores = {plugin: pair for plugin, pair in scores.items() if pair[0] != pair[1]}
         if verdicts[0] != verdicts[1] or total_scores[0] != total_scores[1] or differing_scores:
             yield VersionNode(node=node.name, verdicts=verdicts, totals=total_scores, plugins=differing_scores)

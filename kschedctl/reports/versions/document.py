@@ -99,7 +99,7 @@ def _pod_blocks(report: ExplanationVersions, registry: Registry) -> Iterator[Blo
     if nodes_with_score_diffs:
         yield _scores_table(nodes_with_score_diffs, report, registry)
     event_rows = [(f"event {version}", text) for version, text in zip(report.versions, report.events, strict=False)]
-    fault_rows = [("fault", known_bug_text(each.fault)) for each in report.answers if each.fault is not None]
+    fault_rows = [("fault", known_bug_text(answer.fault)) for answer in report.answers if answer.fault is not None]
     yield FactList.from_pairs([*event_rows, *fault_rows])
 
 
@@ -162,7 +162,10 @@ def _cause_rows(report: SimulationVersions) -> Iterator[tuple[str, str]]:
         blocker_rows = [
             *stuck_rollouts(version_report),
             *not_created_rows(version_report.not_created),
-            *(("rejected", f"{each.subject}: {each.facts[0]}") for each in rejected_problems(version_report.refused)),
+            *(
+                ("rejected", f"{problem.subject}: {problem.facts[0]}")
+                for problem in rejected_problems(version_report.refused)
+            ),
             *stranded_victims(version_report),
         ]
         for cause in dict.fromkeys([*blocker_rows, *pending_rows][:_MAX_CAUSES]):

@@ -101,4 +101,6 @@ class SimulationVersions(DiagnosedReport, frozen=True, kw_only=True):
 
 
 def _failures(reports: Iterable[Explanation | Simulation]) -> Iterable[Caveat]:
-    return (each for report in reports if report.simulated_answer() in ("no", "error") for each in report.failures())
+    return (
+        failure for report in reports if report.simulated_answer() in ("no", "error") for failure in report.failures()
+    )

@@ -60,7 +60,9 @@ class NodeLabels:
             key: column for key, column in self._column_by_label_key.items() if key not in changed_keys
         }
         patched_labels._requirement_masks = {
-            each: mask for each, mask in self._requirement_masks.items() if each.key not in changed_keys
+            requirement: mask
+            for requirement, mask in self._requirement_masks.items()
+            if requirement.key not in changed_keys
         }
         patched_labels._term_masks = {
             term: mask

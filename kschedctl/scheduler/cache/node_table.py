@@ -65,13 +65,15 @@ class NodeTable:
         self.insertion_order: list[int] = [self.row_of[node.name] for node in nodes]
         self._resource_index = resources
         node_count = len(self.objects)
-        self.unschedulable = np.fromiter((n.spec.unschedulable for n in self.objects), bool, node_count)
+        self.unschedulable = np.fromiter((node.spec.unschedulable for node in self.objects), bool, node_count)
         self.allowed_pods = np.zeros(node_count, np.int64)
         self._allocatable = np.zeros((node_count, len(resources)), np.int64)
         known_table = similar_table if previous_table is None else previous_table
         self._fill_allocatable(known_table)
         self.label_columns = NodeLabels(self.names, [node.metadata.labels for node in self.objects])
-        self.taints: tuple[Taint, ...] = tuple(dict.fromkeys(t for n in self.objects for t in n.spec.taints))
+        self.taints: tuple[Taint, ...] = tuple(
+            dict.fromkeys(taint for node in self.objects for taint in node.spec.taints)
+        )
         self.taint_counts = _taint_counts(self.objects, self.taints)
         self.generation = object()
         self._image_table: list[ImageTable] = []

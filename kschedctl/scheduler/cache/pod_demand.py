@@ -92,10 +92,14 @@ class DemandCache:
         """Return the shared `PodDemand` for a pod."""
         spec = pod.spec
         status = pod.status
-        if status_matches_spec(spec, status) and RESIZE_PENDING not in [c.type for c in status.conditions]:
+        if status_matches_spec(spec, status) and RESIZE_PENDING not in [
+            condition.type for condition in status.conditions
+        ]:
             # Container names and images do not matter then, so unrelated workloads can share a demand.
             requests = [container.resources.requests for container in spec.containers]
-            init_requests = [(each.resources.requests, each.restart_policy) for each in spec.init_containers]
+            init_requests = [
+                (container.resources.requests, container.restart_policy) for container in spec.init_containers
+            ]
             demand_key = _encode((requests, init_requests, host_ports(spec), spec.overhead, spec.resources)), b""
             status = _NO_STATUS
         else:
@@ -116,7 +120,7 @@ def resize_key(pod: AdmittedPod) -> bytes:
         not device_resources
         and status.resources is None
         and not status.allocated_resources
-        and all(c.resources is None and not c.allocated_resources for c in _container_statuses(pod))
+        and all(status.resources is None and not status.allocated_resources for status in _container_statuses(pod))
     ):
         return b""
     return _encode(

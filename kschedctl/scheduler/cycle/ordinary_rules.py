@@ -212,7 +212,9 @@ class RuleBook:
         if any(result.status is not None or result.reads_devices for result in results.values()):
             return None
         weight = self._framework.profile.weight
-        scorers = [(each, weight(each.name), result.state) for each, result in results.items() if not result.skip]
+        scorers = [
+            (plugin, weight(plugin.name), result.state) for plugin, result in results.items() if not result.skip
+        ]
         return ResourceFormula.for_plugins([(fit, fit.pre_filter(pod, cluster).state)], scorers)
 
     def _update(self, rules: PodRules, pod: PodRecord, cluster: ClusterState) -> bool:
@@ -224,7 +226,7 @@ class RuleBook:
             except SelectorError:
                 return False
             spreads = rules.hard + rules.soft
-            if any(each.pods.selector.matches_everything or each.constraint.max_skew < 1 for each in spreads):
+            if any(spread.pods.selector.matches_everything or spread.constraint.max_skew < 1 for spread in spreads):
                 rules.objects = None
                 return False
         if (namespace := cluster.objects.find(Namespace, pod.namespace)) is not rules.namespace:
@@ -254,6 +256,6 @@ _BOOKS: Final[WeakKeyDictionary[PodClasses, dict[str, RuleBook]]] = WeakKeyDicti
 
 def _needs_other_plugins(pod: PodRecord) -> bool:
     spec = pod.pod.spec
-    has_disks = spec.volumes and (may_attach(pod.pod) or any(each.iscsi or each.rbd for each in spec.volumes))
+    has_disks = spec.volumes and (may_attach(pod.pod) or any(volume.iscsi or volume.rbd for volume in spec.volumes))
     has_claims = spec.resource_claims or pod.pod.status.extended_resource_claim_status
     return bool(has_disks or has_claims or pod.pod_class.ports or spec.pod_group or required_features(spec))

@@ -39,7 +39,10 @@ def may_be_device_backed(name: str, *, implicit: bool = True) -> bool:
 
 def _index_by_single_name(classes: Iterable[DeviceClass]) -> dict[str, DeviceClass]:
     """Map resources to classes. If several classes declare a resource, the last one wins."""
-    return {each.spec.extended_resource_name or IMPLICIT_PREFIX + each.name: each for each in classes}
+    return {
+        device_class.spec.extended_resource_name or IMPLICIT_PREFIX + device_class.name: device_class
+        for device_class in classes
+    }
 
 
 def _index_by_both_names(classes: Iterable[DeviceClass]) -> dict[str, DeviceClass]:

@@ -208,8 +208,8 @@ class SliceCompiler(Struct):
             spec=device,
             selector_input=self._cached_selector_input(pool.driver, device),
             capacity=tuple(
-                ParsedCapacity(name, parse_quantity(c.value), _parse_policy(c.request_policy))
-                for name, c in device.capacity.items()
+                ParsedCapacity(name, parse_quantity(capacity.value), _parse_policy(capacity.request_policy))
+                for name, capacity in device.capacity.items()
             ),
             consumes_counters=tuple((entry.counter_set, _parse_counters(entry.counters)) for entry in consumptions),
             compatibility_groups={entry.counter_set: frozenset(entry.compatibility_groups) for entry in consumptions},

@@ -123,7 +123,7 @@ def _shared_request_counts(container_requests: Sequence[_ContainerRequest]) -> l
         if (excess_count := _init_container_excess(request, long_lived_requests)) > 0
     ]
     if init_excess_counts:
-        request_counts.append(max(init_excess_counts, key=lambda r: r[1]))
+        request_counts.append(max(init_excess_counts, key=lambda excess: excess[1]))
     return request_counts
 
 

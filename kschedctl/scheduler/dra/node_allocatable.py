@@ -82,7 +82,10 @@ class NodeAllocatable(Struct, frozen=True):
             device_results = tuple(device_result for device_result in device_results if not device_result.admin_access)
         devices = (self._find_device(device_result, None) for device_result in device_results)
         resources = (
-            each for device in devices if device is not None for each in device.node_allocatable_resources.values()
+            mapping
+            for device in devices
+            if device is not None
+            for mapping in device.node_allocatable_resources.values()
         )
         return any(resource.mapping is not None for resource in resources)
 

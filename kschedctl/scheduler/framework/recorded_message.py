@@ -28,7 +28,7 @@ class ParsedMessage(Struct, frozen=True):
 
 def recorded_scheduler_message(pod: Pod) -> str | None:
     """Return kube-scheduler's last message for an unschedulable pod, if any."""
-    condition = next((each for each in pod.status.conditions if each.type == "PodScheduled"), None)
+    condition = next((condition for condition in pod.status.conditions if condition.type == "PodScheduled"), None)
     if condition is None or condition.status != "False" or condition.reason != "Unschedulable":
         return None
     return condition.message or None

@@ -60,7 +60,9 @@ def _hierarchy_problems(
     message_prefix = "all pods in a pod group hierarchy should have the same"
     for pod in (record.pod for record in (*group.members, *running_pods)):
         if pod.spec.scheduler_name != first_pod.spec.scheduler_name:
-            actual_text = " and ".join(f'"{each.spec.scheduler_name}" ("{each.name}")' for each in (pod, first_pod))
+            actual_text = " and ".join(
+                f'"{member.spec.scheduler_name}" ("{member.name}")' for member in (pod, first_pod)
+            )
             yield f"{message_prefix} .spec.schedulerName set, got: {actual_text}"
         if pod.priority != root.priority:
             actual_text = f'{pod.priority} ("{pod.name}") and {root.priority} ("{entity_key(root.api_object)}")'

@@ -107,7 +107,7 @@ class DeviceClaimState(Struct, dict=True):
                 reachable_nodes = self.selector_cache.matching_nodes(rows.cluster.nodes.objects, claim.node_terms)
                 equivalence_keys = _combine_keys(equivalence_keys, reachable_nodes[node_rows].astype(np.int64))
             if claim.needs_optional_operations:
-                has_feature = np.array([declares_optional_operations(rows.node(r)) for r in positions])
+                has_feature = np.array([declares_optional_operations(rows.node(position)) for position in positions])
                 equivalence_keys = _combine_keys(equivalence_keys, has_feature)
         sort_order = np.argsort(equivalence_keys, kind="stable")
         group_starts = np.flatnonzero(np.diff(equivalence_keys[sort_order])) + 1

@@ -70,7 +70,9 @@ class _TermIndex:
         term_index = self._index_by_term.setdefault(term, len(self.terms))
         if term_index == len(self.terms):
             self.terms.append(term)
-            in_requirement = next((r for r in term.selector.requirements if r.operator == "In"), None)
+            in_requirement = next(
+                (requirement for requirement in term.selector.requirements if requirement.operator == "In"), None
+            )
             if in_requirement is None:
                 self._unindexed_terms.append(term_index)
             else:

@@ -308,6 +308,6 @@ def _is_at_pod_limit(state: tuple[_ResourceRequest, ...], rows: Rows) -> Mask:
 
 def _ordered_resource_names(resources: ResourceIndex, resource_amounts: dict[str, int]) -> list[str]:
     """Order cpu, memory and ephemeral-storage first, then the rest by name (random upstream)."""
-    standard_names = [resources.names[c] for c in (CPU, MEMORY, EPHEMERAL_STORAGE)]
+    standard_names = [resources.names[column] for column in (CPU, MEMORY, EPHEMERAL_STORAGE)]
     other_names = sorted(name for name in resource_amounts if name not in standard_names)
     return [name for name in standard_names if name in resource_amounts] + other_names

@@ -240,7 +240,7 @@ def _reject_attachment_errors(nodes_with_limit: Mask, rows: Rows, attachments: A
     has_attach_error = np.zeros(len(nodes_with_limit), bool)
     has_attach_error[list(errors_by_row)] = True
     first_error_by_row = {
-        row: next(pods[p] for p in rows.pods(row) if p in pods) for row, pods in errors_by_row.items()
+        row: next(pods[pod] for pod in rows.pods(row) if pod in pods) for row, pods in errors_by_row.items()
     }
     return Verdicts.reject(has_attach_error & nodes_with_limit, Code.ERROR, first_error_by_row.__getitem__)
 

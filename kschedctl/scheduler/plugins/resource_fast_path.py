@@ -48,7 +48,7 @@ class Arithmetic(Struct, frozen=True):
 
 
 # The built-in `min` is slower than a comparison.
-SCALAR_OPS: Final = Arithmetic(lambda a, b: a if a < b else b, math.floor, 0.5, 1.0, 100.0)
+SCALAR_OPS: Final = Arithmetic(lambda left, right: left if left < right else right, math.floor, 0.5, 1.0, 100.0)
 ARRAY_OPS: Final = Arithmetic(np.minimum, np.floor, np.array(0.5), np.array(1.0), np.array(100.0))
 
 

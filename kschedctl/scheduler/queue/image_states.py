@@ -37,7 +37,7 @@ class ImageStates:
         new_images = () if new_node is None else _image_names(new_node)
         for image in dict.fromkeys((*old_images, *new_images)):
             image_spread = node_table.reported_images.get(image)
-            nodes_with_image = [node_table.names[each] for each in image_spread.rows.tolist()] if image_spread else []
+            nodes_with_image = [node_table.names[row] for row in image_spread.rows.tolist()] if image_spread else []
             other_nodes = [node_name for node_name in nodes_with_image if node_name != name]
             if image_spread is None or not other_nodes:
                 self._size_by_image[image] = None

@@ -51,13 +51,13 @@ class StorageCatalog(Struct, frozen=True):
     def from_store(cls, store: ObjectStore) -> StorageCatalog:
         """Index the storage objects of a cluster."""
         return cls(
-            claims={claim_key(c): c for c in store.all(PersistentVolumeClaim).values()},
+            claims={claim_key(claim): claim for claim in store.all(PersistentVolumeClaim).values()},
             volumes=_by_name(store.all(PersistentVolume)),
             classes=_by_name(store.all(StorageClass)),
             csi_nodes=_by_name(store.all(CsiNode)),
             drivers=_by_name(store.all(CsiDriver)),
             volumes_by_class=_grouped(store.all(PersistentVolume), volume_class_name),
-            capacities_by_class=_grouped(store.all(CsiStorageCapacity), lambda c: c.storage_class_name),
+            capacities_by_class=_grouped(store.all(CsiStorageCapacity), lambda capacity: capacity.storage_class_name),
             attachments_by_node=_grouped(store.all(VolumeAttachment), lambda attachment: attachment.spec.node_name),
         )
 

@@ -401,8 +401,12 @@ def max_copies_per_node(session: Session, pod: PodRecord, max_pods: int) -> Ints
     if session.scheduler.extenders.interested_clients(pod.pod):
         return None  # an extender sees all nodes together
     pre_filter_phase = framework.run_pre_filter_plugins(pod, cluster)
-    filter_plugins = [p for p in framework.plugins_at(ExtensionPoint.FILTER) if p.name not in pre_filter_phase.skipped]
-    if pre_filter_phase.status is not None or any(p.spec.reads not in NODE_LOCAL_READS for p in filter_plugins):
+    filter_plugins = [
+        plugin for plugin in framework.plugins_at(ExtensionPoint.FILTER) if plugin.name not in pre_filter_phase.skipped
+    ]
+    if pre_filter_phase.status is not None or any(
+        plugin.spec.reads not in NODE_LOCAL_READS for plugin in filter_plugins
+    ):
         return None
     if not framework.has_additive_row_states(pre_filter_phase):
         return None

@@ -169,7 +169,7 @@ class _RepeatedCycle(Struct, frozen=True):
             return cls(framework, pre_filter_phase)
         scorers = _node_local_scorers(session, framework, pre_filter_phase, pod, feasible_rows)
         if scorers is None or any(
-            p.spec.reads not in NODE_LOCAL_READS for p in _active_filters(framework, pre_filter_phase)
+            plugin.spec.reads not in NODE_LOCAL_READS for plugin in _active_filters(framework, pre_filter_phase)
         ):
             return None
         return cls(framework, pre_filter_phase, scorers)

@@ -40,11 +40,17 @@ def has_hooked_workload(store: Store) -> bool:
         workload for kind in WORKLOAD_TYPES for workload in store.all(kind) if isinstance(workload, WORKLOAD_TYPES)
     )
     pods = (
-        replace(pod_template(w).metadata, namespace=w.namespace, owner_references=controller_references(w))
-        for w in workloads
+        replace(
+            pod_template(workload).metadata,
+            namespace=workload.namespace,
+            owner_references=controller_references(workload),
+        )
+        for workload in workloads
     )
     controllers = [controller for controller in hook_controllers() if controller.is_needed(store)]
-    return bool(controllers) and any(each.selects_in(metadata, store) for metadata in pods for each in controllers)
+    return bool(controllers) and any(
+        controller.selects_in(metadata, store) for metadata in pods for controller in controllers
+    )
 
 
 def total_allocatable_pods(nodes: Iterable[Node]) -> int:

@@ -59,7 +59,13 @@ def autoscaler_outage(api_state: ApiState, autoscaler: AutoscalerName) -> Autosc
     deployments = api_state.autoscaling.loaded.cached(
         (_autoscaler_deployments, autoscaler), lambda: _autoscaler_deployments(api_state.original, autoscaler)
     )
-    first = next((NamedObject(kind="Deployment", namespace=d.namespace, name=d.name) for d in deployments), None)
+    first = next(
+        (
+            NamedObject(kind="Deployment", namespace=deployment.namespace, name=deployment.name)
+            for deployment in deployments
+        ),
+        None,
+    )
     if first and not any(_is_running(api_state, deployment) for deployment in deployments):
         return AutoscalerOutage(f"its Deployment {first.namespace}/{first.name} has no running pod", first)
     if silence := _silence(api_state, autoscaler, initializing=True):
@@ -98,7 +104,11 @@ def _autoscaler_deployments(store: Store, autoscaler: AutoscalerName) -> list[De
     deployments = store.all(Deployment)
     if autoscaler is AutoscalerName.CLUSTER_AUTOSCALER:
         # One that was loaded without replicas is simulated only if `--node-groups` asks for it.
-        return [d for d in deployments if d.kschedctl_autoscaler is not None and d.spec.replicas != 0]
+        return [
+            deployment
+            for deployment in deployments
+            if deployment.kschedctl_autoscaler is not None and deployment.spec.replicas != 0
+        ]
     if any(pool.spec.template.spec.node_class_ref.group == "eks.amazonaws.com" for pool in store.all(NodePool)):
         return []  # EKS Auto Mode runs its own Karpenter outside the cluster
     return list(filter(_runs_karpenter, deployments))
@@ -228,7 +238,7 @@ def _is_same_question(api_state: ApiState, autoscaler: AutoscalerName, recorded_
 def was_refused(api_state: ApiState, pod: Pod) -> bool:
     """Return whether an autoscaler recorded why it added no node for a pod."""
     refusals = api_state.autoscaling.loaded.cached(_refusals, lambda: _refusals(api_state))
-    return any(_replica_key(pod) in each for each in refusals.values())
+    return any(_replica_key(pod) in refusal for refusal in refusals.values())
 
 
 def is_recorded_empty(api_state: ApiState, pool: NodePool) -> bool:
@@ -271,7 +281,9 @@ def _replica_key(pod: Pod) -> object:
 
 def _node_requirements(pod: Pod) -> object:
     spec = pod.spec
-    tolerations = [each for each in spec.tolerations if not each.key.startswith("node.kubernetes.io/")]
+    tolerations = [
+        toleration for toleration in spec.tolerations if not toleration.key.startswith("node.kubernetes.io/")
+    ]
     return pod_requests(spec), spec.node_selector or {}, spec.affinity, spec.topology_spread_constraints, tolerations
 
 

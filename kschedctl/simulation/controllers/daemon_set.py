@@ -59,7 +59,9 @@ class DaemonSetController(Controller):
         for daemon_set in api_state.all(DaemonSet):
             spec = daemon_pod_spec(daemon_set)
             newly_eligible_nodes = [
-                n for n in nodes.values() if not should_run_on(spec, old_nodes[n.name]) and should_run_on(spec, n)
+                node
+                for node in nodes.values()
+                if not should_run_on(spec, old_nodes[node.name]) and should_run_on(spec, node)
             ]
             nodes_with_pod = (
                 {pinned_node(pod) for pod in api_state.pods_of(daemon_set)} if newly_eligible_nodes else set()
@@ -87,7 +89,7 @@ def delete_excess_pods(api_state: ApiState, daemon_set: DaemonSet, old_pods: Seq
     old_names = {pod.name for pod in old_pods}
     kept_names = dict[tuple[str, bool], str]()
     pods = (pod for pod in api_state.pods_of(daemon_set) if not pod.is_terminating and pinned_node(pod))
-    for pod in sorted(pods, key=lambda p: (not p.spec.node_name, p.metadata.creation_timestamp or "", p.name)):
+    for pod in sorted(pods, key=lambda pod: (not pod.spec.node_name, pod.metadata.creation_timestamp or "", pod.name)):
         slot = pinned_node(pod), bool(allows_surge) and pod.name in old_names
         if kept_names.setdefault(slot, pod.name) != pod.name:
             api_state.delete_pod(pod, shutdown_mode(api_state, pod))
@@ -139,7 +141,9 @@ class DaemonSetRollout(WorkloadRollout):
             updated_nodes = self._target_nodes - self._new_pod_by_node.keys() - unavailable_nodes
             pods_to_delete = [pod for pod in old_pods if pinned_node(pod) in updated_nodes]
             # An old pod that is not ready does not wait for its replacement to be.
-            pods_to_delete += self._split_by_readiness(p for p in old_pods if pinned_node(p) in unavailable_nodes)[0]
+            pods_to_delete += self._split_by_readiness(
+                pod for pod in old_pods if pinned_node(pod) in unavailable_nodes
+            )[0]
             unready_pods, ready_pods = self._split_by_readiness(
                 pod for pod in old_pods if pinned_node(pod) in self._new_pod_by_node
             )

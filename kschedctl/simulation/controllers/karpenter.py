@@ -96,7 +96,11 @@ class _KarpenterPass:
     def __init__(self, api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> None:
         self._api_state = api_state
         self._scale_up = ScaleUp(unmodeled=list(cluster_caveats(api_state)))
-        pods = {t.key: Pod(metadata=t.record.pod.metadata, spec=t.record.pod.spec) for t in pending_pods if t.record}
+        pods = {
+            tracked_pod.key: Pod(metadata=tracked_pod.record.pod.metadata, spec=tracked_pod.record.pod.spec)
+            for tracked_pod in pending_pods
+            if tracked_pod.record
+        }
         self._pod_key_by_name = {pod.full_name: key for key, pod in pods.items()}
         inputs = KarpenterInputs(api_state)
         self._unusable_pools = inputs.unusable_pools
@@ -209,7 +213,7 @@ def _is_known_ready(api_state: ApiState, pool: NodePool) -> bool:
     node_class = api_state.find(Ec2NodeClass, reference.name) or Ec2NodeClass()
     return loaded_pool.is_ready or (
         reference != loaded_pool.spec.template.spec.node_class_ref
-        and any((each.type, each.status) == ("Ready", "True") for each in node_class.status.conditions)
+        and any((condition.type, condition.status) == ("Ready", "True") for condition in node_class.status.conditions)
     )
 
 
@@ -225,7 +229,7 @@ def _stuck_claim_reason(api_state: ApiState, state_node: StateNode) -> NoScaleUp
     loaded = api_state.autoscaling.loaded
     if claim is None or state_node.is_initialized:
         return None
-    failed = {each.type: each for each in claim.status.conditions if each.status != "True"}
+    failed = {condition.type: condition for condition in claim.status.conditions if condition.status != "True"}
     condition = failed.get("Registered") or failed.get("Initialized")
     records = loaded.cached(Records, lambda: Records(loaded.objects, loaded.headers))
     if condition is None or (age := records.age(claim.metadata.creation_timestamp) or 0) < _STARTUP_TIMEOUT:
@@ -250,7 +254,9 @@ def _node_pool_problem(api_state: ApiState, pool: NodePool) -> str:
     node_class = api_state.find(Ec2NodeClass, node_class_ref.name)
     if node_class is None:
         return f"EC2NodeClass {node_class_ref.name} not found" if api_state.original.all(Ec2NodeClass) else ""
-    is_broken = any(c.type == "Ready" and c.status == "False" for c in node_class.status.conditions)
+    is_broken = any(
+        condition.type == "Ready" and condition.status == "False" for condition in node_class.status.conditions
+    )
     return f"EC2NodeClass {node_class_ref.name} is not Ready" if is_broken else ""
 
 
@@ -295,8 +301,8 @@ def _state_nodes_with_usage(api_state: ApiState) -> list[StateNode]:
         if state_node.node is not None:
             if (node_row := cluster.nodes.row_of.get(state_node.node.name)) is not None:
                 state_node.requested = {
-                    name: n * unit_by_resource[name]
-                    for name, n in zip(unit_by_resource, requests_by_row[node_row], strict=False)
+                    name: amount * unit_by_resource[name]
+                    for name, amount in zip(unit_by_resource, requests_by_row[node_row], strict=False)
                 }
                 state_node.requested[PODS] = pod_counts[node_row] * NANOS_PER_UNIT
             state_node.is_deleting |= any(taint.key == DISRUPTED_TAINT.key for taint in state_node.taints)
@@ -312,4 +318,8 @@ def _state_nodes_with_usage(api_state: ApiState) -> list[StateNode]:
 
 def _launching_claims(store: Store) -> set[str]:
     all_state_nodes = state_nodes(store.all(Node), store.all(NodeClaim))
-    return {s.name for s in all_state_nodes if s.node is None and s.claim and not s.claim.status.node_name}
+    return {
+        state_node.name
+        for state_node in all_state_nodes
+        if state_node.node is None and state_node.claim and not state_node.claim.status.node_name
+    }

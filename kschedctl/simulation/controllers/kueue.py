@@ -77,4 +77,4 @@ def _may_change_admissions(api_state: ApiState) -> bool:
 
 def admission_of(controllers: Iterable[Controller]) -> QueueAdmission | None:
     """Return the state of Kueue's admission in a simulation, if it has started."""
-    return next((c.admission for c in controllers if isinstance(c, KueueController)), None)
+    return next((controller.admission for controller in controllers if isinstance(controller, KueueController)), None)

@@ -141,7 +141,10 @@ class StagedRollout(DeploymentRollout):
                     (new_count, old_count), (new_size, old_size), available, *self._limits
                 )
             if (missing_count := new_size - new_count - len(self._pods_to_create)) > 0:  # a step had scaled it down
-                used_names = {pod.name for pod in (*self._pods_to_create, *(p.pod for p in self._created_pods))}
+                used_names = {
+                    pod.name
+                    for pod in (*self._pods_to_create, *(tracked_pod.pod for tracked_pod in self._created_pods))
+                }
                 self._pods_to_create += expand_replicas(self._replica_set, missing_count, used_names).pods
             old_sizes = [0] * (len(replica_sets) - 1)
             for index, pods in enumerate(replica_sets[:-1]):
@@ -205,7 +208,9 @@ def _approximate_weighted_counts(replicas: int, weight: int, max_weight: int, ma
             options.append((ceiling, total))
         if (floor or allows_zero) and 2 * (total * weight % max_weight) != max_weight:
             options.append((floor, total))
-    canary, total = min(options, key=lambda o: abs(o[0] * max_weight / o[1] - weight), default=(0, replicas))
+    canary, total = min(
+        options, key=lambda option: abs(option[0] * max_weight / option[1] - weight), default=(0, replicas)
+    )
     return canary, total - canary
 
 

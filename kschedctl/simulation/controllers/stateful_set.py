@@ -85,7 +85,9 @@ def _awaited_replicas(store: Store) -> Iterator[Key]:
 
 def _first_missing_ordinal(store: Store, stateful_set: StatefulSet) -> int | None:
     names = store.pod_names_in(stateful_set.namespace)
-    return next((each for each in desired_ordinals(stateful_set) if f"{stateful_set.name}-{each}" not in names), None)
+    return next(
+        (ordinal for ordinal in desired_ordinals(stateful_set) if f"{stateful_set.name}-{ordinal}" not in names), None
+    )
 
 
 class StatefulSetRollout(WorkloadRollout):
@@ -118,7 +120,10 @@ class StatefulSetRollout(WorkloadRollout):
         if not outdated_pods or (creates_in_order(workload) and self._stuck_pods):
             return False
         unready_pods = [*self._split_by_readiness(old_pods)[0], *self._unready_updated_pods()]
-        unavailable = {pod_ordinal(pod.name) for pod in (*unready_pods, *(t.pod for t in self._unscheduled_pods()))}
+        unavailable = {
+            pod_ordinal(pod.name)
+            for pod in (*unready_pods, *(tracked_pod.pod for tracked_pod in self._unscheduled_pods()))
+        }
         if condemned := [ordinal for ordinal in outdated_pods if ordinal not in self._desired_ordinals]:
             ordinals = condemned_to_delete(workload, condemned, unavailable)
         else:
@@ -131,9 +136,9 @@ class StatefulSetRollout(WorkloadRollout):
 
     def _outdated_pods(self, old_pods: Sequence[Pod]) -> list[Pod]:
         return [
-            p
-            for p in old_pods
-            if (ordinal := pod_ordinal(p.name)) in self._new_pod_by_ordinal or ordinal not in self._desired_ordinals
+            pod
+            for pod in old_pods
+            if (ordinal := pod_ordinal(pod.name)) in self._new_pod_by_ordinal or ordinal not in self._desired_ordinals
         ]
 
     def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:

@@ -189,7 +189,7 @@ def _expand_applied_workload(
         )
     if isinstance(workload, StatefulSet) and applied_workload.rollout is RolloutMode.ADD:
         replica_names = [
-            p.name for p in api_state.pods_in(workload.namespace) if p.name.rpartition("-")[0] == workload.name
+            pod.name for pod in api_state.pods_in(workload.namespace) if pod.name.rpartition("-")[0] == workload.name
         ]
         return expand_missing_replicas(workload, map(pod_ordinal, replica_names), max_pods)
     nodes = api_state.nodes if isinstance(workload, DaemonSet) else ()

@@ -50,7 +50,7 @@ def _stateful_set(resource: CustomField, containers: list[dict[str, Any]], label
         "containers": _merge_containers([*containers, container("config-reloader", _RELOADER)], spec["containers"]),
         "initContainers": _merge_containers([container("init-config-reloader", _RELOADER)], spec["initContainers"]),
         "topologySpreadConstraints": [
-            _spread_constraint(each, labels) for each in spec["topologySpreadConstraints"].entries()
+            _spread_constraint(constraint, labels) for constraint in spec["topologySpreadConstraints"].entries()
         ],
     }
     pod_template = EmbeddedTemplate(

@@ -213,7 +213,7 @@ class NameReplacer:
         repository, tag = split_image(name)
         separator = name[len(repository) : len(name) - len(tag)]
         redacted_repository = self._repositories[repository] if repository else ""
-        if add_on := next((each for each in ADD_ONS if each.version_in(name)), None):  # its version has a say
+        if add_on := next((add_on for add_on in ADD_ONS if add_on.version_in(name)), None):  # its version has a say
             version = ".".join(map(str, add_on.version_in(name)))
             return f"{redacted_repository}/{add_on.repository}:{version}-{self._tag_replacements.get(tag, tag)}"
         if CONTROLLER_IMAGE in repository:  # identifies Karpenter's Deployment

@@ -208,7 +208,7 @@ class CapacityCounter:
         simulator = Simulator.start(api_state, self._base_session, self._options, pending=request.place_pending)
         session = simulator.session
         ignored_pending = (
-            0 if request.place_pending else sum(not each.pod.is_terminating for each in session.pending())
+            0 if request.place_pending else sum(not record.pod.is_terminating for record in session.pending())
         )
         simulator.settle()
         if on_settled is not None:

@@ -43,7 +43,7 @@ def parse_entry(kind: str, argument: Any, context: ChangeContext) -> list[Change
             case _, str():
                 return parse_change(kind, argument, context)
             case "json-patch", _:
-                if any(each["op"] != "remove" and "value" not in each for each in argument["patch"]):
+                if any(operation["op"] != "remove" and "value" not in operation for operation in argument["patch"]):
                     raise parsers.MalformedChangeError("add and replace need a value")
                 reference = parsers.parse_reference(argument["object"], context)
                 return [
@@ -103,7 +103,7 @@ def change_entry(change: Change) -> Mapping[str, Any]:
             options = {"zone": labels.get(ZONE), "labels": other_labels, "name": name, "first": change.first}
             node = None if like or not template else {"apiVersion": "v1", "kind": "Node", **to_document(template)}
             source: dict[str, Any] = {"template": node} if node else {"like": like}
-            return {"add-node": source | {"count": count} | {key: each for key, each in options.items() if each}}
+            return {"add-node": source | {"count": count} | {key: value for key, value in options.items() if value}}
         case Delete(reference, after_manifests=True):
             return {"delete": {"object": reference, "afterManifests": True}}
         case SetPoolLimit(node_group, max_size):

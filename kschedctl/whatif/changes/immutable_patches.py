@@ -18,7 +18,7 @@ def is_recreated_by(change: Change) -> bool:
     if not isinstance(change, JsonPatch):
         return False
     kind = reference_key(change.reference).kind
-    paths = [each["path"] for each in change.operations]
+    paths = [operation["path"] for operation in change.operations]
     if kind == "PersistentVolume":
         return any(path.startswith("/spec/nodeAffinity") for path in paths)
     return kind in _IMMUTABLE_KINDS and not all(path.startswith("/metadata/") for path in paths)

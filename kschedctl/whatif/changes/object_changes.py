@@ -238,7 +238,7 @@ def _with_patch(
     loaded = decode_manifest(data, failure, pod_templates)
     new_objects = [with_default_namespace(obj, objects[index].namespace) for obj in loaded.objects]
     indexes = document.object_indexes
-    if [obj.name for obj in new_objects] != [release.raw_input.objects[each].name for each in indexes]:
+    if [obj.name for obj in new_objects] != [release.raw_input.objects[index].name for index in indexes]:
         message = f"{failure}: a patch cannot rename, add or remove objects or pod templates"
         raise UsageError(message, hint="Edit the manifest instead.")
     for target, obj in zip(indexes, new_objects, strict=True):

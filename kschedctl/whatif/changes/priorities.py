@@ -30,7 +30,9 @@ def check_priority(priority: int | str, objects: Iterable[TopLevel]) -> None:
     if isinstance(priority, int):
         return
     priority_classes = [*SYSTEM_PRIORITY_CLASSES, *(obj for obj in objects if isinstance(obj, PriorityClass))]
-    priority_class_names = [each.name for each in sorted(priority_classes, key=attrgetter("value", "name"))]
+    priority_class_names = [
+        priority_class.name for priority_class in sorted(priority_classes, key=attrgetter("value", "name"))
+    ]
     if priority not in priority_class_names:
         raise UsageError(
             f"PriorityClass {priority} not found",

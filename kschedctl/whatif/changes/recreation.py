@@ -61,7 +61,7 @@ def delete_before_apply(api_state: ApiState, manifests: Sequence[TopLevel], chan
         if not isinstance(change, Delete) or (manifest := manifest_by_change.get(change)) is None:
             other_changes.append(change)
             continue
-        if any(manifest is each for each in api_state.recreated):
+        if any(manifest is recreated for recreated in api_state.recreated):
             continue
         if (live := find_object_or_none(api_state, change.reference)) is None:
             other_changes.append(_DeleteNewObject(change, manifest))

@@ -138,8 +138,8 @@ class Utilization(Struct, frozen=True):
 
     def _by_group(self, node_groups: Sequence[str | None]) -> Mapping[str, Mapping[str, ResourceUsage]]:
         return {
-            group: self._sum_usage(np.array([each == group for each in node_groups], bool))
-            for group in sorted({each for each in node_groups if each is not None})
+            group: self._sum_usage(np.array([node_group == group for node_group in node_groups], bool))
+            for group in sorted({node_group for node_group in node_groups if node_group is not None})
         }
 
     def by_node(self) -> Mapping[str, Mapping[str, ResourceUsage]]:

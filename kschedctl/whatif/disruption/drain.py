@@ -266,7 +266,7 @@ def return_setting(tracked_pod: TrackedPod) -> str:
     """Name the setting that lets a replacement pod onto a cordoned node."""
     spec = tracked_pod.pod.spec
     cordon = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
-    toleration = next((each for each in spec.tolerations if tolerates(each, cordon)), None)
+    toleration = next((toleration for toleration in spec.tolerations if tolerates(toleration, cordon)), None)
     if spec.node_name or toleration is None:
         return "spec.nodeName"
     return (

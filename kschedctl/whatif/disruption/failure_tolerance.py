@@ -299,8 +299,8 @@ def _may_depend_on_mode(simulator: Simulator, pod: PodRecord, lost_domains: Cont
         or any(volume.persistent_volume_claim for volume in spec.volumes)
         or any(affinity and affinity.required for affinity in affinities)
         or any(
-            c.when_unsatisfiable == "DoNotSchedule" and c.topology_key in lost_domains
-            for c in spec.topology_spread_constraints
+            constraint.when_unsatisfiable == "DoNotSchedule" and constraint.topology_key in lost_domains
+            for constraint in spec.topology_spread_constraints
         )
         or simulator.session.autoscaling.enabled
     )

@@ -74,13 +74,19 @@ def find_pending_until_node_removal(drain_result: DrainSimulation) -> list[Pendi
 
 def _required_spread_keys(pod: Pod) -> tuple[str, ...]:
     constraints = pod.spec.topology_spread_constraints
-    return tuple(dict.fromkeys(c.topology_key for c in constraints if c.when_unsatisfiable == DO_NOT_SCHEDULE))
+    return tuple(
+        dict.fromkeys(
+            constraint.topology_key for constraint in constraints if constraint.when_unsatisfiable == DO_NOT_SCHEDULE
+        )
+    )
 
 
 def _fits_when_honoring_taints(session: Session, pod_record: PodRecord) -> bool:
     """Return whether a pending pod is schedulable with `nodeTaintsPolicy: Honor` on its spread constraints."""
     pod = pod_record.pod
-    constraints = tuple(replace(each, node_taints_policy="Honor") for each in pod.spec.topology_spread_constraints)
+    constraints = tuple(
+        replace(constraint, node_taints_policy="Honor") for constraint in pod.spec.topology_spread_constraints
+    )
     with session.cluster.fork():
         remove_existing_pod(session, pod_record)
         changed_record = session.cluster.add_pod(

@@ -375,7 +375,9 @@ class _MixSearch:
     def _remove_nodes(self) -> bool:
         """Try without one node of each column, most expensive first, and return whether any could go."""
         columns = sorted(np.flatnonzero(self._best_mix), key=lambda column: -self._price_by_column[column])
-        removals = [self._try_next_mix([self._best_mix - (np.arange(len(self._best_mix)) == c)]) for c in columns]
+        removals = [
+            self._try_next_mix([self._best_mix - (np.arange(len(self._best_mix)) == column)]) for column in columns
+        ]
         return any(removals)
 
     @property

@@ -138,13 +138,16 @@ class EvolutionarySearch:
             if parent_mix and rng.random() < _SAME_TYPE_CHANCE:
                 candidate_columns.insert(0, rng.choice(parent_mix))
             budget = remaining_budget * budget_share
-            column = next((c for c in candidate_columns if self._price_by_column[c] <= budget), candidate_columns[0])
+            column = next(
+                (column for column in candidate_columns if self._price_by_column[column] <= budget),
+                candidate_columns[0],
+            )
             node_type = self._node_type_by_column[column]
             price = self._price_by_column[column]
             zones = rng.choices(self._zone_by_column, k=rng.choice((1, 1, 2, 6)))
             added_node_count = min(int(budget / price), self._max_nodes)
             if (node_type_limit := self._problem.limit[node_type]) is not None:
-                existing_count = sum(self._node_type_by_column[each] == node_type for each in node_columns)
+                existing_count = sum(self._node_type_by_column[column] == node_type for column in node_columns)
                 added_node_count = min(added_node_count, node_type_limit - existing_count)
             for index in range(added_node_count):
                 node_columns.append(self._column_by_type_and_zone.get((node_type, zones[index % len(zones)]), column))

@@ -67,7 +67,9 @@ def own_node_types(nodes: Sequence[Node], pods: Iterable[Pod], *, may_waste_devi
 def selectable_zones(nodes: Iterable[Node]) -> set[str]:
     """Return the zones of some nodes in which other nodes can be created too."""
     labels = (node.metadata.labels for node in nodes)
-    return {zone for each in labels if (zone := each.get(ZONE)) and not is_fault_domain(each, zone)}
+    return {
+        zone for node_labels in labels if (zone := node_labels.get(ZONE)) and not is_fault_domain(node_labels, zone)
+    }
 
 
 def _type_name(node: Node) -> str:

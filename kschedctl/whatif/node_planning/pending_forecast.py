@@ -149,7 +149,9 @@ class PendingPodForecast(Struct, frozen=True):
         pods_on_node, pods_in_zone = np.zeros((2, *nodes.shape), np.float32)
         pod_counts_by_key = {HOSTNAME: pods_on_node, ZONE: pods_in_zone}
         exclusion_penalty = ~allowed_nodes * np.float32(_EXCLUSION_PENALTY)
-        usable_zone_counts = sum(((zone == each) & (free_pod_slots > 0)).any(axis=0) for each in np.unique(self.zone))
+        usable_zone_counts = sum(
+            ((zone == zone_index) & (free_pod_slots > 0)).any(axis=0) for zone_index in np.unique(self.zone)
+        )
         has_topology_label = {HOSTNAME: allowed_nodes, ZONE: zone > 0}
         soft_spread_offsets = {
             key: has_topology_label[key] * np.float32(skew - 1)

@@ -116,7 +116,7 @@ def find_unremovable_nodes(
             _keep_reasons(node, scale_down_rules, nodes_to_keep, unpriced_nodes, control_plane),
             data_reasons.get(node.name, ()),
         )
-        if reason := next((each for each in reasons if each.code not in waived), None):
+        if reason := next((reason for reason in reasons if reason.code not in waived), None):
             keep_reason_by_node[node.name] = reason
         elif refusal := requests.first_refusal(node.name):
             text = refusal.reason.text

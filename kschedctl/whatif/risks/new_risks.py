@@ -118,10 +118,13 @@ class RestartCheck:
                 ):
                     rolled_out.add(key)
                 if impact := next((new for new in impacts if self._is_new(new, event, key)), None):
-                    found = BrokenRestart(event, key, _describe(impact, key, is_idle=search.is_idle(key)))
-                    self.broken = [found, *(old for old in self.broken if (old.event, old.workload) != (event, key))]
+                    broken_restart = BrokenRestart(event, key, _describe(impact, key, is_idle=search.is_idle(key)))
+                    self.broken = [
+                        broken_restart,
+                        *(old for old in self.broken if (old.event, old.workload) != (event, key)),
+                    ]
                     self._involved |= {key, impact.workload}
-                    return found
+                    return broken_restart
         return None
 
     def _is_new(self, impact: RiskImpact[str], event: RiskEvent, key: WorkloadKey) -> bool:

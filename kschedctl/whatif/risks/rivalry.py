@@ -36,7 +36,7 @@ def have_no_rivals(result: SimulationResult) -> bool:
     ports = [
         port
         for record in kinds
-        for port in {port.host_port for c in record.pod.spec.all_containers for port in c.ports}
+        for port in {port.host_port for container in record.pod.spec.all_containers for port in container.ports}
         if port
     ]
     with_volumes = [record for record in records if any(claim_uses(record.pod))]

@@ -244,7 +244,9 @@ class RiskSearch(Generic[T]):
         yield from () if is_drain else self._next_runs(disruption, nodes)
         lost_nodes = set(nodes)
         for key in (
-            () if is_drain else sorted(hosted - {each.workload for each in impacts if each.likelihood != "possible"})
+            ()
+            if is_drain
+            else sorted(hosted - {impact.workload for impact in impacts if impact.likelihood != "possible"})
         ):
             if all(pod.spec.node_name in lost_nodes for pod in self.running[key]):
                 is_replaced = self.running[key][0].metadata.controller is not None
@@ -290,12 +292,12 @@ class RiskSearch(Generic[T]):
         if is_safe or not pods or pods[0].metadata.controller is None or not (together := self._trial(all_pods)):
             return []
         deletions = [replace(all_pods, target=pod.name) for pod in pods]
-        down = next((each for each in together if each.workload == key and not each.running), None)
+        down = next((impact for impact in together if impact.workload == key and not impact.running), None)
         # A StatefulSet's pods may only be waiting for the first one.
         if down is not None and (key.kind != "StatefulSet" or not pods[1:]):
             return [replace(down, disruption=deletion) for deletion in deletions]
         impacts = [impact for deletion in deletions for impact in self._trial(deletion)]
-        if down is not None and sum(each.workload == key for each in impacts) == len(pods):
+        if down is not None and sum(impact.workload == key for impact in impacts) == len(pods):
             return [replace(down, disruption=deletion) for deletion in deletions]
         return impacts
 
@@ -391,16 +393,16 @@ def _effect(event: RiskEvent, running: int) -> RiskEffect:
 
 def _merged_orders(runs: Sequence[Sequence[RiskImpact[T]]]) -> list[RiskImpact[T]]:
     """Return the worst case of each workload and effect, with how often it or something worse happens."""
-    ranks_by_run = [{each.workload: each.effect.rank for each in run} for run in runs]
+    ranks_by_run = [{impact.workload: impact.effect.rank for impact in run} for run in runs]
 
     def frequency(impact: RiskImpact[T]) -> int:
         return sum(ranks.get(impact.workload, inf) <= impact.effect.rank for ranks in ranks_by_run)
 
-    impacts = sorted((each for run in runs for each in run), key=lambda each: -each.running)
-    worst_cases = {(each.workload, each.effect): each for each in impacts}.values()
+    impacts = sorted((impact for run in runs for impact in run), key=lambda impact: -impact.running)
+    worst_cases = {(impact.workload, impact.effect): impact for impact in impacts}.values()
     unavoidable_rank = max(min(ranks.values(), default=inf) for ranks in ranks_by_run)
     merged: list[RiskImpact[T]] = []
-    for impact in sorted(worst_cases, key=lambda each: -frequency(each)):
+    for impact in sorted(worst_cases, key=lambda impact: -frequency(impact)):
         # If every order takes some workload down, the most frequent victim stands for the others.
         is_likely = 2 * frequency(impact) > len(runs) or impact.effect.rank == unavoidable_rank
         unavoidable_rank = inf if is_likely and impact.effect.rank <= unavoidable_rank else unavoidable_rank

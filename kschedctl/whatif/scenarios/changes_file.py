@@ -52,7 +52,9 @@ def _parse_document(document: Document, context: ChangeContext) -> ChangesFile:
         entries = document.data
         prefix = list[str]()
         schema = schema["properties"]["changes"] | {"$defs": schema["$defs"]}
-        problems = (each for error in violations(schema, entries) for each in SchemaMessages(schema).problems(error))
+        problems = (
+            problem for error in violations(schema, entries) for problem in SchemaMessages(schema).problems(error)
+        )
         raise_all([InputError(message, place=document.place(*field)) for field, message in problems])
     else:
         raise_all(list(schema_errors(document, _HEADER["kind"], schema, _HEADER_HINT)))

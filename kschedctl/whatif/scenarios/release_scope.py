@@ -84,7 +84,10 @@ def _dropped_references(
     applied: Iterable[TopLevel], manifests: ManifestSet, live: Iterable[TopLevel]
 ) -> Iterable[WorkloadKey]:
     managed_by_helm = {obj.namespace: obj.managed_by_helm for obj in live if isinstance(obj, ObjectNames)}
-    declared = {each.names[0] for each in names_of([*manifests.skipped_objects, *(manifests.base_objects or ())])}
+    declared = {
+        object_names.names[0]
+        for object_names in names_of([*manifests.skipped_objects, *(manifests.base_objects or ())])
+    }
     for obj in (obj for obj in applied if isinstance(obj, (Pod, *WORKLOAD_TYPES))):
         spec = (obj if isinstance(obj, Pod) else pod_template(obj)).spec
         for reference in required_references(spec.written) if isinstance(spec, ManifestPodSpec) else ():

@@ -97,7 +97,7 @@ def _summary_end(blocks: Sequence[RenderableBlock]) -> int:
     counting from the reasons table if there is one. An essential table right after the facts is the result, so it
     belongs to the summary too.
     """
-    start = next((index for index, each in enumerate(blocks) if isinstance(each, ReasonsTable)), 0)
+    start = next((index for index, block in enumerate(blocks) if isinstance(block, ReasonsTable)), 0)
     end = 1 + next((i for i in range(start, len(blocks)) if isinstance(blocks[i], FactList)), start)
     for index, block in enumerate(blocks):
         if not isinstance(block, FactList):

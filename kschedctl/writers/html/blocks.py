@@ -252,7 +252,7 @@ def _checklist(checklist: Checklist) -> Markup:
     for check in sorted(checklist.checks, key=lambda check: check.passed):
         tone = Tone.YES if check.passed else Tone.NO
         findings = [
-            element("li", each, element("span", f" at {place}", class_="dim")) for each, place in check.findings
+            element("li", finding, element("span", f" at {place}", class_="dim")) for finding, place in check.findings
         ]
         finding_list = [element("ul", *findings)] if findings else []
         list_items.append(element("li", render_mark(tone), check.text, *finding_list))

@@ -43,7 +43,9 @@ def render_heat_map(heat_map: HeatMap, display: DisplayOptions, medium: OutputMe
             heading = "".join(f"{column_names[index]:>{cell_width}} " for index in column_range)
             lines.append(Text(f"{safe_text(heat_map.row_title):<{row_label_width}}{heading}".rstrip(), "dim"))
             for index, name in zip(row_indexes, row_names, strict=True):
-                cells = (_cell_with_value(heat_map.cells[index][each], cell_width, display) for each in column_range)
+                cells = (
+                    _cell_with_value(heat_map.cells[index][column], cell_width, display) for column in column_range
+                )
                 lines.append(Text.assemble(f"{name:<{row_label_width}}", *cells))
     else:
         lines += _shade_only_lines(heat_map, row_indexes, row_names, row_label_width, display)

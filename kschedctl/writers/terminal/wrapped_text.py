@@ -27,7 +27,7 @@ class WrappedText:
             hanging = self.hanging if all(len(word) + self.hanging <= width for word in unindented_line.split()) else 0
             if continuation_lines and hanging:
                 continuation_lines = wrap_text(unindented_line.lstrip()[len(first_line) :], width - hanging)
-            lines += [" " * indent + first_line, *(" " * (indent + hanging) + each for each in continuation_lines)]
+            lines += [" " * indent + first_line, *(" " * (indent + hanging) + line for line in continuation_lines)]
         yield Text("\n".join(lines), self.style, overflow="fold")
 
     def __rich_measure__(self, console: Console, options: ConsoleOptions) -> Measurement:

@@ -42,11 +42,11 @@ def our_answer(case: dict, directory: Path, *, as_snapshot: bool = False) -> tup
         return "reject", str(error).partition("\n")[2]
     findings = [finding for finding in report["findings"] if finding["stage"] in ("apply", "create")]
     if messages := [
-        *(each["message"] for each in findings if each["weight"] == "blocker"),
+        *(finding["message"] for finding in findings if finding["weight"] == "blocker"),
         *report.get("problems", ()),
     ]:
         return "reject", "\n".join(messages)
-    doubts = [each["message"] for each in findings if each["code"] == "apply-rejected"]
+    doubts = [finding["message"] for finding in findings if finding["code"] == "apply-rejected"]
     return "doubt" if doubts else "accept", "\n".join(doubts)
 
 

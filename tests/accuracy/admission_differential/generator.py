@@ -275,7 +275,7 @@ def _pod_spec(rng, kind):
         "volumeMounts": [{"name": "cache", "mountPath": "/cache"}],
         **rng.choice(_CONTAINER_EXTRAS),
     }
-    unread = [each for each in _POD_EXTRAS if "activeDeadlineSeconds" not in each or kind in ("Pod", "Job")]
+    unread = [extra for extra in _POD_EXTRAS if "activeDeadlineSeconds" not in extra or kind in ("Pod", "Job")]
     extras = (
         {},
         {"initContainers": [container | {"name": "init"}]},

@@ -38,7 +38,9 @@ class PolicyServer(ApiServer):
         prefix = "/api/v1" if obj["apiVersion"] == "v1" else f"/apis/{obj['apiVersion']}"
         if prefix not in (known := self.__dict__.setdefault("_resources", {})):
             known[prefix] = self.request("GET", prefix).json()["resources"]
-        resource = next(each for each in known[prefix] if each["kind"] == obj["kind"] and "/" not in each["name"])
+        resource = next(
+            choice for choice in known[prefix] if choice["kind"] == obj["kind"] and "/" not in choice["name"]
+        )
         namespace = f"/namespaces/{obj['metadata']['namespace']}" if resource["namespaced"] else ""
         return f"{prefix}{namespace}/{resource['name']}"
 
@@ -123,7 +125,7 @@ def ask_server(cases, definitions, directory):
     with PolicyServer(Path(os.environ["E2E_BINARIES"]).resolve(), directory, flags) as server:
         for obj in (*CLUSTER_OBJECTS, *definitions):
             server.request("POST", server.collection(obj), obj)
-        for group in (each["spec"]["group"] for each in definitions):
+        for group in (definition["spec"]["group"] for definition in definitions):
             server.wait(group, lambda group=group: server.request("GET", f"/apis/{group}/v1", allow=(404,)).ok)
         for case in cases:
             server.prepare(case)
@@ -151,7 +153,11 @@ def our_answer(case, directory):
     report = cli.run("simulate", *paths, "-o", "json", "--kubernetes-version", VERSION).report
     findings = [finding for finding in report["findings"] if finding["code"] == "admission-policy"]
     result = (
-        "denied" if any(each["weight"] == "blocker" for each in findings) else "unknown" if findings else "allowed"
+        "denied"
+        if any(finding["weight"] == "blocker" for finding in findings)
+        else "unknown"
+        if findings
+        else "allowed"
     )
     return result, "\n".join(finding["message"] for finding in findings)
 

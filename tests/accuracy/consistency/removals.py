@@ -34,11 +34,11 @@ def as_export(snapshot: dict) -> list[dict]:
     """Return the objects of a snapshot as `kubectl get` lists them."""
     Path("snapshot.json").write_text(json.dumps(snapshot))
     objects = Cluster.load("snapshot.json").objects
-    names = ({"apiVersion": (kind := KIND_BY_TYPE[type(each)]).api_versions[0], "kind": kind.kind} for each in objects)
-    items = [name | to_document(each) for name, each in zip(names, objects, strict=True)]
+    names = ({"apiVersion": (kind := KIND_BY_TYPE[type(obj)]).api_versions[0], "kind": kind.kind} for obj in objects)
+    items = [name | to_document(obj) for name, obj in zip(names, objects, strict=True)]
     # The recorded clusters run their control planes outside. Without this pod, the export would seem partial.
     items.append(m.pod("etcd", m.pod_spec(0), "kube-system") | {"status": {"phase": "Succeeded"}})
-    return [each | {"metadata": each["metadata"] | {"resourceVersion": "1"}} for each in items]
+    return [obj | {"metadata": obj["metadata"] | {"resourceVersion": "1"}} for obj in items]
 
 
 def removals(items: list[dict]) -> Iterator[tuple[str, list[dict]]]:
@@ -68,14 +68,14 @@ def is_shown(items: list[dict], rest: list[dict]) -> bool:
     """Return whether a remaining object names a removed one, or reports pods of which none is left."""
 
     def keys(objects):
-        return {(each["kind"], each["metadata"].get("namespace"), each["metadata"]["name"]) for each in objects}
+        return {(obj["kind"], obj["metadata"].get("namespace"), obj["metadata"]["name"]) for obj in objects}
 
     removed = keys(items) - keys(rest)
-    objects = [each for each in rest if each["kind"] != "Event"]
-    named = {key for each in objects for key in _references(each, each["metadata"].get("namespace"))}
+    objects = [obj for obj in rest if obj["kind"] != "Event"]
+    named = {key for obj in objects for key in _references(obj, obj["metadata"].get("namespace"))}
     with_pods = {namespace for kind, namespace, _ in keys(rest) if kind == "Pod"}
-    counting = (each for each in objects if {"replicas", "currentNumberScheduled"} & each.get("status", {}).keys())
-    return bool(removed & named) or any(each["metadata"]["namespace"] not in with_pods for each in counting)
+    counting = (obj for obj in objects if {"replicas", "currentNumberScheduled"} & obj.get("status", {}).keys())
+    return bool(removed & named) or any(obj["metadata"]["namespace"] not in with_pods for obj in counting)
 
 
 def _passes(arguments: list[str], items: list[dict]) -> bool | None:
@@ -112,7 +112,7 @@ def main() -> int:
     counts = Counter()
     selected = records.read(options.records)[: options.count]
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory):
-        for problem in (each for record in selected for each in check(record, counts)):
+        for problem in (problem for record in selected for problem in check(record, counts)):
             print(problem, flush=True)
     print(f"{counts.total()} removals: {counts[False]} no, {counts[None]} no answer, {counts[True]} yes")
     return int(counts[True] > 0)

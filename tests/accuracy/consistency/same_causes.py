@@ -41,7 +41,7 @@ def check(seed: int, counts: Counter) -> Iterator[str]:
         causes: dict[str, dict[str, object]] = {}
         for arguments in commands:
             for entry in cli.run(*arguments, "--no-fixes", "-o", "json").report["blocked"]:
-                first = [(each["object"]["name"], each["path"]) for each in entry["cause"]["settings"][:1]]
+                first = [(setting["object"]["name"], setting["path"]) for setting in entry["cause"]["settings"][:1]]
                 causes.setdefault(entry["workload"]["name"], {})[arguments[0]] = entry["cause"]["code"], *first
         for name, by_command in causes.items():
             counts[len(by_command)] += 1

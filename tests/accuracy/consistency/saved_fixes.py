@@ -85,7 +85,7 @@ def with_edited_release(arguments: list[str], fix: dict) -> list[str]:
         jsonpatch.apply_patch(item, change["patch"], in_place=True)
     Path("edited.json").write_text(json.dumps(m.as_list(items)))
     Path("others.json").write_text(json.dumps(entries))
-    return [*(each.replace("release.json", "edited.json") for each in arguments), "--changes", "others.json"]
+    return [*(argument.replace("release.json", "edited.json") for argument in arguments), "--changes", "others.json"]
 
 
 def check(seed: int, counts: Counter) -> Iterator[str]:
@@ -99,7 +99,7 @@ def check(seed: int, counts: Counter) -> Iterator[str]:
         if fix["proof"] not in ("passes", "some-orders"):
             continue
         repeats = [[*arguments, "--changes", "fix.yaml"]]
-        repeats += [with_edited_release(arguments, fix)] if any(each["file"] for each in fix["changes"]) else []
+        repeats += [with_edited_release(arguments, fix)] if any(change["file"] for change in fix["changes"]) else []
         for repeat in repeats:
             if not (again := cli.run(*repeat, "--no-fixes", "-o", "json")).passed:
                 yield f"seed {seed}: {again.command}: {fix['text']}: {again.report['blocked'][:1]}"

@@ -44,7 +44,9 @@ def predict(record, directory: Path) -> Prediction:
     report = result.report
     codes = {finding["code"] for finding in report["findings"] if finding["weight"] != "note"}
     (scenario,) = report["scenarios"]
-    is_excused = any([scenario["excusedCaveats"], *(each["excused"] for each in scenario["expectations"])])
+    is_excused = any(
+        [scenario["excusedCaveats"], *(expectation["excused"] for expectation in scenario["expectations"])]
+    )
     return Prediction(result.exit_code, frozenset(codes), is_excused)
 
 

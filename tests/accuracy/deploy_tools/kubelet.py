@@ -63,7 +63,9 @@ class Kubelet:
                 time.sleep(0.1)
 
     def _has_config(self, pod):
-        sources = (source for each in pod["spec"]["containers"][0].get("envFrom", ()) for source in each.items())
+        sources = (
+            source for env_source in pod["spec"]["containers"][0].get("envFrom", ()) for source in env_source.items()
+        )
         return all(
             (pod["metadata"]["namespace"], source["name"]) in self._objects[f"{field.removesuffix('Ref').lower()}s"]
             for field, source in sources

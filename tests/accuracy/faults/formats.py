@@ -29,7 +29,7 @@ def write_inputs(plane: ControlPlane, cluster: LiveCluster) -> list[str]:
     exports = re.findall(r"^kubectl (get .* -o yaml) >", _GUIDE.read_text(), re.MULTILINE)
     kubectl = [plane.binaries / "kubectl", f"--kubeconfig={plane.kubeconfig}", "--cache-dir=cache"]
     Path("export.yaml").write_bytes(
-        b"---\n".join(subprocess.check_output([*kubectl, *each.split()]) for each in exports)
+        b"---\n".join(subprocess.check_output([*kubectl, *export.split()]) for export in exports)
     )
     # The stand-in nodes have no address, so kubectl gets an error at once for each log.
     dump = subprocess.run([*kubectl, "cluster-info", "dump", "-A"], capture_output=True, check=True)
@@ -51,7 +51,7 @@ def check(plane: ControlPlane, cluster: LiveCluster, seed: int, counts: Counter)
         for arguments in questions:
             verdicts = {path: verdict(arguments, path) for path in paths}
             counts["questions"] += 1
-            counts.update(f"{each} in {path}" for path, each in verdicts.items())
+            counts.update(f"{verdict} in {path}" for path, verdict in verdicts.items())
             if {"yes", "no"} <= set(verdicts.values()):
                 counts["contradictions"] += 1
                 print(f"seed {seed}: {' '.join(arguments)}: {verdicts}", flush=True)

@@ -79,7 +79,7 @@ def _print_table(results):
     rows["all but interrupted"] = [pair for pair in pairs if {pair.reported, pair.trial.effect} - {"interrupted"}]
     rows["all"] = pairs
     rows["with possible risks"] = [
-        pair for each in results for pair in score.pairs(each.cluster, each.report, with_possible=True)
+        pair for result in results for pair in score.pairs(result.cluster, result.report, with_possible=True)
     ]
     rows["real repeat vs. first"] = [pair for result in results for pair in score.repeats(result.cluster)]
     print(f"\n{'':22}{'PAIRS':>6}{'PRECISION':>17}{'RECALL':>17}{'SAME EFFECT':>17}")

@@ -24,24 +24,24 @@ def main() -> int:
     asked = parser.parse_args()
     least, most = asked.nodes
     started = time.monotonic()
-    found = Counter[str]()
+    problem_counts = Counter[str]()
     nodes = 0
     pods = 0
     for seed in range(asked.first, asked.first + asked.count):
         with tempfile.TemporaryDirectory(prefix="kschedctl-outside-") as folder:
             try:
                 for answer in answers(seed, Path(folder), least=least, most=most):
-                    found[answer.verb] += len(answer.findings)
+                    problem_counts[answer.verb] += len(answer.findings)
                     for text in answer.findings[:20]:
                         print(f"{seed} {answer.verb}: {text}", flush=True)
                 nodes = nodes + answer.nodes
                 pods = pods + answer.pods
             except AssertionError as error:
-                found["failed"] += 1
+                problem_counts["failed"] += 1
                 print(f"{seed}: {error}", flush=True)
     seconds = time.monotonic() - started
-    print(f"{asked.count} clusters, {nodes} nodes, {pods} pods, {seconds:.0f} s: {dict(found)}")
-    return 1 if found.total() else 0
+    print(f"{asked.count} clusters, {nodes} nodes, {pods} pods, {seconds:.0f} s: {dict(problem_counts)}")
+    return 1 if problem_counts.total() else 0
 
 
 if __name__ == "__main__":

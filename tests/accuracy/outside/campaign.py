@@ -52,7 +52,7 @@ class Answer:
 def answers(seed: int, folder: Path, *, least: int = 60, most: int = 300) -> Iterator[Answer]:
     """Run and check every command that schedules or moves pods, on one random cluster."""
     made = RandomCluster(seed, least, most)
-    pods = sum(one["kind"] == "Pod" for one in made.objects)
+    pods = sum(obj["kind"] == "Pod" for obj in made.objects)
     for arguments, check in _cases(made, folder):
         verb = "shrink" if "--shrink" in arguments else arguments[0]
         report = _said([*arguments, "-o", "json"])

@@ -47,17 +47,17 @@ class RandomCluster:
             del labels[ZONE]
         cpu = rng.choice((4, 8, 16))
         memory = cpu * (16 if pool == "highmem" else 4)
-        room = {"cpu": str(cpu), "memory": f"{memory}Gi", "pods": str(rng.choice((15, 30, 110)))}
+        allocatable = {"cpu": str(cpu), "memory": f"{memory}Gi", "pods": str(rng.choice((15, 30, 110)))}
         spec: dict[str, Any] = {}
         if pool == "gpu":
-            room[GPU] = "4"
+            allocatable[GPU] = "4"
             spec["taints"] = [{"key": "gpu", "value": "present", "effect": "NoSchedule"}]
         elif rng.random() < 0.05:
             spec["taints"] = [{"key": "old", "effect": rng.choice(("NoSchedule", "PreferNoSchedule"))}]
         metadata = {"name": name, "labels": labels}
         status = {
-            "allocatable": room,
-            "capacity": room,
+            "allocatable": allocatable,
+            "capacity": allocatable,
             "conditions": [{"type": "Ready", "status": "True"}],
         }
         return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, "status": status}
@@ -232,7 +232,7 @@ class RandomCluster:
         if app["kind"] != "Job":
             kind = app["kind"]
             name = app["metadata"]["name"]
-            if name not in {one["metadata"]["name"] for one in self.release}:
+            if name not in {obj["metadata"]["name"] for obj in self.release}:
                 more = app["spec"]["replicas"] + rng.randint(1, 6)
                 pairs.append(("scale", f"{kind.lower()}/{name}={more}"))
         return rng.sample(pairs, rng.randint(1, len(pairs)))

@@ -26,14 +26,14 @@ def drain(world: World, report: Data) -> Iterator[str]:
     ]
     # A pod that is preempted again is reported again, with the node of its latest replacement.
     victims = {
-        one["pod"]: {
+        eviction["pod"]: {
             "namespace": "default",
-            "name": one["pod"].partition("/")[2],
-            "workload": one["workload"],
-            "node": one["placedOn"],
+            "name": eviction["pod"].partition("/")[2],
+            "workload": eviction["workload"],
+            "node": eviction["placedOn"],
         }
-        for one in report["evictions"]
-        if one["recreated"]
+        for eviction in report["evictions"]
+        if eviction["recreated"]
     }
     pods = [*remade, *victims.values()]
     known = [
@@ -47,9 +47,9 @@ def drain(world: World, report: Data) -> Iterator[str]:
     start = min([*waves, *requeued], default=len(timeline))
     yield from replayed(world, {"timeline": timeline[:start], "pods": known})
     expected = {pod.full_name for pod in world.state.pods.values() if pod.node in drained}
-    told = [f"{pod['namespace']}/{pod['name']}" for pod in report["pods"]]
-    if sorted(expected) != sorted(told):
-        yield f"drained pods differ: {Counter(told) - Counter(expected)} {Counter(expected) - Counter(told)}"
+    reported = [f"{pod['namespace']}/{pod['name']}" for pod in report["pods"]]
+    if sorted(expected) != sorted(reported):
+        yield f"drained pods differ: {Counter(reported) - Counter(expected)} {Counter(expected) - Counter(reported)}"
     if any(pod["treatment"] == "refuse" for pod in report["pods"]):
         return  # the drain does not start
     cordon = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
@@ -57,7 +57,7 @@ def drain(world: World, report: Data) -> Iterator[str]:
         world.state.nodes[name].taints.append(cordon)
     waves = {number - start: wave for number, wave in waves.items()}
     yield from replayed(world, {"timeline": timeline[start:], "pods": known}, waves)
-    names = {one["name"]: one["workload"] for one in known}
+    names = {pod["name"]: pod["workload"] for pod in known}
     queued: dict[str, None] = {}
     for event in report["timeline"]:
         if event["event"] in ("Queued", "Gated"):
@@ -66,7 +66,7 @@ def drain(world: World, report: Data) -> Iterator[str]:
             queued.pop(event["pod"], None)
     waiting = [{"workload": names[base(name.partition("/")[2], names)], "node": None} for name in queued]
     deleted = {f"{p['namespace']}/{p['name']}" for p in report["pods"] if p["treatment"] == "delete"}
-    gone = {one["pod"] for one in report["evictions"]} | deleted
+    gone = {eviction["pod"] for eviction in report["evictions"]} | deleted
     placed = [pod for pod in pods if pod["node"] is not None]
     yield from at_the_end(world, [*placed, *waiting], over, gone)
     left = {p.full_name for name in drained for p in world.state.on(name) if not _stays(p)}
@@ -153,13 +153,13 @@ def preemption(world: World, candidate: Pod, report: Data) -> Iterator[str]:
     if not list(state.forbids(candidate, node)):
         yield f"it fits {node} without eviction"
     for victim in report["victims"]:
-        found = state.pods.get(f"{victim['namespace']}/{victim['name']}")
-        if found is None or found.node != node:
+        victim_pod = state.pods.get(f"{victim['namespace']}/{victim['name']}")
+        if victim_pod is None or victim_pod.node != node:
             yield f"victim {victim['name']} is not on {node}"
             continue
-        if found.priority >= candidate.priority:
-            yield f"victim {victim['name']} has priority {found.priority}"
-        state.take(found.full_name)
+        if victim_pod.priority >= candidate.priority:
+            yield f"victim {victim['name']} has priority {victim_pod.priority}"
+        state.take(victim_pod.full_name)
     yield from (f"after eviction: {why}" for why in state.forbids(candidate, node))
     aftermath = report["aftermath"]
     if aftermath and aftermath["placedOn"] == node:
@@ -170,24 +170,24 @@ def preemption(world: World, candidate: Pod, report: Data) -> Iterator[str]:
 
 def _moves(world: World, displaced: Sequence[Data]) -> Iterator[str]:
     """Check that all moved pods fit in the final state. Other moves may have freed capacity for them."""
-    for one in displaced:
-        if (name := f"{one['namespace']}/{one['name']}") in world.state.pods:
+    for displaced_pod in displaced:
+        if (name := f"{displaced_pod['namespace']}/{displaced_pod['name']}") in world.state.pods:
             world.state.take(name)
-    for one in displaced:
-        if one["node"] is None or one["owner"] is None:
+    for displaced_pod in displaced:
+        if displaced_pod["node"] is None or displaced_pod["owner"] is None:
             continue
-        name = f"{one['namespace']}/{one['name']}"
-        pod = world.made(name, world.top(one["owner"]))
-        for why in world.state.forbids(pod, one["node"], between_pods=False):
-            yield f"{name} does not fit on {one['node']}: {why}"
-        pod.node = one["node"]
+        name = f"{displaced_pod['namespace']}/{displaced_pod['name']}"
+        pod = world.made(name, world.top(displaced_pod["owner"]))
+        for why in world.state.forbids(pod, displaced_pod["node"], between_pods=False):
+            yield f"{name} does not fit on {displaced_pod['node']}: {why}"
+        pod.node = displaced_pod["node"]
         world.state.put(name, pod)
 
 
 def _all(displaced: Sequence[Data]) -> Iterator[Data]:
-    for one in displaced:
-        yield one
-        yield from _all(one["victims"])
+    for pod in displaced:
+        yield pod
+        yield from _all(pod["victims"])
 
 
 def capacity(world: World, candidate: Pod, report: Data) -> Iterator[str]:
@@ -225,9 +225,9 @@ def plan(world: World, shapes: Sequence[Data], report: Data) -> Iterator[str]:
     if report["bound"] is not None and report["possible"] and report["bound"] > cost + 1e-6:
         yield f"the nodes cost {cost}, less than the lower bound {report['bound']}"
     bought = Counter(
-        f"{one['shape']}-{one['zone']}" if one["zone"] else one["shape"]
-        for one in report["nodes"]
-        for _ in range(one["count"])
+        f"{node['shape']}-{node['zone']}" if node["zone"] else node["shape"]
+        for node in report["nodes"]
+        for _ in range(node["count"])
     )
     named = {name for workload in report["workloads"] for name in workload["nodes"]}
     for node in sorted(named - world.state.nodes.keys()):
@@ -236,15 +236,15 @@ def plan(world: World, shapes: Sequence[Data], report: Data) -> Iterator[str]:
             yield f"{node} is used but not in the plan"
             continue
         bought[group] -= 1
-        shape = next(one for name, one in by_name.items() if group.startswith(name))
+        shape = next(node for name, node in by_name.items() if group.startswith(name))
         data = shape["node"]
         fresh = Node.of(data | {"metadata": {"name": node, **(data.get("metadata") or {})}}, node)
         zone = group.removeprefix(shape["name"]).removeprefix("-")
         fresh.labels |= {"kubernetes.io/hostname": node} | ({"topology.kubernetes.io/zone": zone} if zone else {})
         world.state.add(fresh)
-    for one in report["evictions"]:
-        if one["pod"] in world.state.pods:
-            world.state.take(one["pod"])
+    for eviction in report["evictions"]:
+        if eviction["pod"] in world.state.pods:
+            world.state.take(eviction["pod"])
     for bare in report["workloads"]:
         key = f"{bare['kind']}/{bare['name']}"
         number = 0
@@ -256,7 +256,7 @@ def plan(world: World, shapes: Sequence[Data], report: Data) -> Iterator[str]:
                 yield from (f"{key} on {node}: {why}" for why in world.state.forbids(pod, node, between_pods=False))
                 pod.node = node
                 world.state.put(name, pod)
-    placed = sum(sum(one["nodes"].values()) for one in report["workloads"])
+    placed = sum(sum(workload["nodes"].values()) for workload in report["workloads"])
     if placed != report["placed"]:
         yield f"{placed} pods are scheduled, but the report says {report['placed']}"
     if report["possible"] != (report["placed"] == report["pods"] and not report["failed"]):
@@ -265,8 +265,8 @@ def plan(world: World, shapes: Sequence[Data], report: Data) -> Iterator[str]:
 
 def _planned(world: World, key: str, name: str) -> Pod:
     if key.startswith("Pod/"):
-        found = world.waiting[f"default/{key.removeprefix('Pod/')}"]
-        return Pod("default", found.name, found.labels, found.spec)
+        pending_pod = world.waiting[f"default/{key.removeprefix('Pod/')}"]
+        return Pod("default", pending_pod.name, pending_pod.labels, pending_pod.spec)
     return world.made(name, key)
 
 
@@ -292,7 +292,9 @@ def shrink(world: World, report: Data) -> Iterator[str]:
         )
         if node["pods"] < len(own) + moved[node["name"]] or sum(node["destinations"].values()) != node["pods"]:
             yield f"{node['name']}: {node['pods']} pods reported, {len(own)} exist; {node['destinations']}"
-        yield from (f"{one} receives pods but is also removed" for one in node["destinations"].keys() & closed)
+        yield from (
+            f"{destination} receives pods but is also removed" for destination in node["destinations"].keys() & closed
+        )
         moved.update(node["destinations"])
 
 
@@ -303,9 +305,9 @@ def gate(world: World, expectations: Data, report: Data) -> Iterator[str]:
     state = world.state
     for name in [name for name, pod in state.pods.items() if pod.terminating]:
         state.take(name)  # a gate has no timeline, and drained pods are gone at its end
-    for one in scenario["simulation"]["evictions"]:
-        if one["pod"] in state.pods:
-            state.take(one["pod"])
+    for eviction in scenario["simulation"]["evictions"]:
+        if eviction["pod"] in state.pods:
+            state.take(eviction["pod"])
     for pod in pods:
         name = f"{pod['namespace']}/{pod['name']}"
         if pod["node"] is None:
@@ -326,14 +328,14 @@ def gate(world: World, expectations: Data, report: Data) -> Iterator[str]:
         "no-preemption": not scenario["simulation"]["evictions"],
         "headroom": _free(world, "cpu") * 100 >= int(expectations["headroom"]["cpu"].removesuffix("%")),
     }
-    for one in scenario["expectations"]:
-        if one["passed"] != held[one["rule"]]:
-            yield f"{one['rule']} is wrongly reported as {'passed' if one['passed'] else 'failed'}"
+    for eviction in scenario["expectations"]:
+        if eviction["passed"] != held[eviction["rule"]]:
+            yield f"{eviction['rule']} is wrongly reported as {'passed' if eviction['passed'] else 'failed'}"
 
 
 def _free(world: World, resource: str) -> float:
     state = world.state
     open_ = [n for n in state.nodes.values() if all(t["key"] != "node.kubernetes.io/unschedulable" for t in n.taints)]
-    room = sum(node.room.get(resource, 0) for node in open_)
+    allocatable = sum(node.room.get(resource, 0) for node in open_)
     used = sum(state.used(node.name).get(resource, 0) for node in open_)
-    return float(room - used) / float(room)
+    return float(allocatable - used) / float(allocatable)

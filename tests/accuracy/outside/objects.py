@@ -35,7 +35,7 @@ def matches(selector: Data | None, labels: Mapping[str, str]) -> bool:
     if selector is None:
         return False
     equal = all(labels.get(key) == value for key, value in (selector.get("matchLabels") or {}).items())
-    return equal and all(requirement(one, labels) for one in selector.get("matchExpressions") or ())
+    return equal and all(requirement(expression, labels) for expression in selector.get("matchExpressions") or ())
 
 
 def requirement(one: Data, labels: Mapping[str, str]) -> bool:
@@ -71,10 +71,10 @@ class Node:
         taints = [*(spec.get("taints") or ())]
         if spec.get("unschedulable"):
             taints.append({"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"})
-        room = {key: quantity(value) for key, value in data["status"]["allocatable"].items()}
+        allocatable = {key: quantity(value) for key, value in data["status"]["allocatable"].items()}
         own = name or data["metadata"]["name"]
         labels = dict(data["metadata"].get("labels") or {})
-        return cls(own, labels, taints, room)
+        return cls(own, labels, taints, allocatable)
 
 
 @dataclass
@@ -122,7 +122,7 @@ class Pod:
     def spread(self) -> list[Data]:
         """The DoNotSchedule topology spread constraints."""
         constraints = self.spec.get("topologySpreadConstraints") or ()
-        return [one for one in constraints if one["whenUnsatisfiable"] == "DoNotSchedule"]
+        return [constraint for constraint in constraints if constraint["whenUnsatisfiable"] == "DoNotSchedule"]
 
 
 def _required(spec: Data, kind: str) -> Sequence[Data]:
@@ -149,7 +149,7 @@ def _asked(container: Data) -> Iterator[tuple[str, Decimal]]:
 
 
 def tolerates(spec: Data, taint: Data) -> bool:
-    return any(_bears(one, taint) for one in spec.get("tolerations") or ())
+    return any(_bears(toleration, taint) for toleration in spec.get("tolerations") or ())
 
 
 def _bears(toleration: Data, taint: Data) -> bool:
@@ -175,6 +175,6 @@ def _term(term: Data, node: Node) -> bool:
     labels = term.get("matchExpressions") or ()
     fields = term.get("matchFields") or ()
     return bool(labels or fields) and (
-        all(requirement(one, node.labels) for one in labels)
-        and all(requirement(one, {"metadata.name": node.name}) for one in fields)
+        all(requirement(expression, node.labels) for expression in labels)
+        and all(requirement(expression, {"metadata.name": node.name}) for expression in fields)
     )

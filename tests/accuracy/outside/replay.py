@@ -78,18 +78,20 @@ def simulation(world: World, report: Data) -> Iterator[str]:
 
 def _accounted(world: World, report: Data) -> Iterator[str]:
     """Check that the report accounts for every pod that the changes displace."""
-    found = Counter((_own(pod["workload"]), pod["cameFrom"]) for pod in report["pods"] if pod["origin"] == "displaced")
+    replacements = Counter(
+        (_own(pod["workload"]), pod["cameFrom"]) for pod in report["pods"] if pod["origin"] == "displaced"
+    )
     wanted = Counter((pod.workload, pod.node) for pod in world.displaced)
-    for key in found.keys() | wanted.keys():
-        if found[key] != wanted[key]:
-            yield f"{found[key]} pods of {key[0]} are displaced from {key[1]}, expected {wanted[key]}"
+    for key in replacements.keys() | wanted.keys():
+        if replacements[key] != wanted[key]:
+            yield f"{replacements[key]} pods of {key[0]} are displaced from {key[1]}, expected {wanted[key]}"
     lost = {pod.full_name for pod in world.lost}
     if lost != set(report["lost"]):
         yield f"lost: {sorted(lost ^ set(report['lost']))}"
     preempted = Counter(eviction["pod"] for eviction in report["evictions"])
-    told = Counter(base(e["pod"], preempted) for e in report["timeline"] if e["event"] == "Preempted")
-    if told != preempted:
-        yield f"evictions and timeline differ: {told - preempted} {preempted - told}"
+    reported = Counter(base(e["pod"], preempted) for e in report["timeline"] if e["event"] == "Preempted")
+    if reported != preempted:
+        yield f"evictions and timeline differ: {reported - preempted} {preempted - reported}"
 
 
 def base(name: str, known: Container[str]) -> str:

@@ -52,8 +52,8 @@ class State:
 
     def overcommitted(self, node: str) -> list[str]:
         """Return the resources whose requests exceed the node's allocatable."""
-        room = self.nodes[node].room
-        return [name for name, value in self.used(node).items() if value > room.get(name, 0)]
+        allocatable = self.nodes[node].room
+        return [name for name, value in self.used(node).items() if value > allocatable.get(name, 0)]
 
     def forbids(self, pod: Pod, name: str, *, between_pods: bool = True) -> Iterator[str]:
         """Yield the reasons why a pod cannot be scheduled on a node now.
@@ -86,11 +86,11 @@ class State:
             if other.node is None:
                 continue
             there = self.nodes[other.node]
-            for term, one, whom in ((t, pod, other) for t in pod.anti_affinity):
-                if _meets(term, one, whom) and _same(term, node, there):
+            for term, term_owner, whom in ((t, pod, other) for t in pod.anti_affinity):
+                if _meets(term, term_owner, whom) and _same(term, node, there):
                     yield f"anti-affinity to {other.full_name}"
-            for term, one, whom in ((t, other, pod) for t in other.anti_affinity):
-                if _meets(term, one, whom) and _same(term, node, there):
+            for term, term_owner, whom in ((t, other, pod) for t in other.anti_affinity):
+                if _meets(term, term_owner, whom) and _same(term, node, there):
                     yield f"anti-affinity of {other.full_name}"
 
     def _together(self, pod: Pod, node: Node) -> Iterator[str]:
@@ -101,36 +101,36 @@ class State:
         met = [other for other in placed if all(_meets(term, pod, other) for term in terms)]
         for term in terms:
             if not any(_same(term, node, self.nodes[other.node or ""]) for other in met):
-                first = not met and all(_meets(one, pod, pod) for one in terms)
+                first = not met and all(_meets(term, pod, pod) for term in terms)
                 if not first or term["topologyKey"] not in node.labels:
                     yield f"affinity by {term['topologyKey']}"
 
     def _spread(self, pod: Pod, node: Node) -> Iterator[str]:
         constraints = pod.spread
-        keys = {one["topologyKey"] for one in constraints}
-        for one in constraints:
-            key = one["topologyKey"]
+        keys = {constraint["topologyKey"] for constraint in constraints}
+        for other_constraint in constraints:
+            key = other_constraint["topologyKey"]
             if key not in node.labels:
                 yield f"spread: no label {key}"
                 continue
             counts: dict[str, int] = {}
             for other in self.nodes.values():
-                if not keys <= other.labels.keys() or not _counts(one, pod, other):
+                if not keys <= other.labels.keys() or not _counts(other_constraint, pod, other):
                     continue
                 domain = other.labels[key]
                 counts[domain] = counts.get(domain, 0) + sum(
                     pod.namespace == there.namespace
                     and not there.terminating
-                    and matches(one["labelSelector"], there.labels)
+                    and matches(other_constraint["labelSelector"], there.labels)
                     for there in self.on(other.name)
                 )
             least = min(counts.values(), default=0)
-            if len(counts) < one.get("minDomains", 1):
+            if len(counts) < other_constraint.get("minDomains", 1):
                 least = 0
-            own = matches(one["labelSelector"], pod.labels)
+            own = matches(other_constraint["labelSelector"], pod.labels)
             skew = counts.get(node.labels[key], 0) + own - least
-            if skew > one["maxSkew"]:
-                yield f"spread over {key}: skew {skew} of {one['maxSkew']}"
+            if skew > other_constraint["maxSkew"]:
+                yield f"spread over {key}: skew {skew} of {other_constraint['maxSkew']}"
 
 
 def _counts(constraint: Data, pod: Pod, node: Node) -> bool:
@@ -149,6 +149,6 @@ def _meets(term: Data, pod: Pod, other: Pod) -> bool:
     return other.namespace in where and matches(term.get("labelSelector"), other.labels)
 
 
-def _same(term: Data, one: Node, other: Node) -> bool:
+def _same(term: Data, node: Node, other: Node) -> bool:
     key = term["topologyKey"]
-    return key in one.labels and one.labels[key] == other.labels.get(key)
+    return key in node.labels and node.labels[key] == other.labels.get(key)

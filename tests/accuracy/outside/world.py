@@ -35,9 +35,9 @@ class World:
         self.budgets = [o for o in objects if o["kind"] == "PodDisruptionBudget"]
         replaced = {_key(o) for o in release if o["kind"] in _WORKLOADS}
         now = {_key(o): o for o in [*objects, *release] if o["kind"] in _WORKLOADS}
-        self.templates: dict[str, Data] = {key: one["spec"]["template"] for key, one in now.items()}
+        self.templates: dict[str, Data] = {key: obj["spec"]["template"] for key, obj in now.items()}
         self.wanted: dict[str, int] = {
-            key: one["spec"].get("replicas", one["spec"].get("parallelism", 0)) for key, one in now.items()
+            key: obj["spec"].get("replicas", obj["spec"].get("parallelism", 0)) for key, obj in now.items()
         }
         self.displaced: list[Pod] = []
         self.lost: list[Pod] = []
@@ -148,7 +148,7 @@ def _key(data: Data) -> str:
 
 
 def _named(kind: str) -> str:
-    return next(one for one in _WORKLOADS if one.lower() == kind)
+    return next(workload_kind for workload_kind in _WORKLOADS if workload_kind.lower() == kind)
 
 
 def _copies(model: Node, count: int) -> Iterator[Node]:

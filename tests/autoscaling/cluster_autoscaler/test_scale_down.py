@@ -169,7 +169,7 @@ def test_plan_shrink_keeps_a_system_pool_of_fixed_size(ask, pool, removed):
     system = [member(name, pool, taints=["CriticalAddonsOnly=true:NoSchedule"]) for name in ("s1", "s2")]
     cluster = [*GROUP[:2], *system, status(group("main", 4 if pool == "main" else 2))]
     _, report = ask("plan --shrink --keep n2 -c cluster.json --allow-caveat no-pods", cluster=cluster)
-    assert sorted(each["name"] for each in report["nodes"]) == removed
+    assert sorted(node["name"] for node in report["nodes"]) == removed
 
 
 @pytest.mark.parametrize(("volumes", "is_injected"), [([], True), (SCRATCH["spec"]["volumes"], False)])

@@ -170,8 +170,8 @@ def test_notes_required_added_affinity_that_filters_nodes():
 
 def test_notes_preferred_added_affinity():
     objects = [node("n1", labels={"pool": "a"}), node("n2")]
-    wish = {"weight": 7, "preference": _POOL_A}
-    config = _added(preferredDuringSchedulingIgnoredDuringExecution=[wish])
+    preference = {"weight": 7, "preference": _POOL_A}
+    config = _added(preferredDuringSchedulingIgnoredDuringExecution=[preference])
     assert _notes(objects, pod("new"), config=config) == [
         "The scheduler profile's addedAffinity prefers nodes with pool In [a] (weight 7)"
     ]

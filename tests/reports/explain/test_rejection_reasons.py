@@ -121,8 +121,8 @@ def test_tiny_shortage_is_shown_with_enough_precision(amounts, text):
 def test_free_amount_never_rounds_to_the_requested_amount(needs, short):
     free = [needs - by for by in short]
     assume(max(free) > 0)
-    said = shortage_text("memory", [memory(needs, amount, 2**41) for amount in free], len(free))
-    wanted, left = re.fullmatch("Insufficient memory: requests (.+), (.+) free", said).groups()
+    text = shortage_text("memory", [memory(needs, amount, 2**41) for amount in free], len(free))
+    wanted, left = re.fullmatch("Insufficient memory: requests (.+), (.+) free", text).groups()
     assert wanted not in left.split(" to ")
 
 

@@ -59,9 +59,9 @@ def _shortage(objects, candidate):
     ],
 )
 def test_shortage_is_classified_as_too_large_fragmented_or_full(objects, candidate, verdict, text):
-    _, _, rooms = _shortage(objects, candidate)
-    assert rooms[0].verdict == verdict
-    assert list(shortage_texts(rooms)) == ([] if text is None else [text])
+    _, _, capacities = _shortage(objects, candidate)
+    assert capacities[0].verdict == verdict
+    assert list(shortage_texts(capacities)) == ([] if text is None else [text])
 
 
 def test_pods_using_the_scarce_resource_are_listed_largest_first():

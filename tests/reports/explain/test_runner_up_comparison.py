@@ -150,8 +150,8 @@ def test_only_resources_in_scoring_strategy_are_mentioned(config, why):
 
 
 def test_preferred_added_affinity_is_attributed_to_the_profile():
-    wish = {"matchExpressions": [{"key": "pool", "operator": "In", "values": ["a"]}]}
-    added = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 7, "preference": wish}]}
+    preference = {"matchExpressions": [{"key": "pool", "operator": "In", "values": ["a"]}]}
+    added = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 7, "preference": preference}]}
     config = profile("NodeAffinity", {"addedAffinity": added})
     asked = session(node("n1"), node("n2", labels={"pool": "a"}), config=config)
     result = compare_with_runner_up(decide(asked, pod("new")))

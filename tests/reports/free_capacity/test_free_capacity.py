@@ -82,8 +82,8 @@ def test_before_and_after_usage_is_matched_by_node_name():
 
 def test_unrequested_resources_are_omitted():
     nodes = [node("a", more={"example.com/gpu": "1", "example.com/nic": "1"})]
-    rooms = current_node_capacities(session(*nodes, pod("x", "a", more={"example.com/gpu": "1"})).cluster)
-    assert charted_resources(rooms) == ["cpu", "memory", "example.com/gpu", "pods"]
+    capacities = current_node_capacities(session(*nodes, pod("x", "a", more={"example.com/gpu": "1"})).cluster)
+    assert charted_resources(capacities) == ["cpu", "memory", "example.com/gpu", "pods"]
 
 
 @pytest.mark.parametrize(
@@ -170,12 +170,12 @@ def test_free_capacity_histogram_bins_double_in_size(resource, free, told):
 
 
 def test_utilization_chart_is_sorted_and_omits_unschedulable_nodes():
-    rooms = [
+    capacities = [
         node_capacity("a", 4000, 1000, before=4000),
         node_capacity("b", 4000, 3000),
         node_capacity("c", 4000, 0, closed="not ready"),
     ]
-    (result,) = utilization_strips(rooms)
+    (result,) = utilization_strips(capacities)
     assert [strip.label for strip in result.strips] == ["cpu", "memory", "pods"]
     assert (result.strips[0].before, result.strips[0].after) == ([1.0], [0.75, 0.25])
     assert utilization_strips([]) == []
@@ -193,12 +193,12 @@ def test_node_description_lists_free_resources_and_largest_pods():
 
 
 def test_node_grid_is_shaded_by_free_capacity_and_grouped_by_zone():
-    rooms = [
+    capacities = [
         node_capacity("a", 4000, 1000, zone="y"),
         node_capacity("b", 4000, 6000, zone="z"),
         node_capacity("c", 0, 0),
     ]
-    grid = capacity_grid("nodes", [NodeGroup("fits", True, [("a", "41 points"), ("b", "")])], "verdict", rooms)
+    grid = capacity_grid("nodes", [NodeGroup("fits", True, [("a", "41 points"), ("b", "")])], "verdict", capacities)
     shares = {shading.label: shading.fraction_by_node for shading in grid.shadings}
     assert shares["free cpu"] == {"a": 0.75, "b": 0.0}
     assert [(part.label, part.group_by_node) for part in grid.partitions] == [("zone", {"a": "y", "b": "z"})]
@@ -206,13 +206,13 @@ def test_node_grid_is_shaded_by_free_capacity_and_grouped_by_zone():
 
 
 def test_every_node_appears_once_in_the_node_grid():
-    rooms = [
+    capacities = [
         node_capacity("a"),
         node_capacity("b"),
         node_capacity("c", closed="cordoned"),
         node_capacity("d", used=None),
     ]
-    grid, _ = capacity_charts("nodes", [("gets pods", {"b": "gets x"})], rooms)
+    grid, _ = capacity_charts("nodes", [("gets pods", {"b": "gets x"})], capacities)
     assert [(group.label, group.is_desirable, [name for name, _ in group.nodes]) for group in grid.groups] == [
         ("gets pods", True, ["b"]),
         ("other nodes", True, ["a"]),
@@ -222,7 +222,9 @@ def test_every_node_appears_once_in_the_node_grid():
     assert capacity_charts("nodes", [], []) == []
 
 
-@pytest.mark.parametrize("kind", [name for name, one in REPORT_KINDS.items() if hasattr(one.type(), "rooms")])
+@pytest.mark.parametrize(
+    "kind", [name for name, report_kind in REPORT_KINDS.items() if hasattr(report_kind.type(), "rooms")]
+)
 def test_quiet_reports_omit_per_node_capacity(kind, monkeypatch):
     """Per-node data would dominate `-q` output on a large cluster."""
     made = REPORT_KINDS[kind].type()

@@ -52,8 +52,8 @@ def test_wide_output_shows_all_resources_and_more_nodes(report):
 
 
 def test_fullest_nodes_have_bars_even_if_unchanged(report):
-    rooms = [replace(node_usage, before=node_usage.after) for node_usage in report.rooms]
-    nodes = shown(replace(report, rooms=rooms), OutputMedium.WIDE)[-1]
+    usages = [replace(node_usage, before=node_usage.after) for node_usage in report.rooms]
+    nodes = shown(replace(report, rooms=usages), OutputMedium.WIDE)[-1]
     assert {row.cells[1].draw_bar for row in nodes.rows} == {True}
 
 

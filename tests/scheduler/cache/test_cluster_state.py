@@ -124,5 +124,5 @@ def test_pods_differing_only_in_labels_share_a_template():
     assert first.pod_class.template == second.pod_class.template
     owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "w"}
     different_pods = pod("c", namespace="other"), pod("d", cpu="2"), pod("e", owner=owner)
-    others = [enter(loaded, one) for one in different_pods]
+    others = [enter(loaded, different_pod) for different_pod in different_pods]
     assert len({first.pod_class.template, *(other.pod_class.template for other in others)}) == 4

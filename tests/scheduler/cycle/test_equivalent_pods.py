@@ -112,8 +112,8 @@ def play(seed: int, options: SchedulingOptions, runs: int = 12) -> Counter[str]:
     for run in range(runs):
         turn = rng.sample(kinds, rng.randrange(1, len(kinds) + 1))
         for i in range(rng.choice((1, 5, 30))):
-            one = turn[i % len(turn)]
-            data = one | {"metadata": one["metadata"] | {"name": f"p{run}-{i}"}}
+            candidate = turn[i % len(turn)]
+            data = candidate | {"metadata": candidate["metadata"] | {"name": f"p{run}-{i}"}}
             decisions = [s.scheduler.decide(enter(s, data), s.cluster) for s in both]
             fast, slow = map(decision_summary, decisions)
             assert fast == slow
@@ -210,11 +210,11 @@ def test_daemon_set_pods_share_cached_results_across_their_nodes(seed):
     revisions = [kind(rng, "agent") for _ in range(3)]
     cached_count = 0
     for i in range(40):
-        one = rng.choice(revisions)
+        revision = rng.choice(revisions)
         pin = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": named(rng.choice(names))}}
-        data = one | {
-            "metadata": one["metadata"] | {"name": f"p{i}", "ownerReferences": [owner]},
-            "spec": one["spec"] | {"affinity": one["spec"].get("affinity", {}) | pin},
+        data = revision | {
+            "metadata": revision["metadata"] | {"name": f"p{i}", "ownerReferences": [owner]},
+            "spec": revision["spec"] | {"affinity": revision["spec"].get("affinity", {}) | pin},
         }
         decisions = [s.scheduler.decide(enter(s, data), s.cluster) for s in both]
         assert decisions[0].pod.pod.spec.affinity == made(data).spec.affinity

@@ -99,10 +99,12 @@ def answers_of(book: ClaimTracker) -> list[str | list[str]]:
 
 
 def test_doubly_allocated_device_is_freed_by_the_first_deallocation() -> None:
-    book = ledger(resource_slice("s", devices("d")), allocated("x", ("p1", "d")), one := allocated("y", ("p1", "d")))
+    book = ledger(
+        resource_slice("s", devices("d")), allocated("x", ("p1", "d")), second_claim := allocated("y", ("p1", "d"))
+    )
     wanted = claim("C", exactly())
     assert allocate(book, wanted) == "none"
-    undo = book.deallocate(one)
+    undo = book.deallocate(second_claim)
     assert allocate(book, wanted) == ["r=p1/d"]
     undo()
     assert allocate(book, wanted) == "none"

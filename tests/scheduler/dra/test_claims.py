@@ -19,8 +19,8 @@ FOREIGN = {"ownerReferences": [{"kind": "Pod", "name": "q", "uid": "q", "control
 def resolved(
     entry: dict[str, Any], status: dict[str, Any], *claims: ResourceClaim
 ) -> tuple[str, ...] | DeviceClaimProblem:
-    who = pod("p", spec={"resourceClaims": [entry]}, status=status)
-    result = resolve_pod_claims(who, ledger(*claims).find, IN_1_36.rules)
+    consumer = pod("p", spec={"resourceClaims": [entry]}, status=status)
+    result = resolve_pod_claims(consumer, ledger(*claims).find, IN_1_36.rules)
     return result if isinstance(result, DeviceClaimProblem) else tuple(c.name for c in result)
 
 
@@ -56,8 +56,8 @@ def test_resource_claim_entry_resolves_or_gives_the_upstream_error(
 
 
 def test_not_owner_error_uses_lowercase_pod_in_1_34() -> None:
-    who = pod("p", spec={"resourceClaims": [TEMPLATE]}, status=CREATED)
-    result = resolve_pod_claims(who, ledger(claim("C", exactly(), meta=FOREIGN)).find, IN_1_34.rules)
+    consumer = pod("p", spec={"resourceClaims": [TEMPLATE]}, status=CREATED)
+    result = resolve_pod_claims(consumer, ledger(claim("C", exactly(), meta=FOREIGN)).find, IN_1_34.rules)
     assert result == unresolvable("ResourceClaim d/C was not created for pod d/p (pod is not owner)")
 
 

@@ -46,8 +46,8 @@ def container(quantity: str | None, **fields: Any) -> dict[str, Any]:
 
 
 def special_requests(*containers: dict[str, Any], init: tuple[dict[str, Any], ...] = ()) -> list[tuple[str, int]]:
-    who = pod("p", containers=list(containers), spec={"initContainers": list(init)})
-    special = with_requests(find_extended_resource_claim(who, ()), who, (GPU,), CLASSES, RULES)
+    consumer = pod("p", containers=list(containers), spec={"initContainers": list(init)})
+    special = with_requests(find_extended_resource_claim(consumer, ()), consumer, (GPU,), CLASSES, RULES)
     requests = special.spec.devices.requests
     return [(r.name, r.exactly.count) for r in requests if r.exactly is not None]
 
@@ -146,9 +146,9 @@ def test_extended_resource_claim_reuses_devices_for_init_containers(
 
 
 def test_init_containers_request_their_own_devices_in_1_34() -> None:
-    who = pod("p", containers=[container("1")], spec={"initContainers": [container("2")]})
+    consumer = pod("p", containers=[container("1")], spec={"initContainers": [container("2")]})
     book = ledger(resource_slice("s", devices("a", "b", "c", "d")), CLASS, features=EXTENDED_1_34)
-    claims = pre_filter(who, {GPU: 2}, book)
+    claims = pre_filter(consumer, {GPU: 2}, book)
     assert isinstance(claims, PodClaims)
     answer = filter_node(claims, node("n1"), {}, book)
     assert isinstance(answer, NodeFit)
@@ -203,9 +203,9 @@ def test_stale_extended_resource_claim_is_deleted_by_post_filter() -> None:
         spec={"devices": {"requests": [{"name": "x", "exactly": {"deviceClassName": "gpu"}}]}},
     )
     book = ledger(resource_slice("s", devices("a")), CLASS, left)
-    who = pod("p", containers=[container("1")])
-    claims = pre_filter(who, {GPU: 1}, book)
+    consumer = pod("p", containers=[container("1")])
+    claims = pre_filter(consumer, {GPU: 1}, book)
     assert isinstance(claims, PodClaims)
     assert reason(filter_node(claims, node("n1"), {}, book)) == "cannot schedule extended resource claim"
-    change = post_filter(claims, (), who)
+    change = post_filter(claims, (), consumer)
     assert (change.message, change.to_delete) == ("deletion of ResourceClaim completed", left)

@@ -103,8 +103,8 @@ def test_allocation_node_selector_decides_which_nodes_fit(selector: dict[str, An
 def test_binding_conditions_reject_the_node_on_failure_or_timeout(
     conditions: dict[str, str], fits: bool, fits_late: bool
 ) -> None:
-    said = [{"type": kind, "status": value} for kind, value in conditions.items()]
-    status = {"devices": [{"driver": "drv", "pool": "p1", "device": "d", "conditions": said}]}
+    status_conditions = [{"type": kind, "status": value} for kind, value in conditions.items()]
+    status = {"devices": [{"driver": "drv", "pool": "p1", "device": "d", "conditions": status_conditions}]}
     held = allocated("C", BINDING)
     assert held.status.allocation is not None
     raw = {"devices": {"results": [BINDING]}, "allocationTimestamp": STAMP}

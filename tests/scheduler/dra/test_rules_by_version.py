@@ -449,7 +449,7 @@ def test_capacity_check_reads_the_wrong_device_in_1_34(
 
 
 def test_request_that_would_panic_1_34_is_reported_as_unsupported() -> None:
-    one = resource_slice("s", [shared("d", capacity={"c": "80"})])
+    device_slice = resource_slice("s", [shared("d", capacity={"c": "80"})])
     wanted = claim("C", exactly("r", 2, capacity={"requests": {"c": "5"}}))
     with pytest.raises(UnsupportedError, match="device 2 of"):
-        allocate(ledger(one, features=SHARING_1_34), wanted)
+        allocate(ledger(device_slice, features=SHARING_1_34), wanted)

@@ -74,9 +74,9 @@ def test_later_request_forces_an_earlier_one_to_its_next_subrequest() -> None:
 
 def test_shared_device_can_serve_two_requests_but_not_one_twice() -> None:
     shared = resource_slice("s", [device("d", capacity={"c": "10"}, allowMultipleAllocations=True)])
-    one = {"requests": {"c": "1"}}
-    assert allocate(ledger(shared), claim("C", exactly("r", 2, capacity=one))) == "none"
-    two = claim("C", exactly("a", capacity=one), exactly("b", capacity=one))
+    capacity = {"requests": {"c": "1"}}
+    assert allocate(ledger(shared), claim("C", exactly("r", 2, capacity=capacity))) == "none"
+    two = claim("C", exactly("a", capacity=capacity), exactly("b", capacity=capacity))
     assert allocate(ledger(shared), two) == ["a=p1/d", "b=p1/d"]
 
 

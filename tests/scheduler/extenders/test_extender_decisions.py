@@ -180,7 +180,7 @@ def test_unknown_node_returned_by_an_extender_can_be_selected():
 
 
 def test_unknown_node_from_one_extender_is_passed_to_the_next():
-    one = extender("http://one", nodeCacheCapable=False)
+    first = extender("http://one", nodeCacheCapable=False)
     two = extender("http://two", nodeCacheCapable=False)
     answers = Answers(
         {
@@ -188,7 +188,7 @@ def test_unknown_node_from_one_extender_is_passed_to_the_next():
             "http://two filter": node_objects_response("n1")["filter"],
         }
     )
-    decision = decision_of(answers, one, two)
+    decision = decision_of(answers, first, two)
     asked = [item["metadata"]["name"] for item in answers.calls[1].request["Nodes"]["items"]]
     assert (asked, feasible(decision), decision.unknown_nodes) == (["n9", "n1"], ["n1"], {})
 

@@ -151,11 +151,11 @@ def test_namespace_selector_decides_which_pods_add_to_the_score(selector, raw, n
 
 def test_zero_hard_pod_affinity_weight_ignores_required_terms():
     """The preferred term matches on a node without the topology key, and the required term has weight 0."""
-    wish = app("w", "cache", "n5", affinity=preferring(near=[(5, term(ZONE, "x"))]))
+    preferring_pod = app("w", "cache", "n5", affinity=preferring(near=[(5, term(ZONE, "x"))]))
     need = app("r", "cache", "n1", affinity={"podAffinity": {REQUIRED: [term(ZONE, "x")]}})
     for weight, expected in ((0, None), (1, [100, 100, 0, 0, 0])):
         config = profile(NAME, {"hardPodAffinityWeight": weight})
-        result = column(decide(session(nodes(), wish, need, config=config), app("p", "x")), NAME)
+        result = column(decide(session(nodes(), preferring_pod, need, config=config), app("p", "x")), NAME)
         assert (None if result is None else list(result.values())) == expected
 
 

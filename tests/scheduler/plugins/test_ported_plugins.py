@@ -44,8 +44,8 @@ def test_qos_sort_orders_equal_priority_pods_by_qos_class():
         pod("sure", requests=CPU, limits=CPU),
         pod("urgent", priority=5),
     ]
-    story = ScriptedRun(node("n", cpu="8"), plugins=[QOS_SORT]).create(0, *pods).play()
-    bound = [event.pod for event in story.run.event_log.events if event.event_type == "Scheduled"]
+    script = ScriptedRun(node("n", cpu="8"), plugins=[QOS_SORT]).create(0, *pods).play()
+    bound = [event.pod for event in script.run.event_log.events if event.event_type == "Scheduled"]
     assert bound == [f"default/{name}" for name in ("urgent", "sure", "burst", "half", "effort")]
 
 
@@ -61,30 +61,32 @@ def member(name, of=2, group="g", cpu="1"):
 
 
 def test_coscheduling_binds_the_group_once_min_available_pods_fit():
-    story = ScriptedRun(node("n", cpu="2"), plugins=[COSCHEDULING]).create(0, member("a"), member("b")).play()
-    assert story.nodes == {"a": "n", "b": "n"}
-    assert "0 WaitingOnPermit n for Coscheduling" in story.of("a")
+    script = ScriptedRun(node("n", cpu="2"), plugins=[COSCHEDULING]).create(0, member("a"), member("b")).play()
+    assert script.nodes == {"a": "n", "b": "n"}
+    assert "0 WaitingOnPermit n for Coscheduling" in script.of("a")
 
 
 def test_coscheduling_releases_nodes_when_the_group_times_out():
-    story = ScriptedRun(node("n", cpu="1"), plugins=[COSCHEDULING]).create(0, member("a"), member("b")).play(until=60)
-    assert "60 FailedScheduling Coscheduling -> Unschedulable" in story.of("a")
-    assert story.of("b")[-1] == "60 WaitingOnPermit n for Coscheduling"
-    assert story.nodes == {"a": "", "b": ""}
+    script = ScriptedRun(node("n", cpu="1"), plugins=[COSCHEDULING]).create(0, member("a"), member("b")).play(until=60)
+    assert "60 FailedScheduling Coscheduling -> Unschedulable" in script.of("a")
+    assert script.of("b")[-1] == "60 WaitingOnPermit n for Coscheduling"
+    assert script.nodes == {"a": "", "b": ""}
 
 
 def test_coscheduling_rejects_pods_until_the_group_is_complete():
-    story = ScriptedRun(node("n"), plugins=[COSCHEDULING]).create(0, member("a", of=3), member("b", of=3))
-    story.create(5, member("c", of=3)).play()
-    assert story.of("a")[1] == "0 FailedScheduling Coscheduling -> Unschedulable"
-    assert set(story.nodes.values()) == {"n"}
+    script = ScriptedRun(node("n"), plugins=[COSCHEDULING]).create(0, member("a", of=3), member("b", of=3))
+    script.create(5, member("c", of=3)).play()
+    assert script.of("a")[1] == "0 FailedScheduling Coscheduling -> Unschedulable"
+    assert set(script.nodes.values()) == {"n"}
 
 
 def test_coscheduling_schedules_pods_of_a_group_consecutively():
-    story = ScriptedRun(node("n", cpu="3"), plugins=[COSCHEDULING])
-    story.create(0, member("a1", group="a"), member("b1", group="b"), member("a2", group="a"), member("b2", group="b"))
-    story.play(until=1)
-    assert story.nodes == {"a1": "n", "a2": "n", "b1": "", "b2": ""}
+    script = ScriptedRun(node("n", cpu="3"), plugins=[COSCHEDULING])
+    script.create(
+        0, member("a1", group="a"), member("b1", group="b"), member("a2", group="a"), member("b2", group="b")
+    )
+    script.play(until=1)
+    assert script.nodes == {"a1": "n", "a2": "n", "b1": "", "b2": ""}
 
 
 # CapacityScheduling
@@ -131,10 +133,10 @@ def test_capacity_scheduling_retries_a_pod_when_quota_is_freed():
     config = profile(
         "CapacityScheduling", {"quotas": [{"namespace": "default", "max": {"cpu": "1"}}]}, plugins=enabled
     )
-    story = ScriptedRun(node("n"), plugins=[CAPACITY], config=config)
-    story.create(0, pod("a", requests={"cpu": "1"})).create(1, pod("b", requests={"cpu": "1"}))
-    story.delete(10, "Pod", "a", grace=0).play()
-    assert story.nodes == {"b": "n"}
+    script = ScriptedRun(node("n"), plugins=[CAPACITY], config=config)
+    script.create(0, pod("a", requests={"cpu": "1"})).create(1, pod("b", requests={"cpu": "1"}))
+    script.delete(10, "Pod", "a", grace=0).play()
+    assert script.nodes == {"b": "n"}
 
 
 # NodeResourcesAllocatable

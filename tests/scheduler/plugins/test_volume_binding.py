@@ -345,8 +345,8 @@ def test_pvc_being_provisioned_pins_later_pods_to_its_node():
 
 
 def test_csi_storage_capacity_is_not_reduced_by_placed_pods():
-    room = (csi_driver(storageCapacity=True), capacity("fast", {}, capacity="10Gi"))
-    state = cluster(node("n1"), FAST, *room, claim("a"), claim("b"))
+    storage = (csi_driver(storageCapacity=True), capacity("fast", {}, capacity="10Gi"))
+    state = cluster(node("n1"), FAST, *storage, claim("a"), claim("b"))
     assert [place_pod(state, pod(name, name)) for name in "ab"] == ["n1", "n1"]
 
 

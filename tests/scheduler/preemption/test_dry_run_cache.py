@@ -135,7 +135,8 @@ class History:
         # Use a copy, because the oracle removes and re-adds every pod, which the caches must not see.
         copy = pickle.loads(pickle.dumps(self.asked))
         decision, other = (
-            one.scheduler.decide(one.cluster.pods.records[preemptor], one.cluster) for one in (self.asked, copy)
+            session.scheduler.decide(session.cluster.pods.records[preemptor], session.cluster)
+            for session in (self.asked, copy)
         )
         if decision.outcome is Outcome.UNSCHEDULABLE and decision.preemption.eligible:
             assert actual_result(decision) == expected(other)

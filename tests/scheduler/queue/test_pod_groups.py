@@ -94,8 +94,8 @@ def test_pods_are_gated_until_their_pod_group_is_created():
 
 def test_higher_priority_group_is_scheduled_first():
     """Groups are ordered by their priority, regardless of arrival order."""
-    room = node("a", cpu="2")
-    result = story(room, gang("g", 2), *members("g", 2, cpu="1"), gang("h", 2, priority=5))
+    only_node = node("a", cpu="2")
+    result = story(only_node, gang("g", 2), *members("g", 2, cpu="1"), gang("h", 2, priority=5))
     result.create(0, *members("h", 2, cpu="1", priority=5)).play()
     assert of_group(result, "h") == {"h-0": "a", "h-1": "a"}
 

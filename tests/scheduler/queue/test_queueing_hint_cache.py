@@ -80,21 +80,21 @@ def random_story(seed):
     draw = random.Random(seed)
     names = count()
     nodes = [node(f"n{i}", cpu="4", labels={ZONE: f"z{i % 3}"}) for i in range(4)]
-    story = ScriptedRun(*nodes, config=HARD_DEFAULTS if seed % 2 else None)
+    script = ScriptedRun(*nodes, config=HARD_DEFAULTS if seed % 2 else None)
     for app in draw.sample(APPS, 2):
-        story.create(draw.uniform(0, 60), _service(app))
+        script.create(draw.uniform(0, 60), _service(app))
     for _ in range(40):
         name = f"p{next(names)}"
         born = draw.uniform(0, 60)
         data = _random_pod(draw, name)
-        story.create(born, data)
+        script.create(born, data)
         if data["metadata"]["namespace"] == "default":
             if draw.random() < 0.5:
-                story.delete(born + draw.uniform(1, 60), "Pod", name, grace=0)
+                script.delete(born + draw.uniform(1, 60), "Pod", name, grace=0)
             elif draw.random() < 0.5:
                 relabelled = {"metadata.labels": {"app": draw.choice(APPS)}}
-                story.change(born + draw.uniform(1, 60), "Pod", name, relabelled)
-    return story
+                script.change(born + draw.uniform(1, 60), "Pod", name, relabelled)
+    return script
 
 
 @pytest.mark.slow(keep=2)

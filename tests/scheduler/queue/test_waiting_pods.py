@@ -65,39 +65,39 @@ def messages(story, name):
 
 
 def test_pod_waits_in_permit_until_another_pod_allows_it():
-    story = ScriptedRun(node("n1", cpu="2"), plugins=[Pairs]).create(0, twin("a")).create(5, twin("b")).play()
-    assert story.of("a") == [
+    script = ScriptedRun(node("n1", cpu="2"), plugins=[Pairs]).create(0, twin("a")).create(5, twin("b")).play()
+    assert script.of("a") == [
         "0 Queued Active UnschedulablePodAdd",
         "0 WaitingOnPermit n1 for Pairs",
         "5 Scheduled n1",
     ]
-    assert story.of("b")[-1] == "5 Scheduled n1"
-    assert messages(story, "a") == ["its twin is not there"]
+    assert script.of("b")[-1] == "5 Scheduled n1"
+    assert messages(script, "a") == ["its twin is not there"]
 
 
 def test_waiting_pod_reserves_capacity_on_its_node():
-    story = ScriptedRun(node("n1", cpu="1"), plugins=[Pairs]).create(0, twin("a")).create(1, pod("c", cpu="1"))
-    story.play(until=2)
-    assert story.of("c")[-1] == "1 FailedScheduling NodeResourcesFit -> Unschedulable"
+    script = ScriptedRun(node("n1", cpu="1"), plugins=[Pairs]).create(0, twin("a")).create(1, pod("c", cpu="1"))
+    script.play(until=2)
+    assert script.of("c")[-1] == "1 FailedScheduling NodeResourcesFit -> Unschedulable"
 
 
 def test_permit_timeout_frees_the_reserved_capacity():
-    story = (
+    script = (
         ScriptedRun(node("n1", cpu="1"), plugins=[Pairs])
         .create(0, twin("a"))
         .create(1, pod("c", cpu="1"))
         .play(until=70)
     )
-    assert story.of("a")[2:] == ["60 FailedScheduling Pairs -> Unschedulable"]
-    assert messages(story, "a")[-1] == (
+    assert script.of("a")[2:] == ["60 FailedScheduling Pairs -> Unschedulable"]
+    assert messages(script, "a")[-1] == (
         "0/1 nodes are available: 1 rejected due to timeout after waiting 1m0s at plugin Pairs."
     )
-    assert story.of("c")[-2:] == ["60 Queued Active AssignedPodDelete", "60 Scheduled n1"]
+    assert script.of("c")[-2:] == ["60 Queued Active AssignedPodDelete", "60 Scheduled n1"]
 
 
 def test_shortest_permit_timeout_rejects_the_pod():
-    story = ScriptedRun(node("n1"), plugins=[Slow, Pairs]).create(0, twin("a")).play(until=61)
-    assert story.of("a")[1:] == [
+    script = ScriptedRun(node("n1"), plugins=[Slow, Pairs]).create(0, twin("a")).play(until=61)
+    assert script.of("a")[1:] == [
         "0 WaitingOnPermit n1 for Pairs Slow",
         "60 FailedScheduling Pairs -> Unschedulable",
     ]
@@ -111,28 +111,30 @@ def test_permit_plugin_can_activate_other_pending_pods():
             others = [r.id for r in cluster.pods.records if r.id != pod.id and cluster.pods.node[r.id] < 0]
             return PermitResult(activates=tuple(others))
 
-    story = ScriptedRun(node("n1", cpu="2"), plugins=[Calls]).create(0, pod("big", cpu="9")).create(1, pod("a")).play()
-    assert story.of("big")[2:4] == [
+    script = (
+        ScriptedRun(node("n1", cpu="2"), plugins=[Calls]).create(0, pod("big", cpu="9")).create(1, pod("a")).play()
+    )
+    assert script.of("big")[2:4] == [
         "1 Queued Active ForceActivate",
         "1 FailedScheduling NodeResourcesFit -> Unschedulable",
     ]
 
 
 def test_permit_timeout_is_capped_at_15_minutes():
-    story = ScriptedRun(node("n1"), plugins=[Slow]).create(0, twin("a")).play(until=1000)
-    assert story.of("a")[2] == "900 FailedScheduling Slow -> Unschedulable"
+    script = ScriptedRun(node("n1"), plugins=[Slow]).create(0, twin("a")).play(until=1000)
+    assert script.of("a")[2] == "900 FailedScheduling Slow -> Unschedulable"
 
 
 def test_pod_is_bound_once_all_permit_plugins_allow_it():
-    story = ScriptedRun(node("n1"), plugins=[Slow, Pairs]).create(0, twin("a")).create(5, twin("b")).play(until=6)
-    assert story.nodes == {"a": "n1", "b": "n1"}
+    script = ScriptedRun(node("n1"), plugins=[Slow, Pairs]).create(0, twin("a")).create(5, twin("b")).play(until=6)
+    assert script.nodes == {"a": "n1", "b": "n1"}
 
 
 def test_permit_plugin_can_reject_a_waiting_pod():
     alone = pod("z", cpu="1", labels={"alone": "yes"})
-    story = ScriptedRun(node("n1", cpu="2"), plugins=[Pairs]).create(0, twin("a")).create(5, alone).play(until=6)
-    assert story.of("a")[2:] == ["5 FailedScheduling Pairs -> Unschedulable"]
-    assert messages(story, "a")[-1] == '0/1 nodes are available: 1 rejected by plugin "Pairs".'
+    script = ScriptedRun(node("n1", cpu="2"), plugins=[Pairs]).create(0, twin("a")).create(5, alone).play(until=6)
+    assert script.of("a")[2:] == ["5 FailedScheduling Pairs -> Unschedulable"]
+    assert messages(script, "a")[-1] == '0/1 nodes are available: 1 rejected by plugin "Pairs".'
 
 
 @pytest.mark.parametrize(
@@ -143,24 +145,24 @@ def test_permit_plugin_can_reject_a_waiting_pod():
     ],
 )
 def test_permit_rejection_is_unschedulable_and_an_error_backs_off(plugin, told, message):
-    story = ScriptedRun(node("n1"), plugins=[plugin]).create(0, pod("a")).play()
-    assert story.of("a")[1] == told
-    assert messages(story, "a") == [message]
+    script = ScriptedRun(node("n1"), plugins=[plugin]).create(0, pod("a")).play()
+    assert script.of("a")[1] == told
+    assert messages(script, "a") == [message]
 
 
 def test_deleting_a_waiting_pod_frees_its_node():
-    story = ScriptedRun(node("n1", cpu="1"), plugins=[Pairs]).create(0, twin("a")).create(1, pod("c", cpu="1"))
-    story.delete(5, "Pod", "a").play()
-    assert story.nodes == {"c": "n1"}
-    assert story.of("c")[-1] == "5 Scheduled n1"
+    script = ScriptedRun(node("n1", cpu="1"), plugins=[Pairs]).create(0, twin("a")).create(1, pod("c", cpu="1"))
+    script.delete(5, "Pod", "a").play()
+    assert script.nodes == {"c": "n1"}
+    assert script.of("c")[-1] == "5 Scheduled n1"
 
 
 def test_preempted_waiting_pod_is_rejected_instead_of_deleted():
-    story = ScriptedRun(node("n1", cpu="1"), plugins=[Pairs]).create(0, twin("a", priority=0))
-    story.create(1, pod("c", cpu="1", priority=9)).play(until=3)
-    assert story.of("a")[2] == "1 FailedScheduling -> Backoff"
-    assert story.nodes["c"] == "n1"
-    assert not [e for e in story.run.event_log.events if e.event_type is EventType.PREEMPTED]
+    script = ScriptedRun(node("n1", cpu="1"), plugins=[Pairs]).create(0, twin("a", priority=0))
+    script.create(1, pod("c", cpu="1", priority=9)).play(until=3)
+    assert script.of("a")[2] == "1 FailedScheduling -> Backoff"
+    assert script.nodes["c"] == "n1"
+    assert not [e for e in script.run.event_log.events if e.event_type is EventType.PREEMPTED]
 
 
 def test_permit_timeout_releases_assumed_volumes():
@@ -169,14 +171,14 @@ def test_permit_timeout_releases_assumed_volumes():
         return pod(name, volumes=volumes, **more)
 
     storage = [local_class(), volume("v", "local"), claim("a", "local"), claim("x", "local")]
-    story = ScriptedRun(node("n1"), storage, plugins=[Pairs])
-    story.create(0, using("a", labels={"pair": "yes"})).create(1, using("x")).play(until=331)
-    assert story.of("a")[1:3] == [
+    script = ScriptedRun(node("n1"), storage, plugins=[Pairs])
+    script.create(0, using("a", labels={"pair": "yes"})).create(1, using("x")).play(until=331)
+    assert script.of("a")[1:3] == [
         "0 WaitingOnPermit n1 for Pairs",
         "60 FailedScheduling Pairs -> Unschedulable",
     ]
-    assert story.of("x")[1] == "1 FailedScheduling VolumeBinding -> Unschedulable"
-    assert story.nodes["x"] == "n1"
+    assert script.of("x")[1] == "1 FailedScheduling VolumeBinding -> Unschedulable"
+    assert script.nodes["x"] == "n1"
 
 
 def test_permit_timeout_releases_allocated_devices():
@@ -186,16 +188,16 @@ def test_permit_timeout_releases_allocated_devices():
     here = {"namespace": "default"}
     claims = [gpu(name, exactly(), meta=here) for name in ("a", "x")]
     book = [device_class(), resource_slice("n1", devices("gpu")), *claims]
-    story = ScriptedRun(node("n1"), book, plugins=[Pairs])
-    story.create(0, using("a", labels={"pair": "yes"})).create(1, using("x")).play(until=331)
-    assert story.of("a")[1:3] == [
+    script = ScriptedRun(node("n1"), book, plugins=[Pairs])
+    script.create(0, using("a", labels={"pair": "yes"})).create(1, using("x")).play(until=331)
+    assert script.of("a")[1:3] == [
         "0 WaitingOnPermit n1 for Pairs",
         "60 FailedScheduling Pairs -> Unschedulable",
     ]
-    assert story.of("x")[1] == "1 FailedScheduling DynamicResources -> Unschedulable"
-    assert story.nodes["x"] == "n1"
+    assert script.of("x")[1] == "1 FailedScheduling DynamicResources -> Unschedulable"
+    assert script.nodes["x"] == "n1"
 
 
 def test_simulation_ends_even_if_a_pod_is_never_permitted():
-    story = ScriptedRun(node("n1"), plugins=[Pairs]).create(0, twin("a")).play()
-    assert story.nodes == {"a": ""}
+    script = ScriptedRun(node("n1"), plugins=[Pairs]).create(0, twin("a")).play()
+    assert script.nodes == {"a": ""}

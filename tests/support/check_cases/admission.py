@@ -73,7 +73,9 @@ class DryRun(Case):
     def __init__(self, of_manifest, of_pod="ACCEPTED", cluster=(), workload=WEB):
         super().__init__("simulate", [*NODES, *cluster], [workload])
         name = ObjectName("Deployment", m.NAMESPACE, "web")
-        self.answers = DryRunResults(*({name: DryRunAnswer(DryRunOutcome[each])} for each in (of_manifest, of_pod)))
+        self.answers = DryRunResults(
+            *({name: DryRunAnswer(DryRunOutcome[outcome])} for outcome in (of_manifest, of_pod))
+        )
 
     def run(self, *options):
         load = manifests.load_manifests

@@ -60,7 +60,9 @@ CASES["drain-needs-flag"] = {
     "DaemonSets not listed": (NOTHING, drain(ORPHAN)),
 }
 
-LOST = {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": each} for each in ("NoSchedule", "NoExecute")]}
+LOST = {
+    "taints": [{"key": "node.kubernetes.io/unreachable", "effect": effect} for effect in ("NoSchedule", "NoExecute")]
+}
 A1_LOST = [patched(TIMED_NODES[0], spec=LOST), TIMED_NODES[1]]
 STUCK = with_last(LIVE, metadata=TERMINATING)
 CASES["drain-stuck-terminating"] = {

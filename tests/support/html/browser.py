@@ -68,10 +68,10 @@ class Browser:
             message["sessionId"] = self._session
         os.write(self._out, json.dumps(message).encode() + b"\0")
         while True:
-            found = self._next()
-            if found.get("id") == self._id:
-                assert "error" not in found, found
-                return found["result"]
+            response = self._next()
+            if response.get("id") == self._id:
+                assert "error" not in response, response
+                return response["result"]
 
     def open(self, url):
         """Load a page and reset `faults` and `requests`."""
@@ -85,9 +85,9 @@ class Browser:
 
     def run(self, script):
         """Evaluate a JavaScript expression, awaiting it if it is a promise."""
-        found = self.ask("Runtime.evaluate", expression=script, returnByValue=True, awaitPromise=True)
-        assert "exceptionDetails" not in found, found
-        return found["result"].get("value")
+        response = self.ask("Runtime.evaluate", expression=script, returnByValue=True, awaitPromise=True)
+        assert "exceptionDetails" not in response, response
+        return response["result"].get("value")
 
     def show_as(self, width, height, scheme):
         """Emulate a screen size and a `light` or `dark` color scheme."""

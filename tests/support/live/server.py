@@ -28,7 +28,7 @@ DATA = Path(__file__).parent / "data"
 CERTIFICATE = DATA / "server-cert.pem"
 TOKENS = {"admin": "admin-token", "viewer": "viewer-token", "invalid": "invalid-token"}
 _VERSIONS = (744, 779, 305, 339)
-_WHO = {token: who for who, token in TOKENS.items()}
+_WHO = {token: user for user, token in TOKENS.items()}
 
 NOW = datetime(2026, 3, 1, 10, 0, tzinfo=UTC)
 PODS = "/api/v1/pods"
@@ -92,8 +92,8 @@ class Recording:
         place, page = _page_of(path)
         if who == "viewer":
             return self._answers.get((who, place, page)) or _forbidden(place)
-        found = self._answers.get((who, place, page)) or self._answers.get((who, place, _start_of(page)))
-        return found or status(404, "NotFound", "the server could not find the requested resource")
+        answer = self._answers.get((who, place, page)) or self._answers.get((who, place, _start_of(page)))
+        return answer or status(404, "NotFound", "the server could not find the requested resource")
 
 
 _load_recording = cache(Recording)

@@ -184,10 +184,13 @@ def test_blockers(golden, request):
         state = state_of(cluster)
         rules = ScaleDownRules(state)
         (result,) = rules.explain_each(state.nodes[:1])
-        codes[name] = " ".join(each.code + "?" * bool(each.condition) for each in result.blockers)
-        lasting = [each.code.value for each in rules.permanent_blockers(state.nodes[0])]
+        codes[name] = " ".join(blocker.code + "?" * bool(blocker.condition) for blocker in result.blockers)
+        lasting = [blocker.code.value for blocker in rules.permanent_blockers(state.nodes[0])]
         lines.append(f"{name}: assumptions {len(result.assumptions)}, lasting {lasting}\n")
-        lines += (f"  {(each.subject, each.field, each.value, each.limit, *each.pods)}\n" for each in result.blockers)
+        lines += (
+            f"  {(blocker.subject, blocker.field, blocker.value, blocker.limit, *blocker.pods)}\n"
+            for blocker in result.blockers
+        )
     assert codes == {name: expected for name, (_, expected) in BLOCKERS.items()}
     golden(request.path.parent / "golden/scale-down.txt", "".join(lines))
 
@@ -205,7 +208,7 @@ def test_blockers(golden, request):
 def test_nodes_that_can_go_alone_but_not_together(cluster, max_simulations, needed):
     state = state_of(cluster)
     results = ScaleDownRules(state).explain_each(state.nodes, max_simulations)
-    assert [each.node for each in results if each.needed_after_others] == needed
+    assert [result.node for result in results if result.needed_after_others] == needed
 
 
 @pytest.mark.parametrize(
@@ -288,7 +291,7 @@ RELEASES = {
 def test_nodes_that_a_release_disrupts(name):
     cluster, manifest, action = RELEASES[name]
     groups = disrupted_by_release(session(parsed(*cluster)), SchedulingOptions(), SimulationSpec(parsed(manifest)))
-    assert [(each.action, each.nodes, each.pods) for each in groups] == [(action, ["n1"], ["default/web"])] * bool(
+    assert [(group.action, group.nodes, group.pods) for group in groups] == [(action, ["n1"], ["default/web"])] * bool(
         action
     )
 
@@ -296,14 +299,14 @@ def test_nodes_that_a_release_disrupts(name):
 def test_scale_down_is_checked_after_the_release_has_settled():
     release = SimulationSpec(parsed(workload("Deployment", "web", 2, cpu="3")))
     results = check_all_nodes(session(parsed(*in_group())), SchedulingOptions(), release)
-    assert [[each.code for each in result.blockers] for result in results] == [["utilization"]] * 2
+    assert [[blocker.code for blocker in result.blockers] for result in results] == [["utilization"]] * 2
 
 
 def test_pruned_node_pool_loses_its_nodes():
     groups = disrupted_by_release(
         session(parsed(*in_pool(WEB))), SchedulingOptions(), SimulationSpec(pruned=parsed(pool()))
     )
-    assert [(each.action, each.nodes) for each in groups] == [("will delete", ["n1"])]
+    assert [(group.action, group.nodes) for group in groups] == [("will delete", ["n1"])]
 
 
 @pytest.mark.parametrize(

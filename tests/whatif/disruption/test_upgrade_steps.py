@@ -95,7 +95,7 @@ def test_karpenter_deletes_protected_pods_after_the_grace_period(cluster, disabl
         result.waves,
         obstacles,
         result.exhausted_pdbs,
-        [each.node for each in result.tasks],
+        [task.node for task in result.tasks],
     ) == expected
     assert (surge, [step.removes_surge for step in result.steps]) == (1 if result.succeeds else None, [False])
 
@@ -125,5 +125,5 @@ def test_pdb_blocks_by_overlap_only_if_it_does_for_all_its_pods():
     pods = with_last(app("web", "n1", "n1"), metadata={"labels": {"role": "leader"}})
     leader = m.pdb("leader", minAvailable=0, selector={"matchLabels": {"role": "leader"}})
     result, _ = upgraded([m.node("n1"), *pods, m.pdb("web", minAvailable=2), leader])
-    overlaps = {each.pdb_name: each.overlaps_other_pdbs for each in result.blocking_pdbs}
+    overlaps = {pdb.pdb_name: pdb.overlaps_other_pdbs for pdb in result.blocking_pdbs}
     assert overlaps == {"shop/web": False, "shop/leader": True}

@@ -117,7 +117,7 @@ def failing(name, message="no network 1", status="False", **fields):
 )
 def test_own_node_types(nodes, fields, types):
     catalog = own_node_types(objects(nodes), [made(pod("p", **fields))])
-    assert [" ".join((each.name, *each.zones)) for each in catalog.shapes] == types
+    assert [" ".join((node_type.name, *node_type.zones)) for node_type in catalog.shapes] == types
 
 
 @pytest.mark.parametrize(

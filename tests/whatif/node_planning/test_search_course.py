@@ -165,7 +165,7 @@ def test_proposals_and_forecasts(golden):
         mix[3:6].sum() <= 3 for name in ("cover", "spread", "cheaper", "evolved") for mix in map(np.array, mixes[name])
     )
     assert (with_existing.free[0], with_existing.evictable) == (5000, True)
-    golden(GOLDEN / "proposals.txt", "".join(f"{name}: {text(each)}\n" for name, each in mixes.items()))
+    golden(GOLDEN / "proposals.txt", "".join(f"{name}: {text(mix)}\n" for name, mix in mixes.items()))
 
 
 @pytest.mark.parametrize("seed", range(8))
@@ -188,8 +188,8 @@ def test_nodes_that_are_removed(seed, golden):
     result = consolidate(session(cluster), replace(OPTIONS, orders=1), requirements)
     lines = [
         *(
-            f"{each.node.name} goes in round {each.round} with {len(each.evicted_pods)} pods"
-            for each in result.removals
+            f"{removal.node.name} goes in round {removal.round} with {len(removal.evicted_pods)} pods"
+            for removal in result.removals
         ),
         *(f"{name} stays: {reason.code}" for name, reason in sorted(result.keep_reasons.items())),
         f"bound {result.lower_bound or 0:.2f}, orders {result.orders_tried}, finished {result.search_finished}\n",

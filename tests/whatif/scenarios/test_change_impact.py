@@ -36,7 +36,7 @@ def settled(release, cluster):
 
 
 def impact_of(release, cluster=()):
-    return Impact(*(settled(each, [SHOP, *LIVE, *cluster]) for each in ([], release)))
+    return Impact(*(settled(manifests, [SHOP, *LIVE, *cluster]) for manifests in ([], release)))
 
 
 def with_pod_label(key):
@@ -74,7 +74,7 @@ CHANGES = {
 def test_impact(name):
     manifest, *expected = CHANGES[name]
     impact = impact_of([manifest])
-    demands = [(each.after.pods, each.after.requests.get("cpu", 0)) for each in impact.workloads]
+    demands = [(workload.after.pods, workload.after.requests.get("cpu", 0)) for workload in impact.workloads]
     assert [demands, impact.may_need_more, bool(impact.retried)] == expected
 
 
@@ -86,7 +86,7 @@ def test_pool_totals_leave_out_nodes_that_take_no_pods():
         m.node("c3", tainted=True),
     ]
     pools = impact_of([web(3)], others).pools
-    totals = {name: [(each.nodes, each.resources["cpu"].requested) for each in pair] for name, pair in pools.items()}
+    totals = {name: [(side.nodes, side.resources["cpu"].requested) for side in pair] for name, pair in pools.items()}
     assert totals == {"general": [(2, 1000), (2, 1500)]}
 
 
@@ -117,7 +117,7 @@ MARGINS = {
 @pytest.mark.parametrize("name", MARGINS)
 def test_lost_margins(name):
     release, cluster, expectations, kinds = MARGINS[name]
-    assert [each.kind for each in lost_margins(impact_of(release, cluster), Expectations(**expectations))] == kinds
+    assert [margin.kind for margin in lost_margins(impact_of(release, cluster), Expectations(**expectations))] == kinds
 
 
 def result_with(*violations):
@@ -146,7 +146,7 @@ def test_only_a_base_revision_excuses_a_violation_that_is_no_worse(after, before
     results = result_with(after, Violation("more", cause=OMITTED)), result_with(*before)
     with_cluster = compare(*results, is_base_revision=False, may_need_more=may_need_more)
     with_base = compare(*results, is_base_revision=True, may_need_more=may_need_more)
-    assert [each.change for each in with_cluster.findings] == [change, None]
+    assert [finding.change for finding in with_cluster.findings] == [change, None]
     assert (len(with_base.findings), len(with_base.excused)) == ((0, 1) if change == "existing" else (1, 0))
 
 

@@ -96,7 +96,9 @@ LIMITS = {
 def outcome(case):
     result = case.run("--no-fixes", "--orders", "1")
     (scenario,) = result.report["scenarios"]
-    return result.exit_code, [each["rule"] for each in scenario["expectations"] if not each["passed"]]
+    return result.exit_code, [
+        expectation["rule"] for expectation in scenario["expectations"] if not expectation["passed"]
+    ]
 
 
 @pytest.mark.parametrize("name", LIMITS)
@@ -120,6 +122,10 @@ def numeric_fields(schema, name="limit"):
 
 
 def test_every_number_of_an_expectation_has_a_case():
-    names = {f"{rule} {field}" for rule, each in expectation_types().items() for field in numeric_fields(each.schema)}
+    names = {
+        f"{rule} {field}"
+        for rule, expectation in expectation_types().items()
+        for field in numeric_fields(expectation.schema)
+    }
     assert "spread maxSkew" in names
     assert names <= set(LIMITS)

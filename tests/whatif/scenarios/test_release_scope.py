@@ -25,7 +25,7 @@ CONFIGURED = web(**container(envFrom=[{"configMapRef": {"name": "settings"}}]))
 
 def loaded(objects, path="release.yaml"):
     Path(path).parent.mkdir(parents=True, exist_ok=True)
-    Path(path).write_text("".join(f"---\n{json.dumps(each)}\n" for each in objects))
+    Path(path).write_text("".join(f"---\n{json.dumps(obj)}\n" for obj in objects))
     return load_manifests([path])
 
 
@@ -86,7 +86,7 @@ def test_scope(name):
     changed = set(map(workload_key, (*base.objects, *release.objects))) - unchanged_keys(base, release)
     scope = ReleaseScope(release, pruned_objects(base, release), changed, parsed(*live))
     parts = {part: getattr(scope, part) for part in ("awaited", "hooks", "pruned", "leftovers", "dropped")}
-    assert {part: " ".join(sorted(each.name for each in items)) for part, items in parts.items() if items} == expected
+    assert {part: " ".join(sorted(obj.name for obj in items)) for part, items in parts.items() if items} == expected
 
 
 QUOTA = m.quota({"pods": "9"})
@@ -106,15 +106,15 @@ def test_change_alone_keeps_what_its_pods_may_need(after, names, skipped, counte
     base = loaded([MISSPELLED, DATABASE, QUOTA, web(), SETTINGS], "base.yaml")
     release = with_unchanged_resources(base, loaded([MISSPELLED, DATABASE, *after]))
     change = change_alone(release, unchanged_keys(base, release))
-    assert [each.name for each in change.objects] == [each.name for each in change.raw_input.objects] == names
+    assert [obj.name for obj in change.objects] == [obj.name for obj in change.raw_input.objects] == names
     assert len(change.source_locations) == len(names)
-    assert [each.kind for each in change.skipped_objects] == skipped
+    assert [obj.kind for obj in change.skipped_objects] == skipped
     assert [kind for _, kind in change.skipped_counts] == counted
-    assert [each.index for each in change.unknown_fields] == unknown_fields
+    assert [field.index for field in change.unknown_fields] == unknown_fields
 
 
 def bundle(name, path="none", *after, **spec):
-    spec = {"path": path, "prune": True, "dependsOn": [{"name": each} for each in after]} | spec
+    spec = {"path": path, "prune": True, "dependsOn": [{"name": obj} for obj in after]} | spec
     return m.manifest("kustomize.toolkit.fluxcd.io/v1", "Kustomization", name, "flux", spec=spec)
 
 

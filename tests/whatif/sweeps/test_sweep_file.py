@@ -8,7 +8,7 @@ from kschedctl.whatif.sweeps.sweep_file import AxisKind, combinations, in_applic
 from tests.support.builders import made, node
 
 ZONE = "topology.kubernetes.io/zone"
-NODES = [made(one) for one in (node("n2", "b"), node("n1", "a"), node("n3", "a"))]
+NODES = [made(obj) for obj in (node("n2", "b"), node("n1", "a"), node("n3", "a"))]
 FINE = {
     "apiVersion": "kschedctl.dev/v1alpha1",
     "kind": "Sweep",

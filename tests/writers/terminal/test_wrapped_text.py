@@ -35,8 +35,8 @@ def _why(nodes):
 )
 def test_long_names_wrap_only_at_separators(block, width):
     document = ReportDocument(Headline(Tone.NO, "no"), header_line=f"{_TAINT}; {_NODE}", blocks=[block])
-    look = DisplayOptions(width=width)
-    lines = "".join(table_pieces([document], look)).splitlines()
+    display = DisplayOptions(width=width)
+    lines = "".join(table_pieces([document], display)).splitlines()
     ends = {piece for word in _TAINT.split() for piece in split_at_separators(word)}
     words = [word for line in lines for word in line.split() if any(word in end and word != end for end in ends)]
     assert [word for word in words if word not in ("no", "node", "is", "not")] == []

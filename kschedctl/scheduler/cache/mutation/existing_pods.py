@@ -43,7 +43,7 @@ class ExistingPodIndex:
         namespaces = {
             namespace
             for namespace, pods in self._pods_by_namespace.items()
-            if any(p.spec.scheduler_name in PLATFORM_BY_SCHEDULER for p in pods)
+            if any(pod.spec.scheduler_name in PLATFORM_BY_SCHEDULER for pod in pods)
         }
         return frozenset(sample.scheduler_name for namespace in namespaces for sample in self.samples_in(namespace))
 

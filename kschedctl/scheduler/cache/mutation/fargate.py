@@ -73,9 +73,9 @@ def _other_labels(pod: AdmittedPod) -> dict[str, str | None]:
     affinity = pod.spec.affinity.node_affinity if pod.spec.affinity else None
     differences_by_term = [
         {
-            each.key: None if each.accepts(None) else next(iter(each.values), "")
-            for each in term.expressions
-            if not each.accepts(labels.get(each.key, "" if each.key == HOSTNAME else None))
+            expression.key: None if expression.accepts(None) else next(iter(expression.values), "")
+            for expression in term.expressions
+            if not expression.accepts(labels.get(expression.key, "" if expression.key == HOSTNAME else None))
         }
         for term in (lenient_node_terms(affinity.required) if affinity and affinity.required else ())
     ]

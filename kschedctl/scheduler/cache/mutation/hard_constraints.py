@@ -50,5 +50,7 @@ def _without_label_key_requirements(
     """Remove the selector requirements that the API server derives from label keys."""
     if term.label_selector is None:
         return term
-    expressions = tuple(each for each in term.label_selector.match_expressions if each.key not in label_keys)
+    expressions = tuple(
+        expression for expression in term.label_selector.match_expressions if expression.key not in label_keys
+    )
     return replace(term, label_selector=replace(term.label_selector, match_expressions=expressions))

@@ -67,7 +67,7 @@ class MutationLearner:
         for injector in missing_injectors(draft, namespace):
             if peers := self._injected_peers(pod.namespace, injector):
                 own_keys = injector.overrides(pod, namespace).keys()
-                peer = min(peers, key=lambda each: len(injector.overrides(each.pod, each.namespace).keys() - own_keys))
+                peer = min(peers, key=lambda peer: len(injector.overrides(peer.pod, peer.namespace).keys() - own_keys))
                 _note_changes(draft, peer, list(_add_containers(draft, namespace, peer, injector.containers)))
 
     def _common_additions(self, pod: Pod, namespace: ObjectMeta) -> tuple[WorkloadSample | None, AdmissionAdditions]:

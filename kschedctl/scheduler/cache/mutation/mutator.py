@@ -80,7 +80,7 @@ class PodMutator:
             own_sample = self._existing_pods.sample_for(owners)
             # Requests that an earlier VPA set end with that VPA.
             vpas = filter(None, (vpa, _find_vpa(owners, self._loaded_vpas) if own_sample else None))
-            vpa_managed = {(name, resource) for each in vpas for name, resource, _ in recommendations(each)}
+            vpa_managed = {(name, resource) for vpa in vpas for name, resource, _ in recommendations(vpa)}
             self._mutation_learner.apply(draft, own_sample, namespace, vpa_managed)
             if (
                 self.platform == GKE

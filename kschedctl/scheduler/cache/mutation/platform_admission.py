@@ -49,7 +49,14 @@ def detect_platform(objects: Sequence[TopLevel], version: str = "") -> Platform:
 
 
 def _platform_from_version(version: str) -> Platform | None:
-    return next((p for p in PLATFORMS.values() if p.version_marker and p.version_marker in version), None)
+    return next(
+        (
+            platform
+            for platform in PLATFORMS.values()
+            if platform.version_marker and platform.version_marker in version
+        ),
+        None,
+    )
 
 
 def namespace_selector(namespace: str, platform: Platform, store: ObjectStore) -> str:

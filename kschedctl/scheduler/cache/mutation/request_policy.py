@@ -86,5 +86,7 @@ def _has_safeguard_spread(spec: PodSpec) -> bool:
 
 def _sizing_key(spec: PodSpec) -> object:
     """Return the requests, and the fields that select Autopilot's minimums."""
-    requests = {name: parse_quantities(container_requests(each)) for name, each in containers_by_name(spec).items()}
+    requests = {
+        name: parse_quantities(container_requests(container)) for name, container in containers_by_name(spec).items()
+    }
     return requests, spec.node_selector or {}, bool(spec.affinity and spec.affinity.pod_anti_affinity)

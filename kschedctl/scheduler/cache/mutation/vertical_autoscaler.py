@@ -41,7 +41,9 @@ def _is_off(vpa: VerticalPodAutoscaler) -> bool:
 
 
 def _has_startup_boost(vpa: VerticalPodAutoscaler) -> bool:
-    return bool(vpa.spec.startup_boost or any(p.startup_boost for p in vpa.spec.resource_policy.container_policies))
+    return bool(
+        vpa.spec.startup_boost or any(policy.startup_boost for policy in vpa.spec.resource_policy.container_policies)
+    )
 
 
 def recommendations(vpa: VerticalPodAutoscaler) -> Iterator[tuple[str, str, RawQuantity]]:
@@ -59,7 +61,10 @@ def recommendations(vpa: VerticalPodAutoscaler) -> Iterator[tuple[str, str, RawQ
 
 def apply_vpa(draft: PodDraft, vpa: VerticalPodAutoscaler, limit_ranges: Sequence[LimitRange]) -> None:
     """Set the recommended requests. The webhook sees the pod after API and LimitRange defaults."""
-    original = {each.name: each for each in apply_limit_ranges(default_pod_spec(draft.spec), limit_ranges).containers}
+    original = {
+        container.name: container
+        for container in apply_limit_ranges(default_pod_spec(draft.spec), limit_ranges).containers
+    }
     limit_items = [item for limits in limit_ranges for item in limits.spec.limits if item.type == "Container"]
     resized = dict(original)
     for name, resource, amount in recommendations(vpa):
@@ -74,7 +79,9 @@ def apply_vpa(draft: PodDraft, vpa: VerticalPodAutoscaler, limit_ranges: Sequenc
     for container in changed_containers:
         draft.replace_container(container)
     if changed_containers:
-        requests_text = ", ".join(f"{c.name} ({format_requests(c.resources.requests)})" for c in changed_containers)
+        requests_text = ", ".join(
+            f"{container.name} ({format_requests(container.resources.requests)})" for container in changed_containers
+        )
         draft.note(f"VerticalPodAutoscaler {vpa.name} sets the requests of {requests_text}")
     elif not (vpa.status.recommendation.container_recommendations or _is_off(vpa)):
         draft.note(f"VerticalPodAutoscaler {vpa.name} has no recommendation yet and may change requests later")
@@ -99,7 +106,7 @@ def pending_increases(pod: Pod, vpa: VerticalPodAutoscaler, limit_ranges: Sequen
     draft = PodDraft(pod, "", pod.spec)
     apply_vpa(draft, vpa, limit_ranges)
     recommended = vpa.status.recommendation.container_recommendations
-    lower_bounds = {each.container_name: each.lower_bound for each in recommended}
+    lower_bounds = {recommendation.container_name: recommendation.lower_bound for recommendation in recommended}
     for old_container, new_container in zip(pod.spec.containers, draft.spec.containers, strict=True):
         for resource, amount in new_container.resources.requests.items():
             current = parse_quantity(container_requests(old_container).get(resource, "0")).nano

@@ -167,9 +167,13 @@ class WorkloadSample:
         """The requests of the template's containers that differ in the pods, other than LimitRange defaults."""
         if self.template is None:
             return []
-        limit_ranges = [each for each in self._store.all(LimitRange).values() if each.namespace == self.pod.namespace]
+        limit_ranges = [
+            limit_range
+            for limit_range in self._store.all(LimitRange).values()
+            if limit_range.namespace == self.pod.namespace
+        ]
         defaulted_containers = containers_by_name(apply_limit_ranges(self.template, limit_ranges))
-        replicas = [containers_by_name(p.spec) for p in self.replicas if p is self.pod or not p.is_terminal]
+        replicas = [containers_by_name(pod.spec) for pod in self.replicas if pod is self.pod or not pod.is_terminal]
         return [
             change
             for name, container in containers_by_name(self.template).items()

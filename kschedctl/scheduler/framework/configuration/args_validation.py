@@ -207,9 +207,11 @@ def _validate_dynamic_resources_args(args: DynamicResourcesArgs, path: str, feat
 
 def _validate_resource_weights(resources: Sequence[ResourceSpec], path: str) -> list[str]:
     return [
-        invalid(f"{path}[{i}].weight", each.weight, f"resource weight of {each.name} not in valid range (0, 100]")
-        for i, each in enumerate(resources)
-        if not 0 < each.weight <= 100
+        invalid(
+            f"{path}[{i}].weight", resource.weight, f"resource weight of {resource.name} not in valid range (0, 100]"
+        )
+        for i, resource in enumerate(resources)
+        if not 0 < resource.weight <= 100
     ]
 
 

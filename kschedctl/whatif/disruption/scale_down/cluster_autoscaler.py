@@ -103,7 +103,9 @@ class ClusterAutoscalerRules:
                     cluster.drop_nomination(pod_id)
                     if (row := cluster.row_of(node_name)) is not None and cluster.pods.node[pod_id] < 0:
                         cluster.assume(pod_id, row)
-            select_unschedulable_pods(self._trial, [p for p in pending_pods if not p.pod.is_terminating], self.flags)
+            select_unschedulable_pods(
+                self._trial, [pod for pod in pending_pods if not pod.pod.is_terminating], self.flags
+            )
             yield
 
     def node_pool_name(self, node: Node) -> str | None:
@@ -111,7 +113,9 @@ class ClusterAutoscalerRules:
         if node.name in self._group_by_node:
             return self._group_by_node[node.name]
         node_groups = self._autoscaler.groups.values()
-        has_unknown_members = any(g.instances_without_node and not self._nodes_by_group[g.name] for g in node_groups)
+        has_unknown_members = any(
+            group.instances_without_node and not self._nodes_by_group[group.name] for group in node_groups
+        )
         return "" if not node_groups or has_unknown_members else None
 
     def allowed_by(self, node: Node) -> str:
@@ -240,7 +244,9 @@ class ClusterAutoscalerRules:
         ]
         if any(self._utilization_blockers(node)):  # which already accounts for the pods that are on their way
             pods_to_move = [pod for pod in pods_to_move if pod.id not in self._pending_pod_ids]
-        pods_to_move.sort(key=lambda pod: (*(-n for n in pod.pod_class.demand.non_zero_requests), pod.full_name))
+        pods_to_move.sort(
+            key=lambda pod: (*(-amount for amount in pod.pod_class.demand.non_zero_requests), pod.full_name)
+        )
         for pod in pods:
             cluster.remove(pod.id)
         # The node stays in the model, empty and tainted, so it is still a topology domain.
@@ -346,7 +352,7 @@ class ClusterAutoscalerRules:
             volume.name in volume_names for volume in workload.spec.template.spec.volumes
         ):
             return ""
-        injectors = (injector_of(each.name) for each in (*pod.spec.containers, *pod.spec.init_containers))
+        injectors = (injector_of(container.name) for container in (*pod.spec.containers, *pod.spec.init_containers))
         return next((f"{injector.name}'s sidecar injection" for injector in injectors if injector), "a webhook")
 
     def _system_pod_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
@@ -360,7 +366,9 @@ class ClusterAutoscalerRules:
     def _snapshot_time(self) -> int:
         """The snapshot time. A dump has none, but it is no older than its newest pod or the autoscaler's status."""
         creation_times = (pod.metadata.creation_timestamp or "" for pod in self._api_state.original.all(Pod))
-        statuses = (each.kschedctl_status for each in autoscaler_objects(self._api_state.autoscaling).config_maps)
+        statuses = (
+            config_map.kschedctl_status for config_map in autoscaler_objects(self._api_state.autoscaling).config_maps
+        )
         times = [*creation_times, *(status.time for status in statuses if status)]
         newest_time = parse_start_time(max(times, default=""))
         return self._cluster.looked_at or (0 if newest_time == NO_START_TIME else newest_time)

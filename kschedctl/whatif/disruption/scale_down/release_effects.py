@@ -63,7 +63,9 @@ def disrupted_by_release(session: Session, options: SchedulingOptions, spec: Sim
     effects.update(_drifted_nodes(before, after))
     groups: dict[_Effect, DisruptedNodes] = {}
     for node, effect in sorted(effects.items()):
-        if pods := [p.full_name for p in before.pods_on([node]) if not (is_daemon_set_pod(p) or is_static_pod(p))]:
+        if pods := [
+            pod.full_name for pod in before.pods_on([node]) if not (is_daemon_set_pod(pod) or is_static_pod(pod))
+        ]:
             group = groups.setdefault(effect, DisruptedNodes(*effect, [], []))
             group.nodes.append(node)
             group.pods.extend(pods)
@@ -75,8 +77,8 @@ def _removal(old: NodeScaleDown, new: NodeScaleDown) -> _Effect | None:
     if old.blockers and not new.blockers:
         verb = "may" if NOT_SIMULATED in new.assumptions else "can"
         return new.autoscaler, f"{verb} {'replace' if new.replacement else 'remove'}", new.allowed_by
-    if any(each.code in _SETTINGS for each in old.blockers) and all(
-        each.code is BlockerCode.NO_OTHER_NODE and each.condition for each in new.blockers
+    if any(blocker.code in _SETTINGS for blocker in old.blockers) and all(
+        blocker.code is BlockerCode.NO_OTHER_NODE and blocker.condition for blocker in new.blockers
     ):
         return new.autoscaler, "may consolidate", new.allowed_by
     return None
@@ -89,7 +91,7 @@ def _drifted_nodes(before: ApiState, after: ApiState) -> Iterator[tuple[str, _Ef
     already_drifted = {
         claim.status.node_name
         for claim in before.all(NodeClaim)
-        if any((each.type, each.status) == ("Drifted", "True") for each in claim.status.conditions)
+        if any((condition.type, condition.status) == ("Drifted", "True") for condition in claim.status.conditions)
     }
     for node in before.all(Node):
         if (old := before.find(NodePool, node.metadata.labels.get(NODE_POOL, ""))) is None:

@@ -120,7 +120,11 @@ class ScaleDownRules:
         )
         if (rules := self._rules_for(node)) is not None:
             rule_blockers = self._blockers(rules, node)
-            blockers += [each for each in rule_blockers if each.code not in _ELIGIBILITY_CODES and not each.condition]
+            blockers += [
+                blocker
+                for blocker in rule_blockers
+                if blocker.code not in _ELIGIBILITY_CODES and not blocker.condition
+            ]
         return sorted(dict.fromkeys(blockers), key=lambda blocker: list(BlockerCode).index(blocker.code))
 
     def is_autoscaled(self, node: Node) -> bool:
