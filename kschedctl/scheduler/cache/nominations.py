@@ -34,6 +34,8 @@ class Nominations(Mapping[str, list[int]]):
         self._cleared_pod_ids: set[int] = set()
         self._row_of: Mapping[str, int] | None = None
         """The row mapping that `_rows_and_pod_ids` was built for, or None if it must be rebuilt."""
+        self._changed_node: str | None = None
+        """The one node that changed since then. A cycle usually changes only one."""
         self._rows_and_pod_ids: tuple[Ints, Ints] = np.zeros(0, np.int64), np.zeros(0, np.int64)
 
     def __getitem__(self, node: str) -> list[int]:
@@ -67,7 +69,18 @@ class Nominations(Mapping[str, list[int]]):
             pods_by_row = sorted((row_of[node], pods) for node, pods in self._pods_by_node.items() if node in row_of)
             rows = np.array([row for row, pods in pods_by_row for _ in pods], np.int64)
             self._rows_and_pod_ids = (rows, np.array([pod for _, pods in pods_by_row for pod in pods], np.int64))
+        elif self._changed_node is not None and self._changed_node in nodes.row_of:
+            self._replace_row(nodes.row_of[self._changed_node], self._pods_by_node.get(self._changed_node, []))
+        self._changed_node = None
         return self._rows_and_pod_ids
+
+    def _replace_row(self, row: int, pod_ids: list[int]) -> None:
+        rows, pods = self._rows_and_pod_ids
+        start, end = rows.searchsorted([row, row + 1])
+        self._rows_and_pod_ids = (
+            np.concatenate([rows[:start], np.full(len(pod_ids), row, np.int64), rows[end:]]),
+            np.concatenate([pods[:start], np.array(pod_ids, np.int64), pods[end:]]),
+        )
 
     def add_nominated_pod(self, pod: PodRecord, node: str) -> None:
         """Append a pod to a node's nominations."""
@@ -114,4 +127,6 @@ class Nominations(Mapping[str, list[int]]):
 
     def _record_change(self, node: str) -> None:
         self.changes.append(node)
-        self._row_of = None
+        if self._changed_node not in (None, node):
+            self._row_of = None
+        self._changed_node = node

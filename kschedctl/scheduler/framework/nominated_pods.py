@@ -33,8 +33,15 @@ def find_nominated_pods(pod: PodRecord, rows: Rows, row_mask: Mask | None = None
     """Find a pod's rivals on `rows`, optionally restricted to `row_mask`, bool (R,)."""
     cluster = rows.cluster
     nodes, pods = cluster.nominations.by_row(cluster.nodes)
+    # A dry run or a check of the nominated node asks about a few rows, among hundreds of nominations.
+    is_asked = np.zeros(cluster.nodes.count, bool)
+    is_asked[rows.index if row_mask is None else rows.index[row_mask]] = True
+    pods = pods[is_asked[nodes]]
+    nodes = nodes[is_asked[nodes]]
     counts_in_full, counts_as_empty = _classify_nominated(pod, pods, cluster)
     is_relevant = counts_in_full | counts_as_empty
+    if not is_relevant.any():
+        return NominatedPods(nodes[:0], np.zeros((0, 0), np.int64), nodes[:0])
     nodes = nodes[is_relevant]
     pods = pods[is_relevant]
     counts_in_full = counts_in_full[is_relevant]
