@@ -13,4 +13,6 @@ def epoch_seconds(timestamp: str | None) -> float | None:
         time = datetime.fromisoformat(timestamp or "")
     except ValueError:
         return None
-    return time.replace(tzinfo=time.tzinfo or UTC).timestamp() if time.year > 1970 else None
+    if time.tzinfo is None:
+        time = time.replace(tzinfo=UTC)
+    return time.timestamp() if time.year > 1970 else None

@@ -56,9 +56,9 @@ def input_time(objects: Iterable[TopLevel], headers: Sequence[Header] = ()) -> I
                 others.update(getattr(condition, name, None) for name in _CONDITION_TIMES)
                 if type(obj) is Node and (condition.type, condition.status) == ("Ready", "True"):
                     heartbeats.append(condition.last_heartbeat_time)
-    times = _seconds({*heartbeats, *events, *written, *others})
     beats = _seconds(heartbeats)
     control_plane_times = _seconds(written)
+    times = [*beats, *control_plane_times, *_seconds({*events, *others}.difference(written))]
     if not (signs_of_life := sorted(beats or _seconds(events))):
         return InputTime(max(times, default=None), False)
     # One wrong clock must not age everything else, so the newest time does not set the limit.
