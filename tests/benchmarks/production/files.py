@@ -56,6 +56,29 @@ def _displaced(items: Iterable[Item]) -> Iterator[Item]:
             yield Item(templates.pending_pod, traits, values)
 
 
+def _victims(items: Iterable[Item]) -> Iterator[Item]:
+    """Remove the controllers, so that no victim is recreated and both schedulers have the same work."""
+    for item in items:
+        if item.template is templates.running_pod:
+            yield item._replace(template=templates.bare_pod)
+        elif item.template in (templates.node, templates.service, templates.disruption_budget):
+            yield item
+
+
+def _preemptors(items: Iterable[Item]) -> Iterator[Item]:
+    """Yield a large pod for each node, in groups of ten equal ones."""
+    node_count = 0
+    for item in items:
+        if item.template is templates.running_pod:
+            break
+        node_count += item.template is templates.node
+    for index in range(node_count):
+        group = index // 10
+        values = {"name": f"urgent-{index}", "uid": f"urgent-{index}", "namespace": "urgent", "hash": "1"}
+        values |= {"app": f"urgent-{group}", "cpu": f"{6000 + group * 370 % 1500}m", "memory": "4Gi"}
+        yield Item(templates.preemptor, templates.Traits(), item.values | values)
+
+
 def _pod() -> Iterator[str]:
     container = {
         "name": "main",
@@ -77,6 +100,8 @@ FILES: dict[str, Callable[[Iterable[Item]], Iterable[str]]] = {
     "release.yaml": lambda items: _list(_release(items), "yaml"),
     "two-zones.json": lambda items: _list(_two_zones(items), "compact"),
     "displaced.json": lambda items: _list(_displaced(items), "compact"),
+    "victims.json": lambda items: _list(_victims(items), "compact"),
+    "preemptors.json": lambda items: _list(_preemptors(items), "compact"),
     "pod.json": lambda _: _pod(),
     "survives.json": lambda _: _scenario({"survives": {"nodes": 1}}),
     "drainable.json": lambda _: _scenario({"drainable": "*"}),

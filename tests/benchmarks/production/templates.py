@@ -134,6 +134,19 @@ def running_pod(traits: Traits) -> Data:
     return pod
 
 
+def bare_pod(traits: Traits) -> Data:
+    pod = running_pod(traits)
+    del pod["metadata"]["ownerReferences"]
+    return pod
+
+
+def preemptor(traits: Traits) -> Data:
+    pod = pending_pod(traits)
+    pod["spec"]["priority"] = 1000
+    del pod["metadata"]["ownerReferences"]
+    return pod
+
+
 def _object(api_version: str, kind: str, spec: Data, **metadata: Any) -> Data:
     metadata |= {
         "creationTimestamp": "__time__",
