@@ -206,20 +206,28 @@ class Baseline(Struct, frozen=True, dict=True):
         passes = all(result.passed for result in results) and all(
             caveat in excused for caveat in caveats if caveat.blocks
         )
-        if passes and (stuck := sorted(self._scope.awaited & _failing(results, excused))):
+        if passes:
+            yield from self._doubts_about_upgrade(_failing(results, excused), caveats)
+        yield from self._doubts_about_pruning(caveats, passes=passes)
+
+    def _doubts_about_upgrade(self, failing: set[WorkloadKey | None], caveats: Sequence[Caveat]) -> Iterator[Finding]:
+        """Report why Helm may fail a change that passes. `failing` are the workloads that were excused."""
+        if stuck := sorted(self._scope.awaited & failing):
             text = f"{format_names(list(map(str, stuck)))} already lacks pods, and is in the same Helm release"
             step = "Repair that workload in this change. If you deploy without --wait, accept this finding"
             yield WAIT_TIMES_OUT.finding(text, stuck, place=self.release.locate_field(stuck[0]), next_step=step)
-        hooks = sorted(self._scope.upgrade_hooks) if passes else []
+        hooks = sorted(self._scope.upgrade_hooks)
         if hooks and self._base_fails() and not replace(self, release=as_upgrade(self.release))._passes(caveats):
             text = "if the install of the base revision has failed, Helm runs the upgrade hooks, and that may fail too"
             step = "Uninstall the failed release first, and accept this finding"
             yield HISTORY_UNKNOWN.finding(text, hooks, next_step=step)
-        if passes and (dropped := self._scope.dropped) and self._base_fails():
+        if (dropped := self._scope.dropped) and self._base_fails():
             names = format_names(list(map(str, dropped)))
             text = f"pods need {names}, which Helm deletes if the last successful revision of this release had it"
             yield HISTORY_UNKNOWN.finding(text, dropped)
-        # Helm prunes what the last successful revision had. Try the history that could reverse the verdict.
+
+    def _doubts_about_pruning(self, caveats: Sequence[Caveat], *, passes: bool) -> Iterator[Finding]:
+        """Try the history that could reverse the verdict. Helm prunes what the last successful revision had."""
         doubtful = self._scope.pruned if passes else self._scope.leftovers
         if doubtful and self._base_fails():
             pruned = [obj for obj in self.question.pruned if obj not in doubtful] + ([] if passes else doubtful)

@@ -15,7 +15,7 @@ from kschedctl.operations.blocked import blocked_by_loss, blocked_cluster, block
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.risk_causes import blocked_by_growth
 from kschedctl.reports.cause.build import blocked_report
-from kschedctl.reports.gate.model import ScenarioResult
+from kschedctl.reports.gate.model import ScenarioVerdict
 from kschedctl.reports.model import Blocked, Caveat, failure
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.simulate import SimulationResult
@@ -25,7 +25,7 @@ _MAX_DIAGNOSED_LOSSES: Final = 3
 
 
 def blocked_in_scenario(
-    report: ScenarioResult,
+    verdict: ScenarioVerdict,
     baseline: Baseline,
     result: SimulationResult,
     outcomes: Sequence[ExpectationResult],
@@ -33,7 +33,7 @@ def blocked_in_scenario(
 ) -> list[Blocked]:
     """Return the workloads that the release itself blocks, and then those of the reported failures and drains."""
     blocked = [*blocked_in(result), *blocked_pods(pod for pod in result.tasks if pod.was_pending and not pod.placed)]
-    findings = [*report.failures(), *report.blockers]
+    findings = [*verdict.failures(), *verdict.blockers]
     for outcome in outcomes:
         in_trials = list(_blocked_by_losses(outcome, baseline, result))
         if outcome.grown is not None:
@@ -44,12 +44,12 @@ def blocked_in_scenario(
             excused -= {violation.workload for violation in outcome.findings}
             event = "upgrade" if outcome.upgrade else "drain"
             in_trials += (entry for entry in by_drains if entry.during == event and entry.workload not in excused)
-        blocked += (_with_code_of(outcome, entry, report.blockers) for entry in in_trials)
+        blocked += (_with_code_of(outcome, entry, verdict.blockers) for entry in in_trials)
         # A finding about several workloads names none.
         findings.append(failure(outcome.rule, "", workloads=[str(entry.workload) for entry in in_trials]))
     if not any(finding.workloads for finding in findings):
         blocked = list(blocked_in(result))
-    entries = named_by_findings(blocked, findings, report.blockers)
+    entries = named_by_findings(blocked, findings, verdict.blockers)
     settled = blocked_cluster(baseline.cluster, result, baseline.release)
     return list(map(blocked_report, blocked_workloads(entries, settled)))
 

@@ -9,7 +9,7 @@ from functools import cache
 from typing import BinaryIO
 
 from kschedctl.errors import InputError, Place
-from kschedctl.reports.gate.model import GateFinding, Margin, RepositorySource, ScenarioResult
+from kschedctl.reports.gate.model import ChangeImpact, GateFinding, Margin, RepositorySource, ScenarioVerdict
 from kschedctl.reports.model import Caveat, SourcePlace
 from kschedctl.sources.content import STDIN, Input, RenderedManifests
 from kschedctl.sources.repository import Repository
@@ -19,13 +19,17 @@ from kschedctl.workloads.workload import user_facing_key
 
 
 def repository_sources(
-    result: ScenarioResult, scenario: Scenario, release: ManifestSet, open_stdin: Callable[[], BinaryIO | None]
+    scenario: Scenario,
+    verdict: ScenarioVerdict,
+    impact: ChangeImpact | None,
+    release: ManifestSet,
+    open_stdin: Callable[[], BinaryIO | None],
 ) -> Iterator[RepositorySource]:
     """Yield the line to edit for each finding in a Helm template's or a kustomization's output."""
-    margins = result.impact.lost_margins if result.impact else []
-    items: list[GateFinding | Caveat | Margin] = [*result.findings, *result.blockers, *margins]
+    margins = impact.lost_margins if impact else []
+    items: list[GateFinding | Caveat | Margin] = [*verdict.findings, *verdict.blockers, *margins]
     places = {item.source: None for item in items if item.source}
-    if not (places or result.blockers):
+    if not (places or verdict.blockers):
         return
     repository = Repository()
     paths = {"stdin": STDIN} | {path: path for path in scenario.manifests if isinstance(path, RenderedManifests)}
@@ -48,10 +52,11 @@ def repository_sources(
         line_text = b"".join(lines_of(place.file or "")[line - 1 : line]).decode(errors="replace")
         return repository.source_of(Place(place.file, template=place.template), kind, name, line_text)
 
+    scenario_place = SourcePlace.of(scenario.locate_field())
     for place in places:
-        if place.file and place.file != result.source.file and (source := source_of(place)):
+        if place.file and place.file != scenario_place.file and (source := source_of(place)):
             yield RepositorySource(place, SourcePlace.of(source))
     # Code scanning requires a location, and without a scenario file only the manifests have one.
-    if result.is_default and release.source_locations:
+    if not scenario_place.file and release.source_locations:
         first_place = release.source_locations[0]
-        yield RepositorySource(result.source, SourcePlace.of(source_of(SourcePlace.of(first_place)) or first_place))
+        yield RepositorySource(scenario_place, SourcePlace.of(source_of(SourcePlace.of(first_place)) or first_place))

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl._version import __version__
+from kschedctl.advice.fix import Fix
 from kschedctl.causes.reasons import main_reason
 from kschedctl.errors import KschedError, Place, problems_of
 from kschedctl.objects.karpenter import NodePool
@@ -23,14 +25,18 @@ from kschedctl.reports.gate.model import (
     GateFinding,
     Margin,
     PoolRequests,
+    RepositorySource,
     ScenarioResult,
+    ScenarioVerdict,
     WorkloadRequests,
 )
 from kschedctl.reports.gate.responsible_field import ManifestField, diagnosis_lines, responsible_field
-from kschedctl.reports.model import SchedulerSummary, SourcePlace
+from kschedctl.reports.model import Blocked, Caveat, SchedulerSummary, SourcePlace
 from kschedctl.reports.next_steps import failure_command
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.pending_inspection import cause_of_pod
+from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
@@ -53,10 +59,83 @@ _ORIGIN_TEXTS: Final = {
 }
 
 
-def gate_report(scenarios: Sequence[ScenarioResult], scheduler: SchedulerSummary) -> Gate:
+class ScenarioDiagnosis(Struct, frozen=True):
+    """Why a scenario fails, and what would make it pass.
+
+    Attributes:
+        simulation: Its simulation, with the notes of `--since` and the fixes for single workloads.
+        blocked: The workloads that fail it.
+        fixes: The fixes for the whole scenario.
+        passes_with_autoscaling: See `ScenarioResult`.
+    """
+
+    simulation: Simulation
+    blocked: Sequence[Blocked] = ()
+    fixes: Sequence[Fix] = ()
+    passes_with_autoscaling: bool | None = None
+
+
+def gate_report(
+    scenarios: Sequence[ScenarioResult],
+    scheduler: SchedulerSummary,
+    *,
+    fixes: Sequence[Fix] = (),
+    blocked: Sequence[Blocked] = (),
+) -> Gate:
     """Combine scenario results."""
-    all_passed = all(scenario.passed for scenario in scenarios)
-    return Gate(version=__version__, scheduler=scheduler, passed=all_passed, scenarios=list(scenarios))
+    return Gate(
+        version=__version__,
+        scheduler=scheduler,
+        passed=all(scenario.passed for scenario in scenarios),
+        scenarios=list(scenarios),
+        fixes=_fix_reports(fixes),
+        blocked_workloads=list(blocked),
+    )
+
+
+def scenario_verdict(
+    scenario: Scenario,
+    expectation_results: Sequence[ExpectationResult],
+    simulation: Simulation,
+    manifest_set: ManifestSet,
+    excused_caveats: Sequence[Caveat] = (),
+) -> ScenarioVerdict:
+    """Describe the violations of a scenario, and locate them in its manifests."""
+    expectations = [_expectation_report(scenario, result, manifest_set) for result in expectation_results]
+    return ScenarioVerdict(expectations, simulation, excused_caveats)
+
+
+def scenario_report(
+    scenario: Scenario,
+    verdict: ScenarioVerdict,
+    diagnosis: ScenarioDiagnosis,
+    *,
+    has_base: bool = False,
+    impact: ChangeImpact | None = None,
+    repository_sources: Iterable[RepositorySource] = (),
+) -> ScenarioResult:
+    """Build the report on a scenario that ran."""
+    simulation = diagnosis.simulation
+    fixes = _fix_reports(diagnosis.fixes)
+    return ScenarioResult(
+        name=scenario.name,
+        description=scenario.description,
+        source=SourcePlace.of(scenario.locate_field()),
+        passed=verdict.passed,
+        error=None,
+        allowed_caveats=list(scenario.allow_caveats),
+        expectations=list(verdict.expectations),
+        simulation=simulation.brief(),
+        nodes=[node.name for node in simulation.rooms],
+        passes_with_autoscaling=diagnosis.passes_with_autoscaling,
+        unchanged=not (scenario.manifests or simulation.changes),
+        has_base=has_base,
+        excused_caveats=list(verdict.excused_caveats),
+        impact=impact,
+        repository_sources=list(repository_sources),
+        remedies=_remedy_reports(fixes),
+        fixes=fixes,
+    )
 
 
 def scenario_result(
@@ -65,20 +144,25 @@ def scenario_result(
     simulation: Simulation,
     manifest_set: ManifestSet,
 ) -> ScenarioResult:
-    """Build the result of a scenario that ran."""
-    return ScenarioResult(
-        name=scenario.name,
-        description=scenario.description,
-        source=SourcePlace.of(scenario.locate_field()),
-        passed=all(result.passed for result in expectation_results)
-        and not any(caveat.blocks for caveat in simulation.cluster.caveats),
-        error=None,
-        allowed_caveats=list(scenario.allow_caveats),
-        expectations=[_expectation_report(scenario, result, manifest_set) for result in expectation_results],
-        simulation=simulation.brief(),
-        nodes=[node.name for node in simulation.rooms],
-        unchanged=not (scenario.manifests or simulation.changes),
-    )
+    """Call `scenario_report` with the arguments of earlier releases."""
+    verdict = scenario_verdict(scenario, expectation_results, simulation, manifest_set)
+    return scenario_report(scenario, verdict, ScenarioDiagnosis(simulation))
+
+
+def _fix_reports(fixes: Sequence[Fix]) -> list[FixReport]:
+    if not fixes:
+        return []
+    from kschedctl.reports.suggest.build import fix_report  # only a failure needs it
+
+    return list(map(fix_report, fixes))
+
+
+def _remedy_reports(fixes: Sequence[FixReport]) -> list[RemedyReport]:
+    if not fixes:
+        return []
+    from kschedctl.reports.compat_keys import remedy_reports  # only a failure needs it
+
+    return remedy_reports(fixes)
 
 
 def change_impact(impact: Impact, margins: Iterable[LostMargin], manifest_set: ManifestSet) -> ChangeImpact:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
-from itertools import filterfalse
 from typing import Annotated, Literal
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.report_object import ReportObject, doc
@@ -119,6 +119,84 @@ class RepositorySource(ReportObject, frozen=True):
     source: Annotated[SourcePlace, doc("The Helm template or Kustomize input, relative to the working directory.")]
 
 
+class ScenarioVerdict(Struct, frozen=True):
+    """The results that decide a scenario. The search for causes and fixes starts from them, and cannot change them.
+
+    Attributes:
+        expectations: The checked expectations.
+        simulation: The simulation, with only the caveats that count.
+        excused_caveats: The caveats that the base revision has too.
+    """
+
+    expectations: Sequence[Expectation]
+    simulation: Simulation
+    excused_caveats: Sequence[Caveat] = ()
+
+    @property
+    def meets_expectations(self) -> bool:
+        """Whether every expectation is met."""
+        return all(expectation.passed for expectation in self.expectations)
+
+    @property
+    def blockers(self) -> list[Caveat]:
+        """The caveats that fail the scenario."""
+        return [caveat for caveat in self.simulation.cluster.caveats if caveat.blocks]
+
+    @property
+    def passed(self) -> bool:
+        """Whether every expectation is met, and no caveat is a blocker."""
+        return self.meets_expectations and not self.blockers
+
+    @property
+    def findings(self) -> list[GateFinding]:
+        """The findings of all expectations."""
+        return [finding for expectation in self.expectations for finding in expectation.findings]
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `ScenarioResult.simulated_answer`."""
+        if self.meets_expectations:
+            return "error" if self._has_unexplained_pod_error() else "yes"
+        cluster = self.simulation.cluster
+        if self.simulation.undecided or (cluster.unevaluated and not cluster.nodes):
+            return "undecided"
+        if self._has_unexplained_pod_error() or self.simulation.not_judged:
+            return "error"
+        unevaluated = {name for caveat in cluster.caveats if caveat.code == "not-judged" for name in caveat.workloads}
+        failing = _workloads_of(self.findings)
+        return "undecided" if failing and failing <= unevaluated else "no"
+
+    def _has_unexplained_pod_error(self) -> bool:
+        """Return whether a pod is invalid or makes a plugin fail, unless a blocker or the base accounts for it."""
+        cluster = self.simulation.cluster
+        # The blocker that rejects an invalid template decides, even if the base revision excuses it.
+        is_rejected = replace(cluster, caveats=[*cluster.caveats, *self.excused_caveats]).rejects_manifests
+        if is_rejected or not self.simulation.failed:
+            return False
+        excused = _workloads_of(finding for expectation in self.expectations for finding in expectation.excused)
+        failed_groups = (group for group in self.simulation.pending if group.outcome in ("Invalid", "Error"))
+        failed = {workload for group in failed_groups for workload in (group.workload, *group.other_workloads)}
+        return not (failed and failed <= excused)
+
+    def failures(self) -> Iterator[Caveat]:
+        """See `ScenarioResult.failures`."""
+        if self.simulated_answer() == "error":
+            yield from self.simulation.failures()
+        blockers = self.blockers
+        for expectation in self.expectations:
+            for finding in expectation.findings:
+                if not _repeats_blocker(finding, blockers):
+                    workloads = filter(None, [finding.workload])
+                    yield failure(expectation.rule, finding.message, workloads=workloads, source=finding.source)
+
+
+def _workloads_of(findings: Iterable[GateFinding]) -> set[str | None]:
+    return {part.workload for finding in findings for part in finding.parts or [finding]}
+
+
+def _repeats_blocker(finding: GateFinding, blockers: Iterable[Caveat]) -> bool:
+    return any(blocker.code == finding.code and finding.workload in blocker.workloads for blocker in blockers)
+
+
 class ScenarioResult(ReportObject, frozen=True, dict=True):
     """One scenario's result."""
 
@@ -189,7 +267,7 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
 
     def repeats_blocker(self, finding: GateFinding) -> bool:
         """Return whether a finding is about pods that admission refuses, for which a blocker has the cause."""
-        return any(blocker.code == finding.code and finding.workload in blocker.workloads for blocker in self.blockers)
+        return _repeats_blocker(finding, self.blockers)
 
     @property
     def blockers(self) -> list[Caveat]:
@@ -198,40 +276,16 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
 
     def simulated_answer(self) -> SimulatedAnswer:
         """Return the answer of the expectations. A pod that is invalid or was not evaluated leaves no answer."""
-        is_met = all(expectation.passed for expectation in self.expectations)
         if self.simulation is None:
             return "error"
-        # The blocker that rejects an invalid template decides, even if the base revision excuses it.
-        cluster = self.simulation.cluster
-        is_rejected = replace(cluster, caveats=[*cluster.caveats, *self.excused_caveats]).rejects_manifests
-        if not is_met and (self.simulation.undecided or (cluster.unevaluated and not cluster.nodes)):
-            return "undecided"
-        excused = {
-            part.workload
-            for rule in self.expectations
-            for violation in rule.excused
-            for part in violation.parts or [violation]
-        }
-        failed = [group for group in self.simulation.pending if group.outcome in ("Invalid", "Error")]
-        is_excused = bool(failed) and all(
-            excused.issuperset([violation.workload, *violation.other_workloads]) for violation in failed
-        )
-        if (self.simulation.failed and not (is_rejected or is_excused)) or (self.simulation.not_judged and not is_met):
-            return "error"
-        unevaluated = {name for caveat in self.caveats if caveat.code == "not-judged" for name in caveat.workloads}
-        workloads = {part.workload for violation in self.findings for part in violation.parts or [violation]}
-        return "yes" if is_met else "undecided" if workloads and workloads <= unevaluated else "no"
+        return ScenarioVerdict(self.expectations, self.simulation, self.excused_caveats).simulated_answer()
 
     def failures(self) -> Iterator[Caveat]:
         """Yield why it fails, apart from its blockers."""
         if self.simulation is None:
             yield failure("scenario-failed", self.error or "", source=self.source)
-        elif self.simulated_answer() == "error":
-            yield from self.simulation.failures()
-        for expectation in self.expectations:
-            for finding in filterfalse(self.repeats_blocker, expectation.findings):
-                workloads = filter(None, [finding.workload])
-                yield failure(expectation.rule, finding.message, workloads=workloads, source=finding.source)
+        else:
+            yield from ScenarioVerdict(self.expectations, self.simulation, self.excused_caveats).failures()
 
 
 class Gate(DiagnosedReport, frozen=True, kw_only=True):

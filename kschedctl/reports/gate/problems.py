@@ -49,21 +49,29 @@ def _problems(scenario: ScenarioResult, *, in_repository: bool) -> Iterator[Prob
         yield Problem(
             [blocker.message], key=blocker.code, kind=kind, label=", ".join(blocker.workloads[:1]), location=location
         )
+    yield from _expectation_problems(scenario, locate)
+
+
+def _expectation_problems(scenario: ScenarioResult, locate: Callable[[SourcePlace], str]) -> Iterator[Problem]:
+    """Yield the findings that no blocker explains."""
     conflicts = volume_conflicts(scenario.simulation) if scenario.simulation else []
     explained = {workload for blocker in conflicts for workload in blocker.workloads}
-    unscheduled = {
-        violation.cause for rule in scenario.expectations if rule.rule == "schedulable" for violation in rule.findings
-    }
+    unscheduled_causes = _unscheduled_causes(scenario)
     for expectation in scenario.expectations:
         kind = capitalized(failure_text(expectation, scenario.simulation)) if expectation.findings else ""
         for finding in (part for violation in expectation.findings for part in violation.parts or [violation]):
             if scenario.repeats_blocker(finding):
                 continue
             problem = _problem(finding, expectation.title, kind, locate)
-            if expectation.rule == "max-pending" and finding.cause in unscheduled:
+            if expectation.rule == "max-pending" and finding.cause in unscheduled_causes:
                 yield replace(problem, is_background=True)  # it is about the same pods
             elif not (finding.cause == "rollout" and finding.workload in explained):
                 yield problem
+
+
+def _unscheduled_causes(scenario: ScenarioResult) -> set[str]:
+    schedulable = (expectation for expectation in scenario.expectations if expectation.rule == "schedulable")
+    return {finding.cause for expectation in schedulable for finding in expectation.findings}
 
 
 def _problem(finding: GateFinding, title: str, kind: str, locate: Callable[[SourcePlace], str]) -> Problem:
