@@ -32,6 +32,7 @@ from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.consolidation.build import consolidation_report, filter_reasons_by_node
 from kschedctl.reports.consolidation.model import Consolidation, LostTolerance
 from kschedctl.reports.drain.scale_down import scale_down_reports
+from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.scheduler.cycle.schedule_one import with_every_failure
@@ -44,7 +45,6 @@ from kschedctl.whatif.changes.right_size import RightSize
 from kschedctl.whatif.disruption.failure_tolerance import (
     FailureTolerance,
     FailureUnit,
-    failure_domains,
 )
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_all_nodes
 from kschedctl.whatif.disruption.scale_down.recorded import with_records
@@ -54,10 +54,10 @@ from kschedctl.whatif.node_planning.consolidation import (
     ConsolidationResult,
 )
 from kschedctl.whatif.node_planning.consolidation import consolidate as shrink
-from kschedctl.whatif.node_planning.node_type_catalog import catalog_for_cluster
-from kschedctl.whatif.node_planning.right_sized_shrink import shrink_right_sized
+from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog, catalog_for_cluster
+from kschedctl.whatif.node_planning.right_sized_shrink import RightSizedPlan, shrink_right_sized
 from kschedctl.whatif.node_planning.unremovable_nodes import SCALE_DOWN_REASONS, KeepReasonCode
-from kschedctl.whatif.risks.new_risks import lost_pods
+from kschedctl.whatif.risks.new_risks import gathered_on_one_node, worsened_losses
 from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.simulate import SimulationSpec, build_api_state, start_simulator
 
@@ -99,13 +99,13 @@ def consolidate(
     """
     _require_all_pods(cluster, question)
     type_file = read_instance_types(question.catalogue or cluster.session.autoscaling.instance_types, stdin)
-    ignored_flag_caveat = []
+    ignored_autoscaling = []
     if cluster.autoscales:
         ignore_reason = (
             "--autoscale is ignored with --shrink: removing a node saves nothing if an autoscaler replaces it"
         )
         cluster = cluster.with_autoscaling(False)
-        ignored_flag_caveat.append(NodeAutoscaling(cluster.session, ignored=ignore_reason))
+        ignored_autoscaling.append(NodeAutoscaling(cluster.session, ignored=ignore_reason))
     if any(isinstance(change, ReplacePool) for change in question.changes):
         cluster = cluster.with_autoscaling(False, instance_types=type_file)
     cluster = cluster.with_autoscaler_changes(question.changes)
@@ -117,50 +117,15 @@ def consolidate(
             type_file, build_api_state(cluster.objects, spec, instance_types=type_file).nodes
         )
     check_resources(question.headroom, cluster.session.cluster.nodes.objects)
-    requirements = ConsolidationRequirements(
-        spec,
-        question.headroom,
-        () if catalog is None else catalog.shapes,
-        question.keep,
-        FailureTolerance(
-            question.survive_nodes, question.survive_zones, question.fail_mode, question.is_fail_mode_assumed
-        ),
-        question.most_walks,
-        [KeepReasonCode.DATA] if HOST_PATH_DATA.id in cluster.allowed_caveats else [],
-    )
-    explain_decision = make_explainer(prepared.head, every_failure=True)
-    search = partial(
-        shrink,
-        cluster.session,
-        prepared.scheduling,
-        decision_inspector=explain_decision,
-        observer=observer,
-        keep_inspector=lambda decision: filter_reasons_by_node(with_every_failure(decision)),
-    )
-    right_sized = None
-    if any(isinstance(change, RightSize) for change in spec.changes):
-        right_sized = shrink_right_sized(cluster.session, prepared.scheduling, requirements, search)
-    result = right_sized.both if right_sized else search(requirements)
-    # The drains come first if there are any, because the report's other figures are theirs.
-    settled_clusters = [
-        prepared.settled(simulation, Effects(drains=True, changes=True))
-        for simulation in (*result.drains[:1], result.simulation)
-    ]
-    objections = [response for drain in result.drains[1:] for response in drain.api_state.objections]
-    report_header = prepared.checked(
-        *settled_clusters,
-        Disruptions(cluster.input, result.simulation, requirements.survival, objections=objections),
-        *ignored_flag_caveat,
-    )
-    kept_pods = result.simulation.api_state.pods_on(list(result.keep_reasons))
-    unevaluated = map(caveat_of, unevaluated_findings(uncollected_claims(cluster.input, kept_pods)))
-    report_header = replace(report_header, cluster=with_caveats(report_header.cluster, *unevaluated))
+    requirements = _requirements(cluster, question, spec, catalog)
+    result, right_sized = _search(prepared, requirements, observer)
+    report_header = _checked_header(prepared, result, requirements.survival, ignored_autoscaling)
     # The catalogue's prices also decide whether Karpenter would replace a node.
     session = cluster.with_autoscaling(False, instance_types=type_file if question.catalogue else None).session
     scale_down = with_records(
         check_all_nodes(session, prepared.scheduling, spec),
         session,
-        is_changed=bool(cluster.changes or spec.changes or spec.manifests or spec.pruned),
+        is_changed=any((cluster.changes, spec.changes, spec.manifests, spec.pruned)),
     )
     report = consolidation_report(
         result,
@@ -179,11 +144,7 @@ def consolidate(
         from kschedctl.operations import blocked  # only a failure needs it
 
         report = blocked.with_blocked(report, blocked.blocked_cluster(cluster, release=prepared.release))
-    drainable = None
-    is_protected = any(reason.code in SCALE_DOWN_REASONS for reason in result.keep_reasons.values())
-    if is_protected and not (right_sized or is_too_large(result.simulation)):
-        unprotected = replace(requirements, waived=(*requirements.waived, *SCALE_DOWN_REASONS))
-        drainable = len(shrink(cluster.session, prepared.scheduling, unprotected).removals)
+    drainable = None if right_sized else _removable_if_unprotected(prepared, requirements, result)
     today = (right_sized.alone if right_sized else result).simulation.simulator
     return replace(
         report,
@@ -192,6 +153,77 @@ def consolidate(
         failures_compared=not is_too_large(result.simulation),
         on_one_node=_workloads_on_one_node(result),
     )
+
+
+def _requirements(
+    cluster: Cluster, question: ConsolidationQuestion, spec: SimulationSpec, catalog: NodeTypeCatalog | None
+) -> ConsolidationRequirements:
+    return ConsolidationRequirements(
+        spec,
+        question.headroom,
+        () if catalog is None else catalog.shapes,
+        question.keep,
+        FailureTolerance(
+            question.survive_nodes, question.survive_zones, question.fail_mode, question.is_fail_mode_assumed
+        ),
+        question.most_walks,
+        [KeepReasonCode.DATA] if HOST_PATH_DATA.id in cluster.allowed_caveats else [],
+    )
+
+
+def _search(
+    prepared: PreparedSimulation, requirements: ConsolidationRequirements, observer: Observer
+) -> tuple[ConsolidationResult, RightSizedPlan | None]:
+    """Return the removals. With right-sizing, also return the comparison with shrinking alone."""
+    cluster = prepared.cluster
+    explain_decision = make_explainer(prepared.head, every_failure=True)
+    search = partial(
+        shrink,
+        cluster.session,
+        prepared.scheduling,
+        decision_inspector=explain_decision,
+        observer=observer,
+        keep_inspector=lambda decision: filter_reasons_by_node(with_every_failure(decision)),
+    )
+    if not any(isinstance(change, RightSize) for change in requirements.spec.changes):
+        return search(requirements), None
+    right_sized = shrink_right_sized(cluster.session, prepared.scheduling, requirements, search)
+    return right_sized.both, right_sized
+
+
+def _checked_header(
+    prepared: PreparedSimulation,
+    result: ConsolidationResult,
+    survival: FailureTolerance,
+    ignored_autoscaling: Sequence[NodeAutoscaling],
+) -> ReportHeader:
+    """Run the checks on the drains and on the nodes that stay."""
+    cluster = prepared.cluster
+    # The drains come first if there are any, because the report's other figures are theirs.
+    settled_clusters = [
+        prepared.settled(simulation, Effects(drains=True, changes=True))
+        for simulation in (*result.drains[:1], result.simulation)
+    ]
+    objections = [response for drain in result.drains[1:] for response in drain.api_state.objections]
+    report_header = prepared.checked(
+        *settled_clusters,
+        Disruptions(cluster.input, result.simulation, survival, objections=objections),
+        *ignored_autoscaling,
+    )
+    kept_pods = result.simulation.api_state.pods_on(list(result.keep_reasons))
+    unevaluated = map(caveat_of, unevaluated_findings(uncollected_claims(cluster.input, kept_pods)))
+    return replace(report_header, cluster=with_caveats(report_header.cluster, *unevaluated))
+
+
+def _removable_if_unprotected(
+    prepared: PreparedSimulation, requirements: ConsolidationRequirements, result: ConsolidationResult
+) -> int | None:
+    """Count the removable nodes without the autoscalers' scale-down protections. Return None if that is not tried."""
+    is_protected = any(reason.code in SCALE_DOWN_REASONS for reason in result.keep_reasons.values())
+    if not is_protected or is_too_large(result.simulation):
+        return None
+    unprotected = replace(requirements, waived=(*requirements.waived, *SCALE_DOWN_REASONS))
+    return len(shrink(prepared.cluster.session, prepared.scheduling, unprotected).removals)
 
 
 def _require_all_pods(cluster: Cluster, question: ConsolidationQuestion) -> None:
@@ -214,13 +246,8 @@ def _workloads_on_one_node(result: ConsolidationResult) -> list[str]:
     before = result.simulation.api_state
     after = result.drains[-1].api_state
     moved = {before.workload_of(evicted.pod) for removal in result.removals for evicted in removal.evicted_pods}
-    counts = {}
-    for key in sorted(moved):
-        if (workload := before.ownership.workload(key)) is not None:
-            old, new = ([pod.spec.node_name for pod in state.pods_of(workload)] for state in (before, after))
-            if len(set(filter(None, old))) > 1 == len(set(filter(None, new))):
-                counts[str(key)] = len(new)
-    return sorted(counts, key=lambda name: -counts[name])
+    gathered = gathered_on_one_node(before, after, moved)
+    return list(map(str, sorted(gathered, key=lambda key: -len(after.descendant_pods(key)))))
 
 
 def _lost_tolerances(result: ConsolidationResult, today: Simulator, mode: FailMode) -> Iterator[LostTolerance]:
@@ -229,15 +256,11 @@ def _lost_tolerances(result: ConsolidationResult, today: Simulator, mode: FailMo
         return
     after = start_simulator(result.session, result.session.scheduler.options, SimulationSpec(), pending=False)
     for unit in (FailureUnit.ZONES, FailureUnit.NODES):
-        if not (new := lost_pods(after, unit, mode)) or len(failure_domains(today, unit)) < 2:
-            continue
-        old = lost_pods(today, unit, mode)
+        losses_by_workload = worsened_losses(today, after, unit, mode)
+        workloads = set(map(str, losses_by_workload))
         counts = Counter[str]()
-        workloads = set()
-        for key, losses in new.items():
-            worst_today = max((pod_count(loss.pods) for loss in old.get(key, ())), default=0)
-            for loss in (loss for loss in losses if pod_count(loss.pods) > worst_today):
+        for losses in losses_by_workload.values():
+            for loss in losses:
                 counts[loss.domain] += pod_count(loss.pods)
-                workloads.add(str(key))
         for domain, count in sorted(counts.items(), key=lambda item: (-item[1], item[0]))[:1]:
             yield LostTolerance("zone" if unit is FailureUnit.ZONES else "node", domain, count, sorted(workloads))

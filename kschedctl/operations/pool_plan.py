@@ -24,7 +24,7 @@ from kschedctl.operations import blocked
 from kschedctl.operations.inspectors import add_causes, inspector
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.plan.build import bought_nodes, plan_report
-from kschedctl.reports.plan.model import NodePlan, PoolOption, PoolReplacement
+from kschedctl.reports.plan.model import BoughtNodes, NodePlan, PoolOption, PoolReplacement
 from kschedctl.reports.plan.replacement import action_text
 from kschedctl.reports.suggest.build import fix_report
 from kschedctl.reports.suggest.fixes import FixReport
@@ -40,6 +40,7 @@ from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
 from kschedctl.whatif.node_planning.replacement_check import PoolProblem, ReplacementCheck
 from kschedctl.whatif.node_planning.replacement_search import ReplacementSearch, TypeResult
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements, ReserveHeadroom
+from kschedctl.whatif.risks.new_risks import gathered_on_one_node, worsened_losses
 from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.simulate import SimulationResult, simulate
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -79,9 +80,7 @@ def plan_replacement(
     search = ReplacementSearch(cluster.session, prepared.scheduling, spec, request, survival)
     results = search.run(max_trials, observer)
     if max_cost is not None:
-        if results[0].cost is None:
-            raise UsageError(f"--max-cost requires the price of pool {request.pool}", hint="Add it to the catalogue.")
-        results.sort(key=lambda result: not result.fits or (result.cost or 0) > max_cost)
+        results = _affordable_first(results, max_cost, request.pool)
     best = results[0]
     check = search.check(best.change)
     planned = simulate(cluster.session, prepared.scheduling, check.spec, inspector=inspector(cluster, prepared.head))
@@ -91,13 +90,11 @@ def plan_replacement(
     pool = _pool_report(search, results, move, planned, is_searched=request.count is None)
     is_undecided = not report.possible and (best.fits or check.fits_only_if_larger)
     pool = replace(pool, gives_up=list(_lost_margins(check, survival)), undecided=is_undecided)
-    price = 1.0 if best.cost is None or not move.added else best.pool_type.price or search.price_of(move.added[0]) or 0
-    usage = planned.utilization_after.by_node()
-    added = group_pairs((zone_of(node), usage[node.name]) for node in move.added if node.name in usage)
+    price = _new_node_price(search, best, move)
     report = replace(
         report,
         replacement=pool,
-        nodes=[bought_nodes(best.pool_type.name, zone, len(usages), price, usages) for zone, usages in added.items()],
+        nodes=_added_by_zone(planned, move, best.pool_type.name, price),
         cost=round(price * len(move.added), 6),
         priced=best.cost is not None,
         max_cost=max_cost,
@@ -109,6 +106,26 @@ def plan_replacement(
         settled = blocked.blocked_cluster(cluster, planned, prepared.release)
         return blocked.with_blocked(report, settled, blocked.as_unschedulable(blocked.blocked_in(planned)))
     return replace(report, fixes=[_fix(best.change, report, pool, planned)] if report.possible else [])
+
+
+def _affordable_first(results: Sequence[TypeResult], max_cost: float, pool: str) -> list[TypeResult]:
+    if results[0].cost is None:
+        raise UsageError(f"--max-cost requires the price of pool {pool}", hint="Add it to the catalogue.")
+    return sorted(results, key=lambda result: not result.fits or (result.cost or 0) > max_cost)
+
+
+def _new_node_price(search: ReplacementSearch, best: TypeResult, move: PoolMove) -> float:
+    """Return the hourly price of one new node. Without prices, each node counts as 1."""
+    if best.cost is None or not move.added:
+        return 1.0
+    return best.pool_type.price or search.price_of(move.added[0]) or 0
+
+
+def _added_by_zone(planned: SimulationResult, move: PoolMove, type_name: str, price: float) -> list[BoughtNodes]:
+    usage_by_node = planned.utilization_after.by_node()
+    added = (node for node in move.added if node.name in usage_by_node)
+    usages_by_zone = group_pairs((zone_of(node), usage_by_node[node.name]) for node in added)
+    return [bought_nodes(type_name, zone, len(usages), price, usages) for zone, usages in usages_by_zone.items()]
 
 
 def _request_among(changes: Sequence[Change]) -> ReplacePool:
@@ -222,11 +239,14 @@ def _lost_margins(check: ReplacementCheck, survival: FailureTolerance) -> Iterat
     if is_too_large(check.result):
         yield "Node and zone failures were not compared in a cluster of this size (see --survive)"
         return
-    if exposed := {unit: keys for unit in FailureUnit if (keys := check.newly_exposed(unit, survival.mode))}:
+    after = check.result.simulator
+    losses_by_unit = {unit: worsened_losses(check.before, after, unit, survival.mode) for unit in FailureUnit}
+    if exposed := {unit: sorted(losses) for unit, losses in losses_by_unit.items() if losses}:
         units = " or ".join(unit.singular for unit in exposed)
         names = format_names(sorted({str(key) for keys in exposed.values() for key in keys}), 1)
         yield f"Surviving the loss of a {units}, for {names} (see --survive)"
-    if workloads := check.gathered_on_one_node:
+    moved = {task.workload for task in check.result.tasks if task.running_on}
+    if workloads := gathered_on_one_node(check.before.api_state, after.api_state, moved):
         yield f"All replicas of {format_names(list(map(str, workloads)), 1)} share one node"
 
 

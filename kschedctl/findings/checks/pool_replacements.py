@@ -231,7 +231,7 @@ def _autoscaler_settings(move: PoolMove, settled: SettledCluster, before: ApiSta
 
 def _estimate_doubt(check: ReplacementCheck, *, tries_failures: bool) -> str:
     from kschedctl.whatif.disruption.failure_tolerance import FailureUnit
-    from kschedctl.whatif.node_planning.replacement_check import worst_losses
+    from kschedctl.whatif.risks.new_risks import worst_losses
 
     if check.problem is not None:
         return "The pods fit only at the high end" if check.fits_only_if_larger or not check.at("high").problem else ""

@@ -18,17 +18,17 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.attachments import local_volumes_by_node
-from kschedctl.simulation.modes import FailMode, ReplicaMode
+from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.replicas import scale
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.replace_pool import ReplacePool
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FailureUnit, failure_domains
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.node_planning.unremovable_nodes import local_data_reasons
 from kschedctl.whatif.orders import Question, attempts, can_repeat, describe_unscheduled
-from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck, lost_pods
+from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
 from kschedctl.workloads.daemon_set import should_run_on
@@ -251,35 +251,11 @@ class ReplacementCheck:
         short = _short_at_maximum(self.result.simulator)
         return sorted(short - _short_at_maximum(self.before)) if short else []
 
-    @property
-    def gathered_on_one_node(self) -> list[WorkloadKey]:
-        """The workloads that run on several nodes only today."""
-        moved = sorted({task.workload for task in self.result.tasks if task.running_on})
-        return [key for key in moved if _host_count(self.before, key) > 1 == _host_count(self.result.simulator, key)]
-
-    def newly_exposed(self, unit: FailureUnit, mode: FailMode) -> list[WorkloadKey]:
-        """Return the workloads that the loss of one node or zone costs more pods than today."""
-        if len(failure_domains(self.before, unit)) < 2:
-            return []
-        after = worst_losses(self.result.simulator, unit, mode)
-        today = worst_losses(self.before, unit, mode) if after else {}
-        return sorted(key for key, count in after.items() if count > today.get(key, 0))
-
-
-def worst_losses(simulator: Simulator, unit: FailureUnit, mode: FailMode = FailMode.GONE) -> dict[WorkloadKey, int]:
-    """Return the most pods of each workload that the loss of one node or zone leaves unscheduled."""
-    losses_by_workload = lost_pods(simulator, unit, mode)
-    return {key: max(pod_count(loss.pods) for loss in losses) for key, losses in losses_by_workload.items()}
-
 
 def _move_problem(result: SimulationResult) -> PoolProblem | None:
     if pods := result.simulator.newly_unscheduled:
         return PoolProblem(describe_unscheduled(pods), pods)
     return PoolProblem(result.obstacle) if result.stuck_rollouts else None
-
-
-def _host_count(simulator: Simulator, key: WorkloadKey) -> int:
-    return len({pod.spec.node_name for pod in simulator.api_state.descendant_pods(key)} - {""})
 
 
 def _can_start(simulator: Simulator, workload: Workload) -> bool:

@@ -16,8 +16,8 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FailureUnit
+from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FailureUnit, failure_domains
 from kschedctl.whatif.risks.disruption import Disruption, has_rollouts
 from kschedctl.whatif.risks.effects import RiskEvent
 from kschedctl.whatif.risks.search import RiskImpact, RiskSearch, pods_by_workload
@@ -46,6 +46,36 @@ def lost_pods(
         for failure in tolerance.fatal_failures(simulator)
         for key, pods in group_pairs((pod.workload, pod) for pod in failure.pending).items()
     )
+
+
+def worst_losses(simulator: Simulator, unit: FailureUnit, mode: FailMode = FailMode.GONE) -> dict[WorkloadKey, int]:
+    """Return the most pods of each workload that the loss of one node or zone leaves unscheduled."""
+    losses_by_workload = lost_pods(simulator, unit, mode)
+    return {key: max(pod_count(loss.pods) for loss in losses) for key, losses in losses_by_workload.items()}
+
+
+def worsened_losses(
+    before: Simulator, after: Simulator, unit: FailureUnit, mode: FailMode
+) -> dict[WorkloadKey, list[LostPods]]:
+    """Return the losses of one node or zone that cost a workload more pods than any did before a change."""
+    if len(failure_domains(before, unit)) < 2 or not (losses_by_workload := lost_pods(after, unit, mode)):
+        return {}
+    worst_before = worst_losses(before, unit, mode)
+    return group_pairs(
+        (key, loss)
+        for key, losses in losses_by_workload.items()
+        for loss in losses
+        if pod_count(loss.pods) > worst_before.get(key, 0)
+    )
+
+
+def gathered_on_one_node(before: ApiState, after: ApiState, moved: Iterable[WorkloadKey]) -> list[WorkloadKey]:
+    """Return the `moved` workloads that ran on several nodes before a change, and run on one after it."""
+    return [key for key in sorted(moved) if _host_count(before, key) > 1 and _host_count(after, key) == 1]
+
+
+def _host_count(api_state: ApiState, key: WorkloadKey) -> int:
+    return len({pod.spec.node_name for pod in api_state.descendant_pods(key)} - {""})
 
 
 class BrokenRestart(Struct, frozen=True):
