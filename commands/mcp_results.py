@@ -9,6 +9,7 @@ from msgspec import json, to_builtins
 
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.model import Caveat
+from kschedctl.reports.overview.model import CapacityOverview, Growth, PoolOverview
 from kschedctl.reports.report_list import ReportList
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.writers.formats import DisplayOptions, Format
@@ -24,12 +25,15 @@ def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) 
     """Return the verdict and the code of every blocker and unknown, with as many details as fit."""
     answers = []
     risks = []
+    pools = []
     findings = list[Caveat]()
     for report in reports:
         headline = "".join(REPORT_KINDS[report.kind].writers[Format.TABLE]()([report], _HEADLINE_ONLY))
         answers.append(_part(report, "verdict", "selectedNode", "sets", "message") | {"text": headline.strip()})
         risks += [risk for risk in getattr(report, "risks", ()) if risk.is_open]
         findings += report.findings
+        if isinstance(report, CapacityOverview):
+            pools += report.pools
     summary = reports.summary
     findings = list(dict.fromkeys([*findings, *summary.findings]))
     findings.sort(key=lambda finding: (not finding.is_open, not finding.blocks))  # `blocked` repeats most blockers
@@ -45,6 +49,7 @@ def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) 
         "blocked": map(shortened, to_builtins(summary.blocked)),
         "findings": (_part(finding, "code", "weight", "message", "workloads", "nextStep") for finding in findings),
         "fixes": map(_fix, summary.fixes),
+        "pools": map(_pool, pools),
         "risks": (_part(risk, "workload", "event", "effect", "targets", "likelihood", "cause") for risk in risks),
         "warnings": map(shortened, warnings),
     }
@@ -54,6 +59,20 @@ def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) 
 def _fix(fix: FixReport) -> dict[str, Any]:
     """Describe a fix. Its changes are never shortened, because a part of them was not verified."""
     return _part(fix, "text", "proof", "risk", "helps") | {"changes": [change.entry for change in fix.changes]}
+
+
+def _pool(pool: PoolOverview) -> dict[str, Any]:
+    row = _part(pool, "pool", "nodes", "resources", "runsOutFirst", "largestPod", "growthUntilFull")
+    growths = {"growth": pool.growth, "growthAfterNodeLoss": pool.growth_after_node_loss}
+    return row | {key: _growth(growth) for key, growth in growths.items() if growth is not None}
+
+
+def _growth(growth: Growth) -> dict[str, Any]:
+    """Describe how much growth fits. A null percent stays, because it says that a node loss fails even today."""
+    entry: dict[str, Any] = {"percent": growth.percent, "estimated": growth.estimated}
+    if growth.limit is not None:
+        entry["limit"] = _part(growth.limit, "percent", "workloads", "fact", "nextStep", "lostNode", "dependsOnOrder")
+    return entry
 
 
 def _part(source: Any, *keys: str) -> dict[str, Any]:

@@ -208,3 +208,46 @@ def test_missing_sdk_is_reported_with_a_hint(run, monkeypatch):
 
 def test_null_and_empty_arguments_count_as_omitted(assistant):
     assert assistant.call("explain", names=None, manifests="", namespace=None) == assistant.call("explain")
+
+
+def test_capacity_without_a_workload_has_the_pools_of_the_command(assistant, run):
+    template = {"metadata": {"labels": {"app": "web"}}, "spec": pod("web", cpu="1")["spec"]}
+    spec = {"replicas": 2, "selector": {"matchLabels": {"app": "web"}}, "template": template}
+    deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}
+    write(Path("cluster.yaml"), node("a", cpu="2"), node("b", cpu="1"), deployment)
+    report = json.loads(run("capacity", "-c", "cluster.yaml", "-o", "json").out)
+
+    (row,) = assistant.call("capacity")["pools"]
+
+    (pool,) = report["pools"]
+    for key in ("nodes", "resources", "runsOutFirst", "largestPod"):
+        assert row[key] == pool[key]
+    assert row["growth"]["percent"] == pool["growth"]["percent"] == 50
+    assert row["growth"]["limit"]["fact"] == pool["growth"]["limit"]["fact"]
+    assert row["growthAfterNodeLoss"]["percent"] is None
+
+
+def test_pools_that_do_not_fit_are_counted(assistant):
+    nodes = [node(f"n{index}") for index in range(100)]
+    for member in nodes:
+        member["metadata"]["labels"]["eks.amazonaws.com/nodegroup"] = member["metadata"]["name"]
+    write(Path("cluster.yaml"), *nodes)
+
+    result = assistant.call("capacity")
+
+    assert len(result["pools"]) + result["omitted"]["pools"] == 100
+    assert len(msgspec.json.encode(result)) <= MAX_RESULT_BYTES
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("kind", "value"), [("grow", "10%"), ("right-size", "vpa"), ("replace-pool", "general=r6i.2xlarge:7")]
+)
+def test_planning_changes_act_as_their_options_do(assistant, run, kind, value):
+    shutil.copy(FIXTURES / "planning/cluster.yaml", "cluster.yaml")
+    report = json.loads(run("capacity", f"--{kind}", value, "-c", "cluster.yaml", "-o", "json").out)
+
+    pools = assistant.call("capacity", changes=[{kind: value}])["pools"]
+
+    assert [pool["resources"] for pool in pools] == [pool["resources"] for pool in report["pools"]]
+    assert assistant.call("simulate", changes=[{kind: value}])["verdict"] == "yes"

@@ -264,3 +264,23 @@ def test_results_with_nodes_needed_expectation_are_not_resumed(sweep_of, tmp_pat
     for resume in ((), ("--resume",)):
         result = sweep_of([{"seeds": [1]}], "--results", str(kept), *resume, "-o", "json", expectations=expected)
         assert (result.code, json.loads(result.out)["resumed"]) == (0, 0)
+
+
+@pytest.mark.slow
+def test_expected_growth_comes_on_top_of_the_growth_of_an_axis(run, tmp_path):
+    def verdicts(growth, *options):
+        sweep = {
+            "apiVersion": "kschedctl.dev/v1alpha1",
+            "kind": "Sweep",
+            "metadata": {"name": "growth"},
+            "expectations": {"growth": growth},
+            "axes": [{"changes": [{"name": percent, "changes": [{"grow": percent}]} for percent in ("10%", "30%")]}],
+        }
+        path = tmp_path / "sweep.yaml"
+        path.write_text(yaml.safe_dump(sweep))
+        options += ("--results", str(tmp_path / "results.jsonl"), "-j", "1", "-o", "json")
+        report = json.loads(run("sweep", str(path), "-c", "fixtures/planning/cluster.yaml", *options).out)
+        return [(trial["passed"], trial["error"]) for trial in report["trials"]]
+
+    assert verdicts("30%") == [(True, None), (False, None)]
+    assert verdicts("1%", "--resume") == [(True, None), (True, None)]
