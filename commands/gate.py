@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
@@ -131,13 +132,8 @@ def gate(
     ]
     manifests = ManifestOptions(filename, None, recursive).paths()
     base_manifests = ManifestOptions(base, None, recursive).paths()
-    if kustomize or base_kustomize:
-        from .kustomize import render, render_base
-
-        # The gate decides whether a directory that is missing or empty is a new or deleted application.
-        has_base = base or base_kustomize
-        manifests += (path if has_base and _is_absent(path) else render(path) for path in kustomize or ())
-        base_manifests += (path if _is_absent(path) else render_base(path) for path in base_kustomize or ())
+    manifests += _rendered_release(kustomize, has_base=bool(base or base_kustomize))
+    base_manifests += _rendered_base(base_kustomize)
     files = scenario_files or []
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     check_stdin(cluster, scheduler, [*files, *manifests, *base_manifests])
@@ -167,9 +163,7 @@ def gate(
             rollout=changes.rollout if "rollout" in option_order(context) else None,
             stdin=sys.stdin.buffer,
             observer=observer,
-            workers=Workers(
-                jobs if CAN_FORK else jobs or 1, folder=os.environ.get(JOBLIB_FOLDER_VARIABLE, ""), forks=CAN_FORK
-            ),
+            workers=_workers(jobs),
         )
     save_first_fix(fix_file, gate_report.fixes)
     allowed_caveats = display_options(report).allowed_caveats
@@ -183,7 +177,28 @@ def gate(
     return exit_code(gate_report, report)
 
 
+def _workers(jobs: int | None) -> Workers:
+    return Workers(jobs if CAN_FORK else jobs or 1, folder=os.environ.get(JOBLIB_FOLDER_VARIABLE, ""), forks=CAN_FORK)
+
+
+def _rendered_release(directories: Sequence[str] | None, *, has_base: bool) -> list[str]:
+    if not directories:
+        return []
+    from .kustomize import render
+
+    return [path if has_base and _is_absent(path) else render(path) for path in directories]
+
+
+def _rendered_base(directories: Sequence[str] | None) -> list[str]:
+    if not directories:
+        return []
+    from .kustomize import render_base
+
+    return [path if _is_absent(path) else render_base(path) for path in directories]
+
+
 def _is_absent(directory: str) -> bool:
+    """Return whether there is nothing to render. The gate decides whether that is a new or deleted application."""
     from kschedctl.sources.paths import is_empty_directory
 
     return not os.path.exists(directory) or is_empty_directory(directory)

@@ -209,7 +209,7 @@ def _load_objects(
 ) -> _LoadedCluster:
     """Read the files, then any remaining kinds from the live cluster if one is selected."""
     paths = [str(path) for path in cluster.cluster or ()]
-    is_live = cluster.kubeconfig or cluster.kube_context or cluster.as_user or cluster.as_groups
+    is_live = any((cluster.kubeconfig, cluster.kube_context, cluster.as_user, cluster.as_groups))
     if cluster.server_dry_run and paths and not is_live:
         raise UsageError(
             f"--server-dry-run requires a live cluster, but the cluster is read from {printable_path(paths[0])}",
@@ -227,15 +227,7 @@ def _load_objects(
         )
     from kschedctl.live import TakeOptions, read_cluster
 
-    from .live import connect_to_cluster
-
-    try:
-        connection = connect_to_cluster(cluster)
-    except ClusterError as error:
-        hint = f"{error.hint}, or read files with --cluster FILE"
-        if not paths and (path := next(filter(_has_nodes, map(str, other_paths)), None)):
-            hint = f"{printable_path(path)} has Nodes. To use it as the cluster, pass it with --cluster instead."
-        raise ClusterError(error.message, place=error.place, hint=hint) from None
+    connection = _connect(cluster, other_paths)
     options = TakeOptions(
         timeout=cluster.timeout,
         namespace=explicit_namespace(namespace) or "",
@@ -246,6 +238,19 @@ def _load_objects(
     live_objects = read_cluster(connection, datetime.now(UTC), options, observer)
     objects = live_objects if file_objects is None else concat_loaded(file_objects, live_objects)
     return objects, [*paths, str(connection)], connection if cluster.server_dry_run else None
+
+
+def _connect(cluster: ClusterOptions, other_paths: Sequence[Path | str | None]) -> Connection:
+    """Connect to the live cluster. If that fails, suggest files, which the user may have meant."""
+    from .live import connect_to_cluster
+
+    try:
+        return connect_to_cluster(cluster)
+    except ClusterError as error:
+        hint = f"{error.hint}, or read files with --cluster FILE"
+        if not cluster.cluster and (path := next(filter(_has_nodes, map(str, other_paths)), None)):
+            hint = f"{printable_path(path)} has Nodes. To use it as the cluster, pass it with --cluster instead."
+        raise ClusterError(error.message, place=error.place, hint=hint) from None
 
 
 def _has_nodes(path: str) -> bool:

@@ -111,13 +111,9 @@ class ReportedAnswers:
         result = worst_answer(self._answers)
         is_blocked = any(caveat.blocks for caveat in self._caveats)
         verdict_exit_code = ExitCode.NO if is_blocked and result != "error" else _EXIT_CODES[result]
-        unevaluated_messages = dict.fromkeys(caveat.message for caveat in self._caveats if caveat.code == "not-judged")
-        for text in unevaluated_messages:
-            print_stderr(text, "error" if verdict_exit_code is ExitCode.FAILED else "warning")
-        if any(caveat.code == "kind-missing" for caveat in self._caveats) and unevaluated_messages:
-            print_stderr("for a snapshot, `kschedctl snapshot rbac` prints the required permissions", "hint")
+        self._print_unevaluated(verdict_exit_code)
         if options.quiet:
-            for text in dict.fromkeys(caveat.message for caveat in self._caveats if caveat.code == "other-version"):
+            for text in self._messages("other-version"):
                 print_stderr(text, "warning")
         open_caveats = [caveat for caveat in self._caveats if caveat.is_open]
         if not options.strict_caveats or not open_caveats or is_blocked:
@@ -125,6 +121,16 @@ class ReportedAnswers:
         for text in dict.fromkeys(map(_strict_error, open_caveats)):
             print_stderr(text, "error")
         return ExitCode.FAILED
+
+    def _print_unevaluated(self, verdict_exit_code: ExitCode) -> None:
+        unevaluated_messages = self._messages("not-judged")
+        for text in unevaluated_messages:
+            print_stderr(text, "error" if verdict_exit_code is ExitCode.FAILED else "warning")
+        if any(caveat.code == "kind-missing" for caveat in self._caveats) and unevaluated_messages:
+            print_stderr("for a snapshot, `kschedctl snapshot rbac` prints the required permissions", "hint")
+
+    def _messages(self, code: str) -> list[str]:
+        return list(dict.fromkeys(caveat.message for caveat in self._caveats if caveat.code == code))
 
 
 def exit_code(report: Report, options: ReportOptions) -> ExitCode:

@@ -25,6 +25,7 @@ from kschedctl.operations.pod_selection import (
     requests_for_resizes,
     requests_from_manifests,
 )
+from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.document import Headline, ReportDocument
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.explain.pending_overview import HeadlineBuilder, no_pending_pods_document, overview_document
@@ -363,57 +364,70 @@ def print_pod_results(
     option asks for more. `shorten` returns the one report or summary to print if the default output would not fit
     on a screen. It gets outlines of all but the first few reports. `fix_file` gets the first fix.
     """
-    leading_documents: list[ReportDocument] = []
-    stuck = selection.stuck
     shows_reports = selection.shows_reports(report, has_details=has_details)
     is_default = report.output is Format.TABLE and not report.quiet and not has_details
-    if selection.pending and not (selection.requests or (stuck and stuck.reports) or selection.resizes):
-        scope = f"namespace {selection.namespace}" if selection.namespace else "the cluster"
-        leading_documents = [no_pending_pods_document(selection.caveats, scope, selection.hint)]
-    elif stuck is not None and stuck.has_several_causes:
-        is_full_format = report.output in (Format.WIDE, Format.MARKDOWN, Format.HTML)
-        if is_full_format or (has_details and report.output is Format.TABLE):
-            leading_documents = [stuck.overview_document(headline, has_details=True)]
-        elif not is_default:
-            overview_of(selection.requests)  # raises any error before output starts
-    elif selection.pending and selection.requests[1:]:
-        # Building the overview raises any error before output starts.
-        overview = overview_of(selection.requests)
-        first_request = selection.requests[0]
-        overview_headline = headline(overview)
-        summary = first_request.cluster_summary
-        if first_request.cluster.autoscales and (scale_up := first_request.simulate_scale_up()):
-            summary = scale_up.summarize(summary)
-            overview_headline = f"{overview_headline} (with autoscaling)"
-        leading_documents = [overview_document(overview, overview_headline, summary)]
+    leading_documents = _leading_documents(
+        selection, headline, report.output, has_details=has_details, is_default=is_default
+    )
     outcome_recorder = _OutcomeRecorder(pod_reports, ReportedAnswers(caveats=selection.caveats))
     display = display_options(report)
     report_list = ReportList(outcome_recorder, selection.shared_fixes, selection.caveats)
-
-    def finish() -> ExitCode:
-        save_first_fix(fix_file, report_list.summary.fixes if fix_file else ())
-        return outcome_recorder.verdicts.exit_code(report)
-
-    if not is_default:
+    if is_default:
+        reports = [
+            pod_report if index < MAX_REPORTS else pod_report.outline() for index, pod_report in enumerate(report_list)
+        ]
+        if shows_reports and selection.stuck is not None and selection.stuck.has_several_causes:
+            explanations = cast("list[Explanation]", reports)
+            leading_documents = [selection.stuck.overview_document(headline, explanations, has_details=True)]
+            if queue_headline := _common_queue_headline(explanations):
+                reports = reports[:1]  # it stands for the others
+                leading_documents = [ReportDocument(queue_headline)]
+        is_long = _would_repeat_root(reports) or not shows_reports
+        emit_chunks(one_screen(write_report, reports, display, shorten, leading_documents, is_long=is_long), report)
+    else:
         emit_chunks(write_report(report_list, display, leading_documents), report)
-        return finish()
-    reports = [report if index < MAX_REPORTS else report.outline() for index, report in enumerate(report_list)]
-    if shows_reports and stuck is not None and stuck.has_several_causes:
-        explanations = cast("list[Explanation]", reports)
-        leading_documents = [stuck.overview_document(headline, explanations, has_details=True)]
-        if len({report.kueue.cause if report.kueue else index for index, report in enumerate(explanations)}) == 1:
-            # One queue holds them all for one reason, so the first report stands for the others.
-            held = [report.kueue.workload for report in explanations if report.kueue]
-            names = format_names([f"{report.namespace}/{report.kind}/{report.name}" for report in held])
-            text = f"Kueue holds {len(held)} workloads for the same cause: {names}"
-            reports = reports[:1]
-            leading_documents = [ReportDocument(Headline(Tone.NO, text))]
-    # Each report of a chain would repeat its root.
-    has_chain = len(reports) > 1 and any(
-        entry.root for pod_report in reports for entry in pod_report.blocked_workloads
-    )
-    chunks = one_screen(
-        write_report, reports, display, shorten, leading_documents, is_long=has_chain or not shows_reports
-    )
-    emit_chunks(chunks, report)
-    return finish()
+    save_first_fix(fix_file, report_list.summary.fixes if fix_file else ())
+    return outcome_recorder.verdicts.exit_code(report)
+
+
+def _leading_documents(
+    selection: SelectedPods, headline: HeadlineBuilder, output: Format, *, has_details: bool, is_default: bool
+) -> list[ReportDocument]:
+    """Return what precedes the reports. Building an overview raises any error before output starts."""
+    stuck = selection.stuck
+    if selection.pending and not (selection.requests or (stuck and stuck.reports) or selection.resizes):
+        scope = f"namespace {selection.namespace}" if selection.namespace else "the cluster"
+        return [no_pending_pods_document(selection.caveats, scope, selection.hint)]
+    if stuck is not None and stuck.has_several_causes:
+        if output in (Format.WIDE, Format.MARKDOWN, Format.HTML) or (has_details and output is Format.TABLE):
+            return [stuck.overview_document(headline, has_details=True)]
+        if not is_default:
+            overview_of(selection.requests)  # only for its errors
+        return []
+    return [_pending_overview(selection.requests, headline)] if selection.pending and selection.requests[1:] else []
+
+
+def _pending_overview(requests: Sequence[PodEvaluationRequest], headline: HeadlineBuilder) -> ReportDocument:
+    overview = overview_of(requests)
+    first_request = requests[0]
+    overview_headline = headline(overview)
+    summary = first_request.cluster_summary
+    if first_request.cluster.autoscales and (scale_up := first_request.simulate_scale_up()):
+        summary = scale_up.summarize(summary)
+        overview_headline = f"{overview_headline} (with autoscaling)"
+    return overview_document(overview, overview_headline, summary)
+
+
+def _common_queue_headline(reports: Sequence[Explanation]) -> Headline | None:
+    """Return a headline if one queue holds all the workloads for one reason."""
+    causes = {report.kueue.cause if report.kueue else index for index, report in enumerate(reports)}
+    if len(causes) != 1:
+        return None
+    held = [report.kueue.workload for report in reports if report.kueue]
+    names = format_names([f"{workload.namespace}/{workload.kind}/{workload.name}" for workload in held])
+    return Headline(Tone.NO, f"Kueue holds {len(held)} workloads for the same cause: {names}")
+
+
+def _would_repeat_root(reports: Sequence[DiagnosedReport]) -> bool:
+    """Return whether the reports include a chain of causes, whose root each of them would print."""
+    return len(reports) > 1 and any(entry.root for report in reports for entry in report.blocked_workloads)

@@ -40,11 +40,11 @@ from kschedctl.operations.counted_nodes import node_fixes
 from kschedctl.operations.options import ChangeSet, SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation, checked_scale_up, has_faulty_setting
 from kschedctl.reports.capacity.build import capacity_report, target_report
-from kschedctl.reports.capacity.model import AutoscalerReach, Capacity
+from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
 from kschedctl.reports.compat_keys import with_fixes
 from kschedctl.reports.explain.build import ReportHeader, explanation_and_symptom
 from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.model import Caveat
+from kschedctl.reports.model import Caveat, ClusterSummary
 from kschedctl.reports.summaries import pod_summary, with_caveats
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
@@ -120,28 +120,10 @@ def capacity(
 
 def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: Observer = SILENT) -> Capacity:
     cluster = prepared.cluster
-    changes = prepared.options.changes
-    target_sets = question.target
-    manifest_set = prepared.release
     header = prepared.head
-    ignored_hook_ids = ignored_hooks(manifest_set.objects, cluster.objects, finished=True)
-    long_running = replace(
-        manifest_set, objects=tuple(obj for obj in manifest_set.objects if id(obj) not in ignored_hook_ids)
-    )
+    long_running = _without_finished_hooks(prepared.release, cluster)
     sources = _replica_sources(cluster, long_running, question)
-    counted_ids = {id(replica_source.source) for replica_source in sources}
-    request = FillRequest(
-        wanted=sources,
-        max_sets=question.limit,
-        past_room=target_sets is not None,
-        headroom=question.headroom,
-        place_pending=question.place_pending,
-        changes=cluster_changes(manifest_set.objects, changes),
-        other_objects=[obj for obj in long_running.objects if id(obj) not in counted_ids],
-        target_sets=target_sets,
-        release=manifest_set,
-        refused=_refused_workloads(cluster, manifest_set),
-    )
+    request = _fill_request(prepared, question, sources, long_running)
     change_caveats = list[Caveat]()
     explainer = _NextPodExplainer(header)
 
@@ -156,52 +138,33 @@ def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: O
     warn_without_pod_limit(node_templates, observer)
     check_resources(question.headroom, [*filled.session.cluster.nodes.objects, *node_templates])
     reaches = list(_autoscaler_reaches(sources, filled))
-    if target_sets is None and len(sources) == 1 and reaches and any(map(_is_autoscaler, question.references)):
-        missing_pods = reaches[0].maximum - reaches[0].running
-        target_sets = max(math.ceil(missing_pods / sources[0].pods_per_set), 0)
+    target_sets = _target_sets(question, sources, reaches)
     target_result = None
     additions = list[AddNode]()
     if target_sets is not None:
-        current_sets = filled.fill_result.sets
-        missing_nodes = None
-        if current_sets < target_sets and node_additions:
-            missing_nodes = counter.find_missing_nodes(request, target_sets, node_additions, current_sets, observer)
-            additions = in_rotation(node_additions, missing_nodes.nodes or 0)
-        if current_sets >= target_sets:  # report an unknown node name even if no node is needed
-            for node_type in node_additions:
-                node_type.apply(ApiState(filled.session.objects))
-        target_result = target_report(target_sets, current_sets, [name for name, _ in question.shapes], missing_nodes)
-    pod_groups = _existing_pod_groups(sources, cluster, manifest_set)
-    pod_group = next(iter(pod_groups)) if len(pod_groups) == 1 and all(map(_references_pod_group, sources)) else None
+        target_result, additions = _reach_target(counter, request, filled, target_sets, question.shapes, observer)
+    pod_groups = _existing_pod_groups(sources, cluster, prepared.release)
     created_pods = CreatedPods(
         cluster.input,
         filled.session,
         filled.session.added_pods,
-        Effects(new_nodes=adds_nodes([*changes, *node_additions])),
+        Effects(new_nodes=adds_nodes([*prepared.options.changes, *node_additions])),
         unevaluated=_unevaluated_workloads(cluster, request, filled),
         manifests=long_running.objects,
         refused=filled.refused_pods,
         with_groups=schedules_groups(cluster.session) and not any(map(_is_nested, pod_groups.values())),
     )
     summary = cluster.checked(
-        with_caveats(header.cluster, *change_caveats), AppliedRelease(cluster.input, manifest_set), created_pods
+        with_caveats(header.cluster, *change_caveats), AppliedRelease(cluster.input, prepared.release), created_pods
     )
-    if cluster.autoscales and filled.api_state is not None:
-        meets_target = filled.fill_result.sets >= (1 if target_sets is None else target_sets)
-        outcome = ScaleUpOutcome(
-            filled.api_state.scale_up, unscheduled=filled.pods_without_new_node, succeeds=meets_target
-        )
-        summary = checked_scale_up(cluster, summary, outcome, counts_new_nodes=True, session=filled.session)
-    elif filled.session.has_autoscaler:
-        skip_reason = "the cluster has a node autoscaler; use --autoscale to count the nodes that it can add"
-        summary = cluster.checked(summary, NodeAutoscaling(filled.session, skipped=skip_reason))
+    summary = _with_autoscaling(summary, cluster, filled, target_sets)
     report = capacity_report(
         request,
         filled,
         replace(header, cluster=summary),
         changes=prepared.change_texts,
         target=target_result,
-        group=None if pod_group is None else "/".join(pod_group),
+        group=_common_pod_group(sources, list(pod_groups)),
     )
     fixes = node_fixes(additions, (source.key for source in sources), summary.caveats, Store(()))
     if report.verdict == "no":
@@ -217,6 +180,85 @@ def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: O
         )
         report = with_fixes(report, corrections)
     return report
+
+
+def _without_finished_hooks(release: ManifestSet, cluster: Cluster) -> ManifestSet:
+    hook_ids = ignored_hooks(release.objects, cluster.objects, finished=True)
+    return replace(release, objects=tuple(obj for obj in release.objects if id(obj) not in hook_ids))
+
+
+def _fill_request(
+    prepared: PreparedSimulation,
+    question: CapacityQuestion,
+    sources: Sequence[ReplicaSource],
+    long_running: ManifestSet,
+) -> FillRequest:
+    counted_ids = {id(replica_source.source) for replica_source in sources}
+    return FillRequest(
+        wanted=sources,
+        max_sets=question.limit,
+        past_room=question.target is not None,
+        headroom=question.headroom,
+        place_pending=question.place_pending,
+        changes=cluster_changes(prepared.release.objects, prepared.options.changes),
+        other_objects=[obj for obj in long_running.objects if id(obj) not in counted_ids],
+        target_sets=question.target,
+        release=prepared.release,
+        refused=_refused_workloads(prepared.cluster, prepared.release),
+    )
+
+
+def _target_sets(
+    question: CapacityQuestion, sources: Sequence[ReplicaSource], reaches: Sequence[AutoscalerReach]
+) -> int | None:
+    """Return the number of sets that must fit. If an autoscaler is named, the default is what its maximum needs."""
+    if question.target is None and len(sources) == 1 and reaches and any(map(_is_autoscaler, question.references)):
+        missing_pods = reaches[0].maximum - reaches[0].running
+        return max(math.ceil(missing_pods / sources[0].pods_per_set), 0)
+    return question.target
+
+
+def _reach_target(
+    counter: CapacityCounter,
+    request: FillRequest,
+    filled: Filled,
+    target_sets: int,
+    shapes: Sequence[tuple[str, AddNode]],
+    observer: Observer,
+) -> tuple[Target, list[AddNode]]:
+    """Compare the count with the target, and return the nodes that close the gap."""
+    node_types = [node_type for _, node_type in shapes]
+    current_sets = filled.fill_result.sets
+    missing_nodes = None
+    additions = list[AddNode]()
+    if current_sets >= target_sets:
+        for node_type in node_types:  # report an unknown node name even if no node is needed
+            node_type.apply(ApiState(filled.session.objects))
+    elif node_types:
+        missing_nodes = counter.find_missing_nodes(request, target_sets, node_types, current_sets, observer)
+        additions = in_rotation(node_types, missing_nodes.nodes or 0)
+    return target_report(target_sets, current_sets, [name for name, _ in shapes], missing_nodes), additions
+
+
+def _with_autoscaling(
+    summary: ClusterSummary, cluster: Cluster, filled: Filled, target_sets: int | None
+) -> ClusterSummary:
+    """Add what the node autoscalers did, or a caveat that they were not simulated."""
+    if cluster.autoscales and filled.api_state is not None:
+        meets_target = filled.fill_result.sets >= (1 if target_sets is None else target_sets)
+        outcome = ScaleUpOutcome(
+            filled.api_state.scale_up, unscheduled=filled.pods_without_new_node, succeeds=meets_target
+        )
+        return checked_scale_up(cluster, summary, outcome, counts_new_nodes=True, session=filled.session)
+    if filled.session.has_autoscaler:
+        skip_reason = "the cluster has a node autoscaler; use --autoscale to count the nodes that it can add"
+        return cluster.checked(summary, NodeAutoscaling(filled.session, skipped=skip_reason))
+    return summary
+
+
+def _common_pod_group(sources: Sequence[ReplicaSource], group_keys: Sequence[tuple[str, str]]) -> str | None:
+    """Return NAMESPACE/NAME if all counted pods are in one PodGroup."""
+    return "/".join(group_keys[0]) if len(group_keys) == 1 and all(map(_references_pod_group, sources)) else None
 
 
 class _NextPodExplainer:
@@ -304,27 +346,7 @@ def _autoscaler_reaches(replica_sources: Sequence[ReplicaSource], filled: Filled
 
 def _replica_sources(cluster: Cluster, manifest_set: ManifestSet, request: CapacityQuestion) -> list[ReplicaSource]:
     """Return the pods and workloads to count, from the manifests and the cluster."""
-    counted: list[tuple[Pod | Workload, bool]] = [
-        (obj, False) for obj in manifest_set.objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))
-    ]
-    api_state = ApiState(cluster.objects)
-    for reference in request.references:
-        named = find_object(api_state, reference, request.namespace or "default")
-        if isinstance(named, Autoscaler):
-            target = scale_target_key(named)
-            if (scaled_workload := scale_target(api_state, target)) is None:
-                raise UsageError(f"the target of {reference}, {target}, is not in the input")
-            named = scaled_workload
-        if not isinstance(named, (Pod, *WORKLOAD_TYPES)):
-            raise UsageError(f"{reference} is neither a pod nor a workload")
-        counted.append((named, isinstance(named, Pod)))
-    daemon_sets = [obj for obj, _ in counted if isinstance(obj, DaemonSet)]
-    # DaemonSets are not counted. Their pods are placed on the nodes first.
-    counted = [source for source in counted if not isinstance(source[0], DaemonSet)]
-    if daemon_sets and not counted:
-        raise _daemon_set_error(daemon_sets[0], request)
-    if not counted:
-        raise UsageError("no pod or workload to count", hint="Pass a file with a pod or workload, or KIND/NAME.")
+    counted = _counted_objects(cluster, manifest_set, request)
     if request.by_replicas:
         shares = [1 if isinstance(obj, Pod) else (replica_count(obj) or 0) for obj, _ in counted]
     else:
@@ -339,6 +361,40 @@ def _replica_sources(cluster: Cluster, manifest_set: ManifestSet, request: Capac
     if not replica_sources:
         raise UsageError("all workloads have 0 replicas", hint="Set the ratio, for example --proportions 3:1.")
     return replica_sources
+
+
+def _counted_objects(
+    cluster: Cluster, manifest_set: ManifestSet, request: CapacityQuestion
+) -> list[tuple[Pod | Workload, bool]]:
+    """Return each pod or workload to count, and whether it has passed admission already."""
+    counted: list[tuple[Pod | Workload, bool]] = [
+        (obj, False) for obj in manifest_set.objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))
+    ]
+    api_state = ApiState(cluster.objects)
+    for reference in request.references:
+        named = _referenced_workload(api_state, reference, request.namespace or "default")
+        counted.append((named, isinstance(named, Pod)))
+    daemon_sets = [obj for obj, _ in counted if isinstance(obj, DaemonSet)]
+    # DaemonSets are not counted. Their pods are placed on the nodes first.
+    counted = [source for source in counted if not isinstance(source[0], DaemonSet)]
+    if daemon_sets and not counted:
+        raise _daemon_set_error(daemon_sets[0], request)
+    if not counted:
+        raise UsageError("no pod or workload to count", hint="Pass a file with a pod or workload, or KIND/NAME.")
+    return counted
+
+
+def _referenced_workload(api_state: ApiState, reference: str, namespace: str) -> Pod | Workload:
+    """Look up KIND/NAME. An autoscaler stands for its target."""
+    named = find_object(api_state, reference, namespace)
+    if isinstance(named, Autoscaler):
+        target = scale_target_key(named)
+        if (scaled_workload := scale_target(api_state, target)) is None:
+            raise UsageError(f"the target of {reference}, {target}, is not in the input")
+        named = scaled_workload
+    if not isinstance(named, (Pod, *WORKLOAD_TYPES)):
+        raise UsageError(f"{reference} is neither a pod nor a workload")
+    return named
 
 
 def _daemon_set_error(daemon_set: DaemonSet, request: CapacityQuestion) -> UsageError:

@@ -31,16 +31,17 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
-from kschedctl.operations.risks import ClusterRisks, FoundRisk
+from kschedctl.operations.risks import ClusterRisks, FoundRisk, Selects
 from kschedctl.operations.shortfalls import StuckWorkloads
 from kschedctl.reports.blocked import merged_entries
 from kschedctl.reports.cause.build import blocked_report, cause_report, chain_report
 from kschedctl.reports.cause.chains import link_lines, root_cause
 from kschedctl.reports.check.model import Check, CheckedWorkload, PoolReserve, RiskGroup, WorkloadRisk
+from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, shortfall_advice, shortfall_facts
 from kschedctl.reports.grouping import grouped
-from kschedctl.reports.model import Caveat
+from kschedctl.reports.model import Caveat, ClusterSummary
 from kschedctl.reports.simulate.model import Load
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.modes import FailMode
@@ -86,6 +87,9 @@ class CheckQuestion(WithChoices, frozen=True, kw_only=True):
 
 _DEFAULT_QUESTION: Final = CheckQuestion()
 
+_RiskRow = tuple[WorkloadRisk, FoundRisk]
+"""A risk as it is reported, and the search result behind it."""
+
 
 def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, observer: Observer = SILENT) -> Check:
     """Simulate pod deletions, rollouts, drains and the loss of each node and zone, and rank what they do.
@@ -118,34 +122,60 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
         assumes_mode_for=minds_node_loss if question.is_fail_mode_assumed else None,
     )
     stuck = StuckWorkloads(cluster.with_restorations({}), question.namespace)
-    shortfalls = [
-        report
-        for report in stuck.reports
-        if report.shortfall and selects(key := _workload(report), risks.objects_of(key))
-    ]
+    shortfalls = _selected_shortfalls(stuck, risks, selects)
     if not (risks.pods or shortfalls):
         hint = "Check -n and -l." if question.namespace or question.selector else "The input needs the cluster's pods."
         raise UsageError("no workloads found", hint=hint)
+    rows = _ranked_risks(risks, shortfalls, stuck, question, observer)
+    groups = sorted(grouped(rows, lambda row: row[1].group), key=lambda group: _urgency(group[0], question))
+    report = _check_report(prepared.checked(prepared.settled(settled)), risks, question, shortfalls, rows, groups)
+    failing = _failing_risks(report, rows)
+    report = replace(report, blocked_workloads=merged_entries([(blocked_report(risk.blocked) for risk in failing)]))
+    if failing and cluster.earlier is not None:
+        from kschedctl.operations.risks_since import since_for_risks
+
+        since = since_for_risks(cluster, failing)
+        report = replace(report, cluster=since.added_to(report.cluster))
+        risks.cluster = since.cluster
+    open_groups = _open_groups(groups)
+    if not (open_groups and cluster.options.fixes):
+        return report
+    observer.progress("Searching for fixes", 0, None)
+    return _with_fixes(report, open_groups, risks, question)
+
+
+def _selected_shortfalls(stuck: StuckWorkloads, risks: ClusterRisks, selects: Selects) -> list[Explanation]:
+    """Return the reports on the selected workloads that lack pods now."""
+    reports = (report for report in stuck.reports if report.shortfall)
+    return [report for report in reports if selects(key := _workload(report), risks.objects_of(key))]
+
+
+def _ranked_risks(
+    risks: ClusterRisks,
+    shortfalls: Sequence[Explanation],
+    stuck: StuckWorkloads,
+    question: CheckQuestion,
+    observer: Observer,
+) -> list[_RiskRow]:
+    """Simulate all events, and return the risks with their root causes, the worst first."""
     found_risks = list(risks.find(RiskEvent, observer))
     found_risks += _shortfall_risks(shortfalls, found_risks, stuck)
-    found_risks = _traced(found_risks, risks) if found_risks else []
-    rows = sorted(
-        ((_risk_report(found_risk, risks, question, observer), found_risk) for found_risk in found_risks), key=_rank
-    )
-    groups = sorted(grouped(rows, lambda row: row[1].group), key=lambda group: _urgency(group[0], question))
-    header = prepared.checked(prepared.settled(settled))
-    caveats = [
-        *risks.caveats,
-        *(caveat for report in shortfalls for caveat in report.cluster.caveats if caveat.is_open),
-    ]
-    caveats += _untried_caveats(risks, {*(risk.workload for risk in found_risks), *map(_workload, shortfalls)})
-    summary = with_caveats(header.cluster, *caveats, *_order_caveats((row[0] for row in rows), question, cluster))
+    rows = ((_risk_report(risk, risks, question, observer), risk) for risk in _traced(found_risks, risks))
+    return sorted(rows, key=_rank)
+
+
+def _check_report(
+    header: ReportHeader,
+    risks: ClusterRisks,
+    question: CheckQuestion,
+    shortfalls: Sequence[Explanation],
+    rows: Sequence[_RiskRow],
+    groups: Sequence[Sequence[_RiskRow]],
+) -> Check:
     group_indexes = {group[0][1].group: index for index, group in enumerate(groups)}
-    report = Check(
+    return Check(
         scheduler=header.scheduler,
-        cluster=replace(
-            summary, caveats=[caveat for caveat in summary.caveats if _concerns(caveat, question.namespace)]
-        ),
+        cluster=_cluster_summary(header.cluster, risks, question, shortfalls, rows),
         fail_on=question.fail_on,
         fail_mode=risks.fail_mode,
         events=[event for event in RiskEvent if risks.search.has_trials(event)],
@@ -162,21 +192,35 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
         groups=[_group_report([risk.blocked for _, risk in group]) for group in groups],
         pools=list(_pool_reports(risks)),
     )
-    failing = set(map(id, report.failing))
-    entries = (row[1].blocked for risk, row in zip(report.risks, rows, strict=True) if id(risk) in failing)
-    report = replace(report, blocked_workloads=merged_entries([map(blocked_report, entries)]))
-    if failing and cluster.earlier is not None:
-        from kschedctl.operations.risks_since import since_for_risks
 
-        pairs = zip(report.risks, rows, strict=True)
-        since = since_for_risks(cluster, [row[1] for risk, row in pairs if id(risk) in failing])
-        report = replace(report, cluster=since.added_to(report.cluster))
-        risks.cluster = since.cluster
-    open_groups = [own for group in groups if (own := [found_risk for risk, found_risk in group if risk.is_open])]
-    if not (open_groups and cluster.options.fixes):
-        return report
-    observer.progress("Searching for fixes", 0, None)
-    return _with_fixes(report, open_groups, risks, question)
+
+def _cluster_summary(
+    summary: ClusterSummary,
+    risks: ClusterRisks,
+    question: CheckQuestion,
+    shortfalls: Sequence[Explanation],
+    rows: Sequence[_RiskRow],
+) -> ClusterSummary:
+    """Add the caveats of the trials, and drop those about other namespaces."""
+    explained = {*(risk.workload for _, risk in rows), *map(_workload, shortfalls)}
+    summary = with_caveats(
+        summary,
+        *risks.caveats,
+        *(caveat for report in shortfalls for caveat in report.cluster.caveats if caveat.is_open),
+        *_untried_caveats(risks, explained),
+        *_order_caveats((risk for risk, _ in rows), question, risks.cluster),
+    )
+    return replace(summary, caveats=[caveat for caveat in summary.caveats if _concerns(caveat, question.namespace)])
+
+
+def _failing_risks(report: Check, rows: Sequence[_RiskRow]) -> list[FoundRisk]:
+    failing_ids = set(map(id, report.failing))
+    return [found_risk for risk, (_, found_risk) in zip(report.risks, rows, strict=True) if id(risk) in failing_ids]
+
+
+def _open_groups(groups: Iterable[Sequence[_RiskRow]]) -> list[list[FoundRisk]]:
+    """Return the open risks of each group that has any."""
+    return list(filter(None, ([found_risk for risk, found_risk in group if risk.is_open] for group in groups)))
 
 
 def _workload(report: Explanation) -> WorkloadKey:
@@ -271,13 +315,13 @@ def _accepted_events(key: WorkloadKey, objects: Iterable[TopLevel], observer: Ob
     return set(RiskEvent) if "all" in names else names
 
 
-def _rank(row: tuple[WorkloadRisk, FoundRisk]) -> tuple[object, ...]:
+def _rank(row: _RiskRow) -> tuple[object, ...]:
     risk = row[0]
     order = list(RiskEvent).index(risk.event)
     return not risk.is_open, risk.expected, risk.likelihood == "possible", risk.effect.rank, order, -risk.desired
 
 
-def _urgency(row: tuple[WorkloadRisk, FoundRisk], question: CheckQuestion) -> tuple[bool, ...]:
+def _urgency(row: _RiskRow, question: CheckQuestion) -> tuple[bool, ...]:
     """Order the causes. Of those that fail the check, and of the others, a wrong setting comes before a shortage."""
     worst, found_risk = row
     is_mild = worst.effect.rank > question.fail_on.rank
@@ -339,11 +383,38 @@ def _with_fixes(
     report: Check, open_groups: Sequence[Sequence[FoundRisk]], risks: ClusterRisks, question: CheckQuestion
 ) -> Check:
     """Add the fixes of the first groups. The open groups lead the report, in the same order."""
-    from kschedctl.advice.answers import STILL_FAILS, CommandAnswer, for_all_failures, within
-    from kschedctl.operations.apply_changes import with_changes_applied
+    from kschedctl.advice.answers import STILL_FAILS, within
     from kschedctl.operations.risk_fixes import fixes_for_group  # a healthy cluster needs none of these
     from kschedctl.reports.compat_keys import with_risk_fixes
     from kschedctl.reports.suggest.build import fix_report
+
+    is_small = len(risks.cluster.session.loaded_pods) <= _MAX_SMALL_CLUSTER_PODS
+    count = (_FIXED_GROUPS if is_small else _FIXED_GROUPS_IF_LARGE) if risks.cluster.transport is None else 0
+    fixes_by_group = [fixes_for_group(risks, group) for group in open_groups[:count]]
+    if report.failing:
+        fixes_by_group = [[within(fix, STILL_FAILS) for fix in group_fixes] for group_fixes in fixes_by_group]
+    combined = _combined_fix(report, fixes_by_group, risks, question) if is_small else None
+    if combined is not None and combined.is_complete:
+        fixes_by_group = [
+            [combined if fix.changes == combined.changes else fix for fix in group_fixes]
+            for group_fixes in fixes_by_group
+        ]
+    all_fixes = chain(filter(None, [combined]), *fixes_by_group)
+    fixes = [duplicates[0] for duplicates in grouped(all_fixes, lambda fix: repr(fix.changes))]
+    groups = [
+        with_risk_fixes(group, group_fixes, check_fails=bool(report.failing))
+        for group, group_fixes in zip(report.groups, fixes_by_group, strict=False)
+    ]
+    report = replace(report, groups=[*groups, *report.groups[len(groups) :]])
+    return replace(_merged_by_fix(report, fixes_by_group), fixes=list(map(fix_report, fixes)))
+
+
+def _combined_fix(
+    report: Check, fixes_by_group: Sequence[Sequence[Fix]], risks: ClusterRisks, question: CheckQuestion
+) -> Fix | None:
+    """Combine the first fixes of the failing groups, and verify them by running the whole check again."""
+    from kschedctl.advice.answers import CommandAnswer, for_all_failures
+    from kschedctl.operations.apply_changes import with_changes_applied
 
     def ask(changes: Sequence[Change]) -> CommandAnswer:
         changed = with_changes_applied(risks.cluster, changes)
@@ -351,31 +422,16 @@ def _with_fixes(
         has_race = any(caveat.code == ORDER_DEPENDENT.id for caveat in after.cluster.caveats)
         return CommandAnswer(passes=after.verdict != "no", depends_on_order=has_race)
 
-    is_small = len(risks.cluster.session.loaded_pods) <= _MAX_SMALL_CLUSTER_PODS
-    count = (_FIXED_GROUPS if is_small else _FIXED_GROUPS_IF_LARGE) if risks.cluster.transport is None else 0
-    fixes_by_group = [fixes_for_group(risks, group) for group in open_groups[:count]]
-    fixes_by_group = [[within(fix, STILL_FAILS) if report.failing else fix for fix in own] for own in fixes_by_group]
-    needed = [
-        fixes_by_group[index][0]
-        for index in sorted({risk.group for risk in report.failing})
-        if fixes_by_group[index:] and fixes_by_group[index]
-    ]
-    together = [for_all_failures(needed, ask)] if needed and is_small else []
-    for whole in (fix for fix in together if fix.is_complete):
-        fixes_by_group = [[whole if fix.changes == whole.changes else fix for fix in own] for own in fixes_by_group]
-    fixes = [same[0] for same in grouped(chain(together, *fixes_by_group), lambda fix: repr(fix.changes))]
-    groups = [
-        with_risk_fixes(group, own, check_fails=bool(report.failing))
-        for group, own in zip(report.groups, fixes_by_group, strict=False)
-    ]
-    report = replace(report, groups=[*groups, *report.groups[len(groups) :]])
-    return replace(_merged_by_fix(report, fixes_by_group), fixes=list(map(fix_report, fixes)))
+    failing_groups = {risk.group for risk in report.failing}
+    first_fixes = [fixes[0] for index, fixes in enumerate(fixes_by_group) if fixes and index in failing_groups]
+    return for_all_failures(first_fixes, ask) if first_fixes else None
 
 
 def _merged_by_fix(report: Check, fixes_by_group: Sequence[Sequence[Fix]]) -> Check:
     """Merge the groups that the same changes fix. They show different symptoms of one cause."""
     keys = [
-        repr(own[0].changes) if own and own[0].removes_cause else index for index, own in enumerate(fixes_by_group)
+        repr(group_fixes[0].changes) if group_fixes and group_fixes[0].removes_cause else index
+        for index, group_fixes in enumerate(fixes_by_group)
     ]
     keys += range(len(fixes_by_group), len(report.groups))
     new_indexes = {key: index for index, key in enumerate(dict.fromkeys(keys))}

@@ -51,7 +51,9 @@ from kschedctl.reports.explain.model import Explanation, RecordReport
 from kschedctl.reports.explain.not_started import is_not_started, not_started_report
 from kschedctl.reports.explain.queue_state import queue_state, under_other_configuration
 from kschedctl.reports.explain.shortfalls import record_report
+from kschedctl.reports.model import ClusterSummary
 from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.cycle.node_search import num_feasible_nodes_to_find
 from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
@@ -189,7 +191,7 @@ def explain_request(
     kueue = evaluation_request.kueue_decision()
     scale_up = evaluation_request.simulate_scale_up()
     with scale_up.new_nodes_applied() if scale_up else nullcontext():
-        report, suggested_fixes = _explain(
+        report, rejection = _explain(
             evaluation_request, fix_costs, detail_nodes, scale_up, with_node_capacities=with_node_capacities
         )
     summary = scale_up.summarize(report.cluster) if scale_up else report.cluster
@@ -198,7 +200,7 @@ def explain_request(
         from kschedctl.operations import blocked  # only a failure needs it
 
         settled = blocked.blocked_cluster(evaluation_request.cluster, release=evaluation_request.release)
-        report = blocked.with_blocked_pod(report, settled, pod, suggested_fixes)
+        report = blocked.with_blocked_pod(report, settled, pod, rejection)
     if report.verdict == "no" and evaluation_request.loaded_cluster.earlier is not None:
         from kschedctl.operations.since.single_pods import since_for_pod
 
@@ -210,25 +212,38 @@ def explain_request(
     is_held = kueue is not None and not kueue.admitted
     if search_limits is None or is_held or not evaluation_request.cluster.options.fixes:
         return report
+    return _with_fixes(report, evaluation_request, rejection, scale_up, search_limits, fix_costs, observer)
+
+
+def _with_fixes(
+    report: Explanation,
+    request: PodEvaluationRequest,
+    rejection: BlockCause | AdmissionRejection | None,
+    scale_up: PodScaleUp | None,
+    search_limits: SearchLimits,
+    fix_costs: Mapping[str, float],
+    observer: Observer,
+) -> Explanation:
+    """Search for fixes if the scheduler rejects the pod, or if another stage refuses it."""
     if report.outcome in ("Unschedulable", "Gated"):
         report = replace(report, searched="fully" if search_limits is FULL_LIMITS else "briefly")
-    is_rejected = _wants_fixes(report, evaluation_request)
+    is_rejected = _wants_fixes(report, request)
     is_refused = any(entry.stage in ("apply", "create", "start") for entry in report.blocked_workloads)
     if not (is_rejected or is_refused):
         return report
     from kschedctl.operations.pod_fixes import fixes_for_pod, fixes_for_refused_pod  # only a failure needs them
     from kschedctl.reports.compat_keys import with_pod_fixes
 
-    announce_failure(evaluation_request.cluster, observer)
+    announce_failure(request.cluster, observer)
     preview = scale_up.preview if scale_up else None
-    cause = suggested_fixes if isinstance(suggested_fixes, BlockCause) and not report.needs_preemption else None
-    fixes = fixes_for_pod(evaluation_request, report, cause, preview, search_limits, fix_costs) if is_rejected else []
+    cause = rejection if isinstance(rejection, BlockCause) and not report.needs_preemption else None
+    fixes = fixes_for_pod(request, report, cause, preview, search_limits, fix_costs) if is_rejected else []
     if is_refused and not fixes:
-        fixes = fixes_for_refused_pod(evaluation_request, report)
+        fixes = fixes_for_refused_pod(request, report)
     elif is_rejected and (root := only_root(report.blocked_workloads)):
         from kschedctl.operations.root_fixes import fixes_at_root
 
-        fixes[:0] = fixes_at_root(evaluation_request, root)
+        fixes[:0] = fixes_at_root(request, root)
     return with_pod_fixes(report, fixes).with_only_savable_fixes()
 
 
@@ -298,28 +313,9 @@ def _explain(
         explanation, symptom = explanation_and_symptom(
             decision, header, request.pod_summary(priority=decision.pod.priority, running_on=current_node)
         )
-        # These notes compare with copies of the cluster, which lack the new nodes.
-        notes = []
-        if not (scale_up and scale_up.adds_nodes):
-            notes = [*spread_policy_notes(request, decision), *feature_gate_notes(request, decision)]
-        if profile is not None and explanation.scored:
-            percentage_to_score = _percentage_to_score(cluster.scheduler, profile)
-            notes += filter(None, [unsampled_note(decision.cluster.nodes.count, percentage_to_score)])
-        if notes:
+        if notes := _configuration_notes(request, decision, profile if explanation.scored else None, scale_up):
             explanation = replace(explanation, surprises=[*explanation.surprises, *notes])
-        cause = symptom
-        if symptom is not None and not explanation.needs_preemption:
-            explanation, cause = _with_cause(explanation, symptom, request, decision.pod, scale_up)
-        elif symptom is not None:
-            from kschedctl.causes.diagnose import compared_symptom  # only a failure needs these
-            from kschedctl.causes.facts import PodFacts
-
-            cause = compared_symptom(PodFacts(cluster.session, decision.pod, explanation.reasons, symptom))
-        elif explanation.outcome == "NoProfile" and (source := decision.pod.pod.source):
-            from kschedctl.causes.other_schedulers import scheduler_refusal  # most pods use a simulated profile
-
-            cause = scheduler_refusal(cluster.records, source)
-            explanation = replace(explanation, cause=cause_report(cause) if cause else None)
+        explanation, cause = _diagnosed(explanation, symptom, request, decision.pod, scale_up)
         if with_node_capacities and explanation.nodes:
             from kschedctl.reports.free_capacity.build import current_node_capacities
 
@@ -327,14 +323,59 @@ def _explain(
         if detail_nodes is not None:
             details = selected_node_details(request, decision, detail_nodes, fix_costs)
             explanation = replace(explanation, stories=details)
-        if current_node is None and isinstance(request.pod, PodRecord):
-            queue_report = queue_state(decision)
-            if explanation.scheduled and any(caveat.code == "scheduler-differs" for caveat in summary.caveats):
-                queue_report = under_other_configuration(queue_report)
-            explanation = replace(explanation, queue=queue_report, records=_records_of(cluster, request.pod))
-        if current_node is None and (event_comparison := request.compare_with_recorded(decision)) is not None:
-            explanation = replace(explanation, written=event_comparison)
+        if current_node is None:
+            explanation = _with_recorded_state(explanation, request, decision, summary)
     return explanation, cause
+
+
+def _configuration_notes(
+    request: PodEvaluationRequest, decision: Decision, scoring_profile: Profile | None, scale_up: PodScaleUp | None
+) -> list[str]:
+    """Return notes on the settings whose effect may surprise. `scoring_profile` is None if no node was scored."""
+    # These notes compare with copies of the cluster, which lack the new nodes.
+    notes = []
+    if not (scale_up and scale_up.adds_nodes):
+        notes = [*spread_policy_notes(request, decision), *feature_gate_notes(request, decision)]
+    if scoring_profile is not None:
+        percentage_to_score = _percentage_to_score(request.cluster.scheduler, scoring_profile)
+        notes += filter(None, [unsampled_note(decision.cluster.nodes.count, percentage_to_score)])
+    return notes
+
+
+def _diagnosed(
+    report: Explanation,
+    symptom: BlockCause | None,
+    request: PodEvaluationRequest,
+    pod: PodRecord,
+    scale_up: PodScaleUp | None,
+) -> tuple[Explanation, BlockCause | None]:
+    """Return the report and why the pod fails. If preemption helps, the report names no cause."""
+    if symptom is not None and not report.needs_preemption:
+        return _with_cause(report, symptom, request, pod, scale_up)
+    if symptom is not None:
+        from kschedctl.causes.diagnose import compared_symptom  # only a failure needs these
+        from kschedctl.causes.facts import PodFacts
+
+        return report, compared_symptom(PodFacts(request.cluster.session, pod, report.reasons, symptom))
+    if report.outcome == "NoProfile" and (source := pod.pod.source):
+        from kschedctl.causes.other_schedulers import scheduler_refusal  # most pods use a simulated profile
+
+        cause = scheduler_refusal(request.cluster.records, source)
+        return replace(report, cause=cause_report(cause) if cause else None), cause
+    return report, None
+
+
+def _with_recorded_state(
+    report: Explanation, request: PodEvaluationRequest, decision: Decision, summary: ClusterSummary
+) -> Explanation:
+    """Add an unbound pod's state in the queue, and what the cluster recorded about it."""
+    if isinstance(request.pod, PodRecord):
+        queue_report = queue_state(decision)
+        if report.scheduled and any(caveat.code == "scheduler-differs" for caveat in summary.caveats):
+            queue_report = under_other_configuration(queue_report)
+        report = replace(report, queue=queue_report, records=_records_of(request.cluster, request.pod))
+    event_comparison = request.compare_with_recorded(decision)
+    return report if event_comparison is None else replace(report, written=event_comparison)
 
 
 def _percentage_to_score(scheduler: SchedulerConfiguration, profile: Profile) -> int:

@@ -32,19 +32,22 @@ from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.orders import repeat_question
 from kschedctl.operations.prepared import PreparedSimulation, has_faulty_setting
 from kschedctl.reports.compat_keys import with_fixes
+from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.reports.model import Caveat
 from kschedctl.reports.plan.build import plan_report
 from kschedctl.reports.plan.model import NodePlan
 from kschedctl.reports.simulate.pending_inspection import Inspector
+from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.simulation.modes import FailMode
 from kschedctl.sources.node_templates import warn_without_pod_limit
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
-from kschedctl.whatif.node_planning.node_type_catalog import catalog_for_cluster
-from kschedctl.whatif.node_planning.requirements import PlanRequirements
+from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog, catalog_for_cluster
+from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.orders import Course, Question, can_repeat
-from kschedctl.whatif.simulate import SimulationResult, build_api_state, simulate
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, build_api_state, simulate
 
 
 class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
@@ -100,12 +103,9 @@ def _plan_pool(
     cluster = prepared.cluster.with_autoscaling(False, instance_types=type_file)
     if prepared.cluster.autoscales:
         observer.warning("--autoscale is ignored: a plan with --replace-pool counts all the nodes that the pool needs")
-    survival = FailureTolerance(
-        question.survive_nodes, question.survive_zones, question.fail_mode, question.is_fail_mode_assumed
-    )
     return plan_replacement(
         replace(prepared, cluster=cluster),
-        survival,
+        _failure_tolerance(question),
         question.headroom,
         question.max_cost,
         question.most_trials,
@@ -122,20 +122,8 @@ def _plan(
     cluster = prepared.cluster
     spec = prepared.plan(manifests=sorted(prepared.release.objects, key=lambda obj: not isinstance(obj, DaemonSet)))
     spec = replace(spec, measures_slack=cluster.options.orders != 1)
-    inspect = Inspector(keep_node_results=False).inspect
-    first_results = []
-    # A node type may copy a node that a change adds.
-    nodes = build_api_state(cluster.objects, spec).nodes
-    if type_file is not None:
-        names = {node.name for node in nodes}
-        removed = [node for node in cluster.session.cluster.nodes.objects if node.name not in names]
-        catalog = catalog_for_cluster(type_file, nodes, removed)
-    else:
-        first = simulate(cluster.session, prepared.scheduling, spec, inspector=lambda _: inspect, observer=observer)
-        first_results += [] if question.headroom else [first]
-        catalog = lasting_node_types(nodes, (tracked_pod.pod for tracked_pod in first.tasks))
-        if not catalog.shapes:
-            raise UsageError("the cluster has no node to copy", hint="Pass node types with --catalogue FILE.")
+    inspector = Inspector(keep_node_results=False)
+    catalog, first_results = _node_types(prepared, spec, type_file, inspector, observer)
     node_templates = [node_type.template for node_type in catalog.shapes if node_type.template is not None]
     warn_without_pod_limit(node_templates, observer)
     check_resources(question.headroom, [*cluster.session.cluster.nodes.objects, *node_templates])
@@ -147,27 +135,15 @@ def _plan(
         question.survive_zones,
         question.most_trials,
         question.fail_mode,
-        first_results=first_results,
+        first_results=[] if question.headroom else first_results,
     )
-    node_plan = find_cheapest_mix(cluster.session, prepared.scheduling, requirements, inspect, observer)
+    node_plan = find_cheapest_mix(cluster.session, prepared.scheduling, requirements, inspector.inspect, observer)
     planned = node_plan.simulation
     if cluster.autoscales and question.headroom and planned.api_state.scale_up.nodes:
         planned.api_state.scale_up.add_assumptions(["--headroom is not kept on the nodes that an autoscaler adds"])
-    if type_file is not None and type_file.is_partial and not node_plan.meets_requirements:
-        raise InputError(
-            "no plan found, but the list of instance types is incomplete",
-            place=Place(file=type_file.path),
-            hint="Save it again without --max-items or --no-paginate.",
-        )
-    tolerance = FailureTolerance(
-        question.survive_nodes, question.survive_zones, question.fail_mode, question.is_fail_mode_assumed
-    )
-    report_header = prepared.checked(
-        prepared.settled(planned, Effects(new_nodes=bool(node_templates), changes=True)),
-        PlannedNodes(cluster.input, planned),
-        Disruptions(cluster.input, planned, tolerance),
-        *(_repeats(prepared, planned, tolerance) if node_plan.meets_requirements else ()),
-    )
+    if not node_plan.meets_requirements:
+        _require_all_types(type_file)
+    report_header = _checked_header(prepared, question, node_plan, has_templates=bool(node_templates))
     if not node_plan.meets_requirements:
         from kschedctl.operations.inspectors import add_causes  # only a failure needs it
 
@@ -182,22 +158,8 @@ def _plan(
         changes=prepared.change_texts,
     )
     if report.verdict == "no":
-        from kschedctl.operations import blocked  # only a failure needs it
-
-        blocked_workloads = list(blocked.blocked_in(planned))
-        blocked_workloads += (
-            blocked.blocked_by_loss(cluster, planned, node_plan.failed, question.fail_mode) if node_plan.failed else []
-        )
-        settled = blocked.blocked_cluster(cluster, planned, prepared.release)
-        report = blocked.with_blocked(report, settled, blocked.as_unschedulable(blocked_workloads))
-    additions = [
-        replace_change(catalog.shapes[column.node_type_index].add_nodes_change(column.zone, count), first=True)
-        for column, count in zip(node_plan.columns, node_plan.mix, strict=True)
-        if node_plan.meets_requirements
-    ]
-    helped = {pod.workload for pod in planned.tasks if pod.node and not planned.api_state.loaded.find(Node, pod.node)}
-    helped = {key for key in helped if key.kind != "DaemonSet"}
-    report = replace(report, fixes=node_fixes(additions, helped, report.cluster.caveats, planned.api_state.loaded))
+        report = _with_blocked(report, prepared, node_plan, question.fail_mode)
+    report = replace(report, fixes=_new_node_fixes(node_plan, catalog, report.cluster.caveats))
     if cluster.options.fixes and not report.fixes and has_faulty_setting(report.blocked_workloads):
         from kschedctl.operations.sizing_fixes import sizing_fixes  # only a failure needs a search
 
@@ -206,6 +168,87 @@ def _plan(
         )
         report = with_fixes(report, corrections)
     return report
+
+
+def _failure_tolerance(question: PlanQuestion) -> FailureTolerance:
+    return FailureTolerance(
+        question.survive_nodes, question.survive_zones, question.fail_mode, question.is_fail_mode_assumed
+    )
+
+
+def _node_types(
+    prepared: PreparedSimulation,
+    spec: SimulationSpec,
+    type_file: InstanceTypeFile | None,
+    inspector: Inspector,
+    observer: Observer,
+) -> tuple[NodeTypeCatalog, list[SimulationResult]]:
+    """Return the node types to choose from, and any simulation without new nodes that the search can reuse."""
+    cluster = prepared.cluster
+    # A node type may copy a node that a change adds.
+    nodes = build_api_state(cluster.objects, spec).nodes
+    if type_file is not None:
+        names = {node.name for node in nodes}
+        removed = [node for node in cluster.session.cluster.nodes.objects if node.name not in names]
+        return catalog_for_cluster(type_file, nodes, removed), []
+    result = simulate(
+        cluster.session, prepared.scheduling, spec, inspector=lambda _: inspector.inspect, observer=observer
+    )
+    catalog = lasting_node_types(nodes, (tracked_pod.pod for tracked_pod in result.tasks))
+    if not catalog.shapes:
+        raise UsageError("the cluster has no node to copy", hint="Pass node types with --catalogue FILE.")
+    return catalog, [result]
+
+
+def _require_all_types(type_file: InstanceTypeFile | None) -> None:
+    if type_file is not None and type_file.is_partial:
+        raise InputError(
+            "no plan found, but the list of instance types is incomplete",
+            place=Place(file=type_file.path),
+            hint="Save it again without --max-items or --no-paginate.",
+        )
+
+
+def _checked_header(
+    prepared: PreparedSimulation, question: PlanQuestion, node_plan: NodePlanResult, *, has_templates: bool
+) -> ReportHeader:
+    """Run the checks on the planned cluster. `has_templates` says that some node types copy no existing node."""
+    cluster = prepared.cluster
+    planned = node_plan.simulation
+    tolerance = _failure_tolerance(question)
+    return prepared.checked(
+        prepared.settled(planned, Effects(new_nodes=has_templates, changes=True)),
+        PlannedNodes(cluster.input, planned),
+        Disruptions(cluster.input, planned, tolerance),
+        *(_repeats(prepared, planned, tolerance) if node_plan.meets_requirements else ()),
+    )
+
+
+def _with_blocked(
+    report: NodePlan, prepared: PreparedSimulation, node_plan: NodePlanResult, fail_mode: FailMode
+) -> NodePlan:
+    from kschedctl.operations import blocked  # only a failure needs it
+
+    planned = node_plan.simulation
+    blocked_workloads = list(blocked.blocked_in(planned))
+    if node_plan.failed:
+        blocked_workloads += blocked.blocked_by_loss(prepared.cluster, planned, node_plan.failed, fail_mode)
+    settled = blocked.blocked_cluster(prepared.cluster, planned, prepared.release)
+    return blocked.with_blocked(report, settled, blocked.as_unschedulable(blocked_workloads))
+
+
+def _new_node_fixes(node_plan: NodePlanResult, catalog: NodeTypeCatalog, caveats: Sequence[Caveat]) -> list[FixReport]:
+    """Report the nodes of a successful plan as a fix."""
+    if not node_plan.meets_requirements:
+        return []
+    planned = node_plan.simulation
+    additions = [
+        replace_change(catalog.shapes[column.node_type_index].add_nodes_change(column.zone, count), first=True)
+        for column, count in zip(node_plan.columns, node_plan.mix, strict=True)
+    ]
+    helped = {pod.workload for pod in planned.tasks if pod.node and not planned.api_state.loaded.find(Node, pod.node)}
+    helped = {key for key in helped if key.kind != "DaemonSet"}
+    return node_fixes(additions, helped, caveats, planned.api_state.loaded)
 
 
 def _repeats(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Container, Iterator
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -80,27 +80,13 @@ def waiting_workloads(cluster: Cluster, namespace: str | None, only: WorkloadKey
     """Yield the Workloads that wait and have no pods yet, and the suspended Jobs in queues that have no Workload."""
     session = cluster.session
     objects = cluster.session.cluster.objects
-    store = cluster.records.store
 
     def is_selected(key: WorkloadKey) -> bool:
         return namespace in (None, key.namespace) and only in (None, key)
 
     owners = {owner_key(source): source for source in objects.all(KueueWorkload).values()}
-    sources = [
-        source
-        for key, source in owners.items()
-        if source.is_waiting and is_selected(key) and key.kind != "Pod" and not store.descendant_pods(key)
-        if not (key.kind == "Workload" and source.metadata.owner_references)  # a group of gated pods
-    ]
-    pods = {
-        key: expansion.pods[0]
-        for job in objects.all(Job).values()
-        if job.spec.suspend and is_queued(job) and (key := workload_key(job)) not in owners and is_selected(key)
-        if not any(
-            WorkloadKey(owner.kind, job.namespace, owner.name) in owners for owner in job.metadata.owner_references
-        )
-        if (expansion := expand_job(job, max_pods=1)).pods
-    }
+    sources = [source for key, source in owners.items() if is_selected(key) and _waits_without_pods(cluster, source)]
+    pods = _pods_of_jobs_without_workload(cluster, owners, is_selected)
     if not KueueController.is_needed(objects):
         yield from _without_queues(cluster, sources, list(pods))
         return
@@ -115,16 +101,42 @@ def waiting_workloads(cluster: Cluster, namespace: str | None, only: WorkloadKey
             text_reason = replace(reason, text=cause_text(reason))
             yield WaitingWorkload(key, _job_size(cluster, key), text_reason, _decision(cluster, admission, pod))
     for workload in filter(None, workloads):
-        key = owner_key(workload.source)
-        pod_count = sum(pod_set.count for pod_set in workload.pod_sets)
-        findings = tuple(admission_findings(admission, features, [workload]))
-        if (hold_reason := admission.hold_reason(workload)) is None:
-            text = f"it is still suspended, although it fits the quota of ClusterQueue {workload.cluster_queue}"
-            reason = BlockReason(Stage.HOLD, "kueue-not-admitted-yet", None, text)
-            yield WaitingWorkload(key, pod_count, reason, None, findings, is_certain=False)
-        else:
-            decision = _workload_decision(admission, workload, hold_reason)
-            yield WaitingWorkload(key, pod_count, replace(hold_reason, text=decision.cause), decision, findings)
+        yield _waiting_workload(admission, features, workload)
+
+
+def _waits_without_pods(cluster: Cluster, source: KueueWorkload) -> bool:
+    key = owner_key(source)
+    is_for_gated_pods = key.kind == "Pod" or (key.kind == "Workload" and source.metadata.owner_references)
+    return source.is_waiting and not is_for_gated_pods and not cluster.records.store.descendant_pods(key)
+
+
+def _pods_of_jobs_without_workload(
+    cluster: Cluster, owners: Container[WorkloadKey], is_selected: Callable[[WorkloadKey], bool]
+) -> dict[WorkloadKey, Pod]:
+    """Return one pod of each suspended Job in a queue, unless it or its owner is among the `owners` of Workloads."""
+    return {
+        key: expansion.pods[0]
+        for job in cluster.session.cluster.objects.all(Job).values()
+        if job.spec.suspend and is_queued(job) and (key := workload_key(job)) not in owners and is_selected(key)
+        if not any(
+            WorkloadKey(owner.kind, job.namespace, owner.name) in owners for owner in job.metadata.owner_references
+        )
+        if (expansion := expand_job(job, max_pods=1)).pods
+    }
+
+
+def _waiting_workload(
+    admission: QueueAdmission, features: UnmodeledFeatures, workload: WorkloadInfo
+) -> WaitingWorkload:
+    key = owner_key(workload.source)
+    pod_count = sum(pod_set.count for pod_set in workload.pod_sets)
+    findings = tuple(admission_findings(admission, features, [workload]))
+    if (hold_reason := admission.hold_reason(workload)) is None:
+        text = f"it is still suspended, although it fits the quota of ClusterQueue {workload.cluster_queue}"
+        reason = BlockReason(Stage.HOLD, "kueue-not-admitted-yet", None, text)
+        return WaitingWorkload(key, pod_count, reason, None, findings, is_certain=False)
+    decision = _workload_decision(admission, workload, hold_reason)
+    return WaitingWorkload(key, pod_count, replace(hold_reason, text=decision.cause), decision, findings)
 
 
 def _job_size(cluster: Cluster, key: WorkloadKey) -> int:

@@ -90,11 +90,7 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
         settled = simulate(inputs.session, prepared.scheduling, inputs.spec)
         if _NEW_PODS.problem(settled):
             return Review([_NEW_PODS])
-        # The loss of a node without their pods hits the workloads only through preemption.
-        hosts = {pod.spec.node_name for key in keys for pod in risks.pods.get(key, ())}
-        on_nodes = (risk for risk in group if risk.event in (RiskEvent.NODE_LOSS, RiskEvent.DRAIN))
-        are_victims = any(not hosts.issuperset(risk.targets) for risk in on_nodes)
-        suspects = None if are_victims else {target for risk in group for target in risk.targets}
+        suspects = _suspect_targets(risks, group)
         changed = ClusterRisks(cluster, settled, _among(keys), risks.fail_mode, is_review=True, suspects=suspects)
         failing = dict.fromkeys(
             impact.disruption
@@ -103,21 +99,34 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
             if impact.obstacle and not risk.is_expected and (risk.event is event or has_cause(risk))
         )
         # A node that a step has added may have another name next time.
-        old = [
+        repeatable = [
             disruption
             for disruption in failing
             if disruption.target in nodes or not settled.api_state.find(Node, disruption.target)
         ]
-        return Review(list(map(part, old[:_MAX_PARTS])), is_blocked=bool(failing and not old), keeps_cause=True)
+        return Review(
+            list(map(part, repeatable[:_MAX_PARTS])), is_blocked=bool(failing and not repeatable), keeps_cause=True
+        )
 
     nodes = set(cluster.session.cluster.nodes.names)
     first = main.question.run(cluster.session, prepared.scheduling, SimulationSpec())
     pods = by_workload(pod for pod in first.unscheduled if pod.workload in keys)
-    Diagnoser(cluster, {}).inspect(first, [own[0] for own in pods.values()])
-    review_cycles = len({impact.disruption for risk in group if risk.event is event for impact in risk.impacts}) * len(
-        first.tasks
-    )
+    Diagnoser(cluster, {}).inspect(first, [replicas[0] for replicas in pods.values()])
+    review_cycles = _disruption_count(group, event) * len(first.tasks)
     return Advice(prepared, prepared.scheduling, first, main.question, review, review_cycles).fixes
+
+
+def _suspect_targets(risks: ClusterRisks, group: Sequence[FoundRisk]) -> set[str] | None:
+    """Return the targets of a group's risks, or None if any node can affect its workloads."""
+    # The loss of a node without their pods hits the workloads only through preemption.
+    hosts = {pod.spec.node_name for risk in group for pod in risks.pods.get(risk.workload, ())}
+    node_risks = (risk for risk in group if risk.event in (RiskEvent.NODE_LOSS, RiskEvent.DRAIN))
+    are_victims = any(not hosts.issuperset(risk.targets) for risk in node_risks)
+    return None if are_victims else {target for risk in group for target in risk.targets}
+
+
+def _disruption_count(group: Sequence[FoundRisk], event: RiskEvent) -> int:
+    return len({impact.disruption for risk in group if risk.event is event for impact in risk.impacts})
 
 
 def _among(keys: Container[WorkloadKey]) -> Selects:

@@ -136,15 +136,13 @@ class _DryRun:
         name = ObjectName(
             kind, namespace, typed.name if typed else written["name"].text or written["generateName"].text
         )
-        if kind in _NEVER_SENT or isinstance(resource, Reply):
-            return name, resource if isinstance(resource, Reply) and kind not in _NEVER_SENT else None
-        if "/" in name.name or "%" in name.name or name.name in (".", ".."):
+        if kind in _NEVER_SENT:
+            return name, None
+        if isinstance(resource, Reply):
+            return name, resource
+        if not _is_path_segment(name.name):
             return name, Reply(422, "metadata.name may not be '.' or '..', or contain '/' or '%'")
-        metadata = {key: value.value for key, value in written.entries.items() if key not in _SERVER_METADATA}
-        metadata |= {"name": written["name"].text, "namespace": namespace}
-        body = {key: value for key, value in data.items() if key != "status"} | {"metadata": metadata}
-        if isinstance(typed, WORKLOAD_TYPES) and isinstance(spec := pod_template(typed).spec, ManifestPodSpec):
-            body = _with_value(body, template_path(kind), spec.written)  # it has the overrides of the command line
+        body = _manifest_body(data, namespace, typed)
         if not self._recreated_ids.isdisjoint(map(id, objects)):
             return name, self._client.recreate(body, resource["name"])
         may_recreate = typed is not None and self._release.may_recreate(typed)
@@ -165,20 +163,7 @@ class _DryRun:
         pod = obj if isinstance(obj, Pod) else next(iter(expansion.pods if expansion else ()), None)
         if pod is None or not isinstance(spec, ManifestPodSpec):
             return obj
-        reply = Reply(0)
-        is_embedded = embedded_template_path(obj) is not None
-        if stale := next(self._changes_to_admission(pod), None):
-            answer = DryRunAnswer(DryRunOutcome.SKIPPED, depends_on(stale.kind, stale.name))
-        else:
-            # A webhook may have changed the workload's template already.
-            stored = reduce(Field.__getitem__, template_path(obj.kind), Field("", manifest_reply.stored))
-            reply = self._client.create_pod(
-                _pod_body(pod, spec, stored.value if stored.is_set and not is_embedded else None)
-            )
-            owners = [ObjectName(*workload_key(other)) for other in (expansion.others if expansion else ())]
-            answer = reply.answer(pod.namespace, [*self.changed, *owners], is_pod=True)
-            if is_embedded and reply.status == 422 and " is invalid: " in reply.message:
-                answer = DryRunAnswer(DryRunOutcome.SKIPPED, "the operator completes the pod template")
+        answer, reply = self._send_pod(obj, pod, spec, expansion.others if expansion else (), manifest_reply)
         try:
             returned = reply.stored and reduce_object(decode(reply.stored, Pod))
         except SchemaMismatchError:
@@ -190,6 +175,22 @@ class _DryRun:
             return obj
         return with_pod_spec(obj, replace(spec, dry_run=DryRunPod(pod, returned)))
 
+    def _send_pod(
+        self, obj: TopLevel, pod: Pod, spec: ManifestPodSpec, generated: Sequence[TopLevel], manifest_reply: Reply
+    ) -> tuple[DryRunAnswer, Reply]:
+        """Send the pod of `obj`. The server lacks the `generated` objects, which controllers would create for it."""
+        if stale := next(self._changes_to_admission(pod), None):
+            return DryRunAnswer(DryRunOutcome.SKIPPED, depends_on(stale.kind, stale.name)), Reply(0)
+        is_embedded = embedded_template_path(obj) is not None
+        # A webhook may have changed the workload's template already.
+        stored = reduce(Field.__getitem__, template_path(obj.kind), Field("", manifest_reply.stored))
+        stored_template = stored.value if stored.is_set and not is_embedded else None
+        reply = self._client.create_pod(_pod_body(pod, spec, stored_template))
+        if is_embedded and reply.status == 422 and " is invalid: " in reply.message:
+            return DryRunAnswer(DryRunOutcome.SKIPPED, "the operator completes the pod template"), reply
+        generated_names = [ObjectName(*workload_key(other)) for other in generated]
+        return reply.answer(pod.namespace, [*self.changed, *generated_names], is_pod=True), reply
+
     def _changes_to_admission(self, pod: Pod) -> Iterator[ObjectName]:
         """Yield the objects in the release with which the server would return another pod than it does now."""
         names = (("Namespace", "", pod.namespace), ("RuntimeClass", "", pod.spec.runtime_class_name))
@@ -197,6 +198,22 @@ class _DryRun:
         for obj in () if pod.spec.priority_class_name else self._manifests.objects:
             if isinstance(obj, PriorityClass) and obj.global_default and (obj.kind, "", obj.name) in self.changed:
                 yield ObjectName(obj.kind, "", obj.name)
+
+
+def _is_path_segment(name: str) -> bool:
+    return "/" not in name and "%" not in name and name not in (".", "..")
+
+
+def _manifest_body(data: Document, namespace: str, typed: TopLevel | None) -> Document:
+    """Return a manifest without the fields that the server sets. `typed` is its decoded object."""
+    written = Field("", data)["metadata"]
+    metadata = {key: value.value for key, value in written.entries.items() if key not in _SERVER_METADATA}
+    metadata |= {"name": written["name"].text, "namespace": namespace}
+    body = {key: value for key, value in data.items() if key != "status"} | {"metadata": metadata}
+    if isinstance(typed, WORKLOAD_TYPES) and isinstance(spec := pod_template(typed).spec, ManifestPodSpec):
+        # This template has the overrides of the command line.
+        return _with_value(body, template_path(data["kind"]), spec.written)
+    return body
 
 
 def _pod_body(pod: Pod, written_spec: ManifestPodSpec, stored_template: Document | None) -> Document:

@@ -32,6 +32,7 @@ from kschedctl.reports.explain.problems import ShortWorkload, report_problems
 from kschedctl.reports.explain.several import stuck_document
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, record_report, shortfall_report
 from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.model import Caveat
 from kschedctl.reports.quota_increases import defaults_remark, recorded_increases
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.model import RemedyReport
@@ -402,12 +403,8 @@ class StuckWorkloads:
             explain_request(request, None, with_node_capacities=False).outline() for request in self.pending
         ]
         overview = overview_of(self.pending)
-        summary = self.cluster.summary
         shortfalls = [report for report in self.reports if report.shortfall is not None]
-        is_certain = any(report.simulated_answer() == "no" for report in (*pod_reports, *shortfalls))
-        # A pod that fits is stuck only if the checks say so, and its own report may not be printed.
-        caveats = (caveat for report in pod_reports if report.scheduled for caveat in report.cluster.caveats)
-        summary = with_caveats(summary, *(caveat for caveat in caveats if caveat.may_change_answer and not is_certain))
+        summary = with_caveats(self.cluster.summary, *_deciding_caveats(pod_reports, shortfalls))
         lead_lines = []
         headline = pending_headline(overview) if self.pending[1:] else ""
         if headline:
@@ -432,3 +429,12 @@ class StuckWorkloads:
             # An owner that is a pod is not the one that is pending.
             counts[key._replace(name=pod.name) if key.kind == "Pod" else key] += 1
         return [ShortWorkload(key, count, *self.pod_counts(key)) for key, count in counts.items()]
+
+
+def _deciding_caveats(pod_reports: Sequence[Explanation], shortfalls: Sequence[Explanation]) -> list[Caveat]:
+    """Return the caveats that decide the overview's verdict, if the simulation shows no failure."""
+    if any(report.simulated_answer() == "no" for report in (*pod_reports, *shortfalls)):
+        return []
+    # A pod that fits is stuck only if the checks say so, and its own report may not be printed.
+    caveats = (caveat for report in pod_reports if report.scheduled for caveat in report.cluster.caveats)
+    return [caveat for caveat in caveats if caveat.may_change_answer]

@@ -122,9 +122,7 @@ def sweep(
     base_scenario = replace(
         sweep_file.base_scenario, ignore_pending=question.ignore_pending or sweep_file.base_scenario.ignore_pending
     )
-    values = [value for axis in axes for value in axis.values]
-    changes = [change for value in values for change in (value.scenario or value).changes]
-    supplies_nodes = any(kind == "add-node" for kind, _ in changes)
+    supplies_nodes = _adds_nodes(axes)
 
     def make_cluster(paths: tuple[str, ...], settings: WrittenScheduler) -> Cluster:
         cluster = cluster_of(paths, settings)
@@ -132,18 +130,9 @@ def sweep(
 
     trial_builder = _TrialBuilder(base_scenario, make_cluster, scheduler_settings, observer)
     allowed_caveats = allowed_by(base_scenario)
-    results_by_index: dict[int, SweepTrial] = {}
-    trials: list[Trial] = []
-    for grid_index, axis_values in enumerate(combinations(axes)):
-        axis_labels = tuple(value.label for value in axis_values)
-        try:
-            trials.append(trial_builder.build_trial(grid_index, axis_labels, in_application_order(axes, axis_values)))
-        except KschedError as error:
-            results_by_index[grid_index] = error_result(axis_labels, error)
+    trials, results_by_index = _build_trials(trial_builder, axes)
     scenario_count = len(trials) + len(results_by_index)
     inputs = trial_builder.shared_inputs
-    trial_keys = TrialKeys(inputs)
-    trials = [replace(trial, key=trial_keys.key(trial)) for trial in trials]
     with SweepResultsFile(question.results, resume=question.resume) as results_file:
         resumed_results = {
             trial.grid_index: replace(results_file.saved_results[trial.key], values=list(trial.axis_labels))
@@ -176,6 +165,26 @@ def sweep(
         heat_map=question.shown,
         allowed_caveats=allowed_caveats,
     )
+
+
+def _adds_nodes(axes: Sequence[Axis]) -> bool:
+    values = [value for axis in axes for value in axis.values]
+    changes = [change for value in values for change in (value.scenario or value).changes]
+    return any(kind == "add-node" for kind, _ in changes)
+
+
+def _build_trials(trial_builder: _TrialBuilder, axes: Sequence[Axis]) -> tuple[list[Trial], dict[int, SweepTrial]]:
+    """Return the scenarios that can run, and the errors of the others by their index in the grid."""
+    errors_by_index: dict[int, SweepTrial] = {}
+    trials: list[Trial] = []
+    for grid_index, axis_values in enumerate(combinations(axes)):
+        axis_labels = tuple(value.label for value in axis_values)
+        try:
+            trials.append(trial_builder.build_trial(grid_index, axis_labels, in_application_order(axes, axis_values)))
+        except KschedError as error:
+            errors_by_index[grid_index] = error_result(axis_labels, error)
+    trial_keys = TrialKeys(trial_builder.shared_inputs)
+    return [replace(trial, key=trial_keys.key(trial)) for trial in trials], errors_by_index
 
 
 def _caveats_allowed_everywhere(trials: Sequence[Trial], results_by_index: Mapping[int, SweepTrial]) -> set[str]:
