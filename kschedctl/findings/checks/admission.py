@@ -16,7 +16,7 @@ from kschedctl.admission.refused_fields import field_tokens
 from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
 from kschedctl.apiserver.request import SCHEDULER, AdmissionRequest, AdmissionResponse, Verb
 from kschedctl.errors import Place
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import CheckResult, Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, registered_check, runs_on
 from kschedctl.findings.requested_pods import requested_pods
 from kschedctl.findings.subjects import AppliedObjects, CreatedPods, SettledCluster, SinglePod
@@ -279,22 +279,33 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
     path = tuple(field_tokens(violation.path)) if first.stage else ()
     if path:
         settings = (*(setting_of(subject, *path) for subject in subjects[:1]), *violation.settings)
-    next_step = violation.next_step
-    if is_proven and not next_step and (first.part.endswith(("eviction", "deletion")) or first.subject.kind == "Node"):
-        next_step = "" if check is APPLY_REJECTED else REFUSED_REQUEST
-    if all(any(violation.is_immutable for violation in objection.violations) for objection in objections):
-        next_step = _recreation_step(subjects)
     is_blocking = is_proven or check in (NAMESPACE_MISSING, PRIORITY_NEEDS_QUOTA)
-    has_pods = first.stage is not Stage.APPLY
     return replace(check, stage=first.stage or check.stage).finding(
         _message(first, subjects),
         [WorkloadKey(*violation.culprit)] if violation.culprit and check.id in _MESSAGES_ABOUT_CULPRITS else subjects,
         weight=Weight.NOTE if check.weight is Weight.NOTE else blocker_if(is_proven),
         place=release.locate_field(subjects[0], path) or release.locate_in_document(first.place, path),
-        blocks=[subject for subject in subjects if is_blocking and (has_pods or subject.kind in _POD_KINDS)],
-        next_step=next_step,
+        blocks=_subjects_with_pods(subjects, first.stage) if is_blocking else [],
+        next_step=_next_step(objections, subjects, check, is_proven=is_proven),
         settings=settings,
     )
+
+
+def _subjects_with_pods(subjects: Sequence[WorkloadKey], stage: Stage | None) -> list[WorkloadKey]:
+    return [subject for subject in subjects if stage is not Stage.APPLY or subject.kind in _POD_KINDS]
+
+
+def _next_step(
+    objections: Sequence[_Objection], subjects: Sequence[WorkloadKey], check: CheckResult, *, is_proven: bool
+) -> str:
+    """Return the advice for a refusal, or an empty string if the check's own applies."""
+    if all(any(violation.is_immutable for violation in objection.violations) for objection in objections):
+        return _recreation_step(subjects)
+    first = objections[0]
+    if next_step := first.violations[0].next_step:
+        return next_step
+    is_disruption = first.part.endswith(("eviction", "deletion")) or first.subject.kind == "Node"
+    return REFUSED_REQUEST if is_proven and is_disruption and check is not APPLY_REJECTED else ""
 
 
 def _message(objection: _Objection, subjects: Sequence[WorkloadKey]) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.apiserver.object_names import ClusterNames
@@ -223,86 +223,133 @@ def late_quotas(settled: SettledCluster) -> Iterator[Finding]:
 def helm_resources(settled: SettledCluster) -> Iterator[Finding]:
     """Report the objects of a chart that Helm does not adopt, or waits for in vain."""
     release = settled.cached(_release)
-    api_state = settled.result.api_state
     if release.tool is not HELM or release.managers == [FLUX]:
         return
-    step = "Give it another name. If you deploy with --take-ownership, accept this finding"
-    for record in names_of(_manifests(settled).skipped_objects):
-        namespace = record.metadata.namespace or _manifests(settled).namespace
-        reference = record.names[0]
-        is_managed = (
-            settled.cluster.session.admission_inputs.cluster.cached(ClusterNames)
-            .managed_by_helm.get(namespace, {})
-            .get(reference, True)
-        )
-        if not (is_managed or is_hook(record)) and CHART_LABEL in record.metadata.labels.items():
-            key = WorkloadKey(reference.partition("/")[0], namespace, record.name)
-            yield OBJECT_EXISTS.finding(f"{key} exists, and lacks {'='.join(CHART_LABEL)}", [key], next_step=step)
+    for key in _foreign_skipped_objects(settled):
+        yield _not_adopted(key, "=".join(CHART_LABEL))
     for obj in (obj for obj in release.resources if CHART_LABEL in obj.metadata.labels.items()):
         key = WorkloadKey(obj.kind, *object_key(obj))
-        live = release.live_object(obj)
-        is_foreign = live and live.metadata.uid and HELM.markers[0] not in live.metadata.annotations
-        # One with the label may come from `helm template | kubectl apply`, if no other object shows Helm.
-        if live and is_foreign and (release.managers == [HELM] or CHART_LABEL not in live.metadata.labels.items()):
-            yield OBJECT_EXISTS.finding(f"{key} exists, and lacks {HELM.markers[0]}", [key], next_step=step)
+        if _exists_outside_helm(obj, release):
+            yield _not_adopted(key, HELM.markers[0])
         if isinstance(obj, PersistentVolumeClaim) and settled.result.succeeds:
-            api_state.commit_claims()
-            is_used = any(_uses(pod, obj) for pod in api_state.pods_in(obj.namespace))
-            is_late = any(key in controller.unbound_claims for controller in _controllers(settled))
-            if not is_used and (is_late or waits_for_consumer(api_state, key)):
-                timing = " before the post hooks" if is_late else ""
-                text = f"no pod uses {key}{timing}, so it stays Pending (WaitForFirstConsumer)"
-                yield WAIT_TIMES_OUT.finding(text, [key], place=_manifests(settled).locate_field(key))
+            yield from _unused_claim_findings(settled, obj, key)
+
+
+def _not_adopted(key: WorkloadKey, missing_marker: str) -> Finding:
+    step = "Give it another name. If you deploy with --take-ownership, accept this finding"
+    return OBJECT_EXISTS.finding(f"{key} exists, and lacks {missing_marker}", [key], next_step=step)
+
+
+def _cluster_names(settled: SettledCluster) -> ClusterNames:
+    return settled.cluster.session.admission_inputs.cluster.cached(ClusterNames)
+
+
+def _skipped_object_key(record: ObjectNames, manifests: ManifestSet) -> WorkloadKey:
+    kind = record.names[0].partition("/")[0]
+    return WorkloadKey(kind, record.metadata.namespace or manifests.namespace, record.name)
+
+
+def _foreign_skipped_objects(settled: SettledCluster) -> Iterator[WorkloadKey]:
+    """Yield the chart's objects that are known only by name, and exist without Helm's label."""
+    manifests = _manifests(settled)
+    for record in names_of(manifests.skipped_objects):
+        key = _skipped_object_key(record, manifests)
+        is_managed = _cluster_names(settled).managed_by_helm.get(key.namespace, {}).get(record.names[0], True)
+        if not (is_managed or is_hook(record)) and CHART_LABEL in record.metadata.labels.items():
+            yield key
+
+
+def _exists_outside_helm(obj: TopLevel, release: Release) -> bool:
+    live = release.live_object(obj)
+    if live is None or not live.metadata.uid or HELM.markers[0] in live.metadata.annotations:
+        return False
+    # One with the label may come from `helm template | kubectl apply`, if no other object shows Helm.
+    return release.managers == [HELM] or CHART_LABEL not in live.metadata.labels.items()
+
+
+def _unused_claim_findings(
+    settled: SettledCluster, claim: PersistentVolumeClaim, key: WorkloadKey
+) -> Iterator[Finding]:
+    """Report a PVC that Helm waits for, but that no pod causes to be bound."""
+    api_state = settled.result.api_state
+    api_state.commit_claims()
+    is_used = any(_uses(pod, claim) for pod in api_state.pods_in(claim.namespace))
+    is_late = any(key in controller.unbound_claims for controller in _controllers(settled))
+    if not is_used and (is_late or waits_for_consumer(api_state, key)):
+        timing = " before the post hooks" if is_late else ""
+        text = f"no pod uses {key}{timing}, so it stays Pending (WaitForFirstConsumer)"
+        yield WAIT_TIMES_OUT.finding(text, [key], place=_manifests(settled).locate_field(key))
 
 
 @runs_on(SettledCluster)
 def helm_hooks(settled: SettledCluster) -> Iterator[Finding]:
     """Report the hooks that Helm cannot create because they exist, and the PVCs among them that it cannot delete."""
     manifests = _manifests(settled)
-    cluster = settled.cluster
-    records = [object_names for object_names in names_of(manifests.skipped_objects) if is_hook(object_names)]
-    release = Release([*manifests.objects, *records], cluster.objects) if records else settled.cached(_release)
+    records = list(filter(is_hook, names_of(manifests.skipped_objects)))
+    release = Release([*manifests.objects, *records], settled.cluster.objects) if records else settled.cached(_release)
     hooks = [*release.pre_hooks, *release.post_hooks] if release.tool is HELM else []
     for index, hook in enumerate(hooks):
-        key = user_facing_key(hook)
-        exists = release.live_object(hook) is not None
-        if isinstance(hook, ObjectNames):
-            namespace = hook.metadata.namespace or manifests.namespace
-            key = WorkloadKey(hook.names[0].partition("/")[0], namespace, hook.name)
-            exists = hook.names[0] in cluster.session.admission_inputs.cluster.cached(ClusterNames).listed(namespace)
-            if key.kind == "Secret" and not release.has_option(hook, Option.DELETE_SUCCEEDED):  # they are never listed
-                earlier = records if manifests.base_objects is None else names_of(manifests.base_objects)
-                has_run = any(map(release.live_object, manifests.objects))
-                exists = has_run and any(object_names.names == hook.names for object_names in earlier)
-        if any(earlier_hook is hook for earlier_hook in hooks[:index]):  # its second phase
-            exists = not release.has_option(hook, Option.DELETE_SUCCEEDED)
+        key = _skipped_object_key(hook, manifests) if isinstance(hook, ObjectNames) else user_facing_key(hook)
+        earlier_hooks = hooks[:index]
+        exists = _hook_exists(settled, release, hook, earlier_hooks)
         if exists and not release.deletes_first(hook):
             text = f"hook {key} exists from an earlier run; Helm 3 fails, and Helm 4 does not run it again"
             yield OBJECT_EXISTS.finding(text, [key], place=manifests.locate_field(key))
         elif isinstance(hook, PersistentVolumeClaim):
-            # Even a completed pod keeps the PVC's protection finalizer, unless a TTL deletes its Job.
-            gone = {
-                workload_key(earlier_hook) for earlier_hook in hooks[:index] if release.deletes_first(earlier_hook)
-            }
-            users = [obj for obj in cluster.objects if exists and _uses(obj, hook) and _is_holder(obj, gone)]
-            if release.has_option(hook, Option.DELETE_SUCCEEDED):
-                users += (o for o in hooks if _uses(o, hook) and not release.has_option(o, Option.DELETE_SUCCEEDED))
-            specs = (mapping_at(document, "spec") for document in manifests.documents_by_id().values())
-            for user in users[:1]:
-                yield WAVE_DEADLOCK.finding(
-                    f"Helm waits until hook {key} is deleted, but {workload_key(user)} still uses it",
-                    [key],
-                    weight=blocker_if(not any("ttlSecondsAfterFinished" in spec for spec in specs)),
-                    place=manifests.locate_field(key),
-                    next_step="Give the hooks that use it the delete policy hook-succeeded, and delete their old runs",
-                )
+            holders = _live_holders(settled, release, hook, earlier_hooks) if exists else []
+            holders += _hooks_outliving(hook, hooks, release)
+            if holders:
+                yield _undeletable_claim(key, holders[0], manifests)
 
 
-def _is_holder(obj: TopLevel, gone: set[WorkloadKey]) -> bool:
+def _hook_exists(settled: SettledCluster, release: Release, hook: TopLevel, earlier_hooks: Sequence[TopLevel]) -> bool:
+    """Return whether a hook's object exists when Helm reaches the hook."""
+    stays_after_run = not release.has_option(hook, Option.DELETE_SUCCEEDED)
+    if any(earlier_hook is hook for earlier_hook in earlier_hooks):  # its second phase
+        return stays_after_run
+    if not isinstance(hook, ObjectNames):
+        return release.live_object(hook) is not None
+    manifests = _manifests(settled)
+    key = _skipped_object_key(hook, manifests)
+    if key.kind == "Secret" and stays_after_run:  # Secrets are never listed
+        base_records = [hook] if manifests.base_objects is None else names_of(manifests.base_objects)
+        has_run = any(map(release.live_object, manifests.objects))
+        return has_run and any(record.names == hook.names for record in base_records)
+    return hook.names[0] in _cluster_names(settled).listed(key.namespace)
+
+
+def _live_holders(
+    settled: SettledCluster, release: Release, claim: PersistentVolumeClaim, earlier_hooks: Sequence[TopLevel]
+) -> list[TopLevel]:
+    """Return the cluster's pods and Jobs that still use a PVC after the earlier hooks."""
+    deleted_keys = {workload_key(hook) for hook in earlier_hooks if release.deletes_first(hook)}
+    return [obj for obj in settled.cluster.objects if _uses(obj, claim) and _is_holder(obj, deleted_keys)]
+
+
+def _hooks_outliving(claim: PersistentVolumeClaim, hooks: Sequence[TopLevel], release: Release) -> list[TopLevel]:
+    """Return the hooks that use a PVC, and stay when Helm deletes it after a successful run."""
+    if not release.has_option(claim, Option.DELETE_SUCCEEDED):
+        return []
+    return [hook for hook in hooks if _uses(hook, claim) and not release.has_option(hook, Option.DELETE_SUCCEEDED)]
+
+
+def _undeletable_claim(key: WorkloadKey, holder: TopLevel, manifests: ManifestSet) -> Finding:
+    # Even a completed pod keeps the PVC's protection finalizer, unless a TTL deletes its Job.
+    specs = (mapping_at(document, "spec") for document in manifests.documents_by_id().values())
+    return WAVE_DEADLOCK.finding(
+        f"Helm waits until hook {key} is deleted, but {workload_key(holder)} still uses it",
+        [key],
+        weight=blocker_if(not any("ttlSecondsAfterFinished" in spec for spec in specs)),
+        place=manifests.locate_field(key),
+        next_step="Give the hooks that use it the delete policy hook-succeeded, and delete their old runs",
+    )
+
+
+def _is_holder(obj: TopLevel, deleted_keys: set[WorkloadKey]) -> bool:
     owner = obj.metadata.controller if isinstance(obj, Pod) else None
     has_run = obj.status.succeeded if isinstance(obj, Job) else isinstance(obj, Pod) and obj.spec.node_name
     key = WorkloadKey(owner.kind, obj.namespace, owner.name) if owner else workload_key(obj)
-    return bool(has_run) and key not in gone
+    return bool(has_run) and key not in deleted_keys
 
 
 def _uses(obj: TopLevel, claim: TopLevel) -> bool:

@@ -13,6 +13,7 @@ from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.apps import CronJob, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.pod import PodTemplateSpec
 from kschedctl.objects.units import format_quantity
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.products.pod_controllers import is_simulated_key
@@ -115,21 +116,34 @@ def _deferred_updates(result: SimulationResult) -> Iterator[tuple[Workload, Roll
         live = api_state.loaded.ownership.workload(key)
         if workload is None or live is None or key in failed_keys or embedded_template_path(manifest) is not None:
             continue
-        template = pod_template(manifest)
         if kept_reasons.get(key):
-            setting = "OnDelete"
-            if isinstance(workload, StatefulSet) and not uses_on_delete_strategy(workload):
-                setting = f"partition {update_partition(workload)}"
-            yield workload, RolloutMode.RECREATE, setting
-        elif isinstance(workload, Deployment) and workload.spec.paused:
-            if not is_same_template(template, workload.spec.template):
-                resumed = replace(workload, spec=replace(workload.spec, paused=False, template=template))
-                yield resumed, RolloutMode.ROLLING, "paused"
-        elif isinstance(workload, CronJob) and workload.spec.suspend:
-            if not is_same_template(template, pod_template(live)):
-                yield replace(workload, spec=replace(workload.spec, suspend=False)), RolloutMode.ROLLING, "suspended"
-        elif key.kind in _NEVER_ROLLING and not is_same_template(template, pod_template(live)):
-            yield workload, RolloutMode.RECREATE, f"a {key.kind} keeps its pods"
+            yield workload, RolloutMode.RECREATE, _deferring_strategy(workload)
+        elif update := _update_without_rollout(workload, live, pod_template(manifest)):
+            yield update
+
+
+def _deferring_strategy(workload: Workload) -> str:
+    """Name the update strategy that keeps old pods."""
+    if isinstance(workload, StatefulSet) and not uses_on_delete_strategy(workload):
+        return f"partition {update_partition(workload)}"
+    return "OnDelete"
+
+
+def _update_without_rollout(
+    workload: Workload, live: Workload, template: PodTemplateSpec
+) -> tuple[Workload, RolloutMode, str] | None:
+    """Return the deferred update of a workload that is paused, is suspended, or never replaces its pods."""
+    kind = workload_key(workload).kind
+    if isinstance(workload, Deployment) and workload.spec.paused:
+        if not is_same_template(template, workload.spec.template):
+            resumed = replace(workload, spec=replace(workload.spec, paused=False, template=template))
+            return resumed, RolloutMode.ROLLING, "paused"
+    elif isinstance(workload, CronJob) and workload.spec.suspend:
+        if not is_same_template(template, pod_template(live)):
+            return replace(workload, spec=replace(workload.spec, suspend=False)), RolloutMode.ROLLING, "suspended"
+    elif kind in _NEVER_ROLLING and not is_same_template(template, pod_template(live)):
+        return workload, RolloutMode.RECREATE, f"a {kind} keeps its pods"
+    return None
 
 
 def _manager_of(job: Job) -> str:

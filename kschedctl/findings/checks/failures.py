@@ -9,6 +9,7 @@ from typing import Final
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
@@ -110,31 +111,39 @@ def replicas_lost_together(disruptions: Disruptions) -> Iterator[Finding]:
 @runs_on(SettledCluster)
 def replicas_on_failed_nodes(settled: SettledCluster) -> Iterator[Finding]:
     """Report the workloads with several replicas that the failures among the changes leave without a ready one."""
-    api_state = settled.result.api_state
-    pods_by_workload = dict["WorkloadKey", list["Pod"]]()
     if settled.is_preparation:
         return
+    lost_pods = _pods_of_stopped_workloads(settled)
+    if not lost_pods:
+        return
+    nodes = {workload: sorted({pod.spec.node_name for pod in pods}) for workload, pods in lost_pods.items()}
+    texts = [f"{workload} ({len(pods)} in {format_names(nodes[workload], 2)})" for workload, pods in lost_pods.items()]
+    domain = next((change for change in settled.result.spec.changes if isinstance(change, FailDomain)), None)
+    topology_key = domain.key if domain else HOSTNAME
+    extent = f"{max(map(len, nodes.values())) + 1} nodes" if topology_key == HOSTNAME else "2 failure domains"
+    yield ALL_REPLICAS_LOST.finding(
+        f"this failure stops all replicas of {format_names(texts, _MAX_WORKLOADS)} until they are replaced",
+        lost_pods,
+        next_step=spread_step(extent, topology_key, (pod for pods in lost_pods.values() for pod in pods)),
+    )
+
+
+def _pods_of_stopped_workloads(settled: SettledCluster) -> dict[WorkloadKey, list[Pod]]:
+    """Return the pods of each workload that had several ready replicas, all on failed nodes."""
+    api_state = settled.result.api_state
     failed_pods = {pod.full_name: pod for pod in api_state.failed_pods if is_ready(pod)}
-    for pod in sorted(failed_pods.values(), key=lambda pod: (-(pod.spec.priority or 0), pod.full_name)):
-        if _is_long_running(pod) and not (is_daemon_set_pod(pod) or is_static_pod(pod)):
-            pods_by_workload.setdefault(api_state.workload_of(pod), []).append(pod)
-    lost = {}
+    by_priority = sorted(failed_pods.values(), key=lambda pod: (-(pod.spec.priority or 0), pod.full_name))
+    pods_by_workload = group_pairs((api_state.workload_of(pod), pod) for pod in filter(_is_replica, by_priority))
+    lost_pods = {}
     for workload, pods in pods_by_workload.items():
         replicas = api_state.loaded.descendant_pods(workload) if pods[1:] else ()
         if replicas and all(pod.full_name in failed_pods for pod in replicas if pod.spec.node_name and is_ready(pod)):
-            lost[workload] = pods
-    if not lost:
-        return
-    nodes = {workload: sorted({pod.spec.node_name for pod in pods}) for workload, pods in lost.items()}
-    texts = [f"{workload} ({len(pods)} in {format_names(nodes[workload], 2)})" for workload, pods in lost.items()]
-    domain = next((change for change in settled.result.spec.changes if isinstance(change, FailDomain)), None)
-    key = domain.key if domain else HOSTNAME
-    extent = f"{max(map(len, nodes.values())) + 1} nodes" if key == HOSTNAME else "2 failure domains"
-    yield ALL_REPLICAS_LOST.finding(
-        f"this failure stops all replicas of {format_names(texts, _MAX_WORKLOADS)} until they are replaced",
-        lost,
-        next_step=spread_step(extent, key, (pod for pods in lost.values() for pod in pods)),
-    )
+            lost_pods[workload] = pods
+    return lost_pods
+
+
+def _is_replica(pod: Pod) -> bool:
+    return _is_long_running(pod) and not (is_daemon_set_pod(pod) or is_static_pod(pod))
 
 
 @runs_on(Disruptions)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
@@ -13,6 +13,7 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import PodTemplateSpec
 from kschedctl.objects.security_fields import security_template
@@ -57,16 +58,7 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
                 continue
             rows = [cluster.pods.node[record.id] for record in records]
             used_nodes = {cluster.nodes.names[row]: cluster.nodes.objects[row] for row in rows if row >= 0}
-            nodes = list(used_nodes.values())
-            if not (nodes and (pod.node_name or key.kind == "DaemonSet")):  # these have no other choice
-                # The node that a trial has added is gone, but it was a copy of one that the DaemonSet selects.
-                is_node_gone = key.kind == "DaemonSet" and pinned_node(pod) not in cluster.nodes.row_of
-                spec = _template(created, pod).spec if is_node_gone else pod.spec
-                nodes += (
-                    node
-                    for node in cluster.nodes.objects
-                    if node.name not in used_nodes and not node.spec.unschedulable and should_run_on(spec, node)
-                )
+            nodes = _possible_nodes(created, pod, key, used_nodes)
             wrong_names = {node.name for node in nodes if node.metadata.labels.get(OS, os_name) != os_name}
             if not wrong_names:
                 continue
@@ -79,6 +71,20 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
                 weight=blocker_if(is_proven),
                 blocks=[key] if is_proven else (),
             )
+
+
+def _possible_nodes(
+    created: CreatedPods, pod: AdmittedPod, key: WorkloadKey, used_nodes: Mapping[str, Node]
+) -> list[Node]:
+    """Return the nodes that a workload's pods use, and the others that the scheduler could choose."""
+    nodes = created.session.cluster.nodes
+    if used_nodes and (pod.node_name or key.kind == "DaemonSet"):  # these have no other choice
+        return list(used_nodes.values())
+    # The node that a trial has added is gone, but it was a copy of one that the DaemonSet selects.
+    is_node_gone = key.kind == "DaemonSet" and pinned_node(pod) not in nodes.row_of
+    spec = _template(created, pod).spec if is_node_gone else pod.spec
+    other_nodes = (node for node in nodes.objects if node.name not in used_nodes and not node.spec.unschedulable)
+    return [*used_nodes.values(), *(node for node in other_nodes if should_run_on(spec, node))]
 
 
 @runs_on(CreatedPods)

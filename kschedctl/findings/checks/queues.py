@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from kschedctl.admission.validation.field import Field
@@ -91,8 +91,6 @@ def queued_workloads(created: CreatedPods) -> Iterator[Finding]:
         yield from _missing_kinds(created, [job for job in jobs if job is not None and not _is_running(job)])
         return
     # Most clusters have no Kueue.
-    from kschedctl.kueue.diagnosis import owner_key
-    from kschedctl.kueue.unmodeled import UnmodeledFeatures
     from kschedctl.simulation.queue_admission import try_admission
 
     if created.simulator is not None:
@@ -100,8 +98,15 @@ def queued_workloads(created: CreatedPods) -> Iterator[Finding]:
     else:
         queued_pods = [to_api_pod(pod) for pod in pods if KueueController.selects_in(pod.metadata, objects)]
         admission = try_admission(created.session, queued_pods) if queued_pods else None
-    if admission is None:
-        return
+    if admission is not None:
+        yield from _decision_findings(created, admission)
+
+
+def _decision_findings(created: CreatedPods, admission: QueueAdmission) -> Iterator[Finding]:
+    """Report what makes Kueue's simulated decisions uncertain, and which Workloads it preempts."""
+    from kschedctl.kueue.diagnosis import owner_key
+    from kschedctl.kueue.unmodeled import UnmodeledFeatures
+
     workloads = list(admission.decided)
     yield from admission_findings(admission, UnmodeledFeatures(admission.manager), workloads)
     new_workloads = [workload for workload in workloads if workload.source.status.admission is None]
@@ -145,39 +150,56 @@ def workloads_left_waiting(settled: SettledCluster) -> Iterator[Finding]:
     """Report the Workloads that wait without pods, which no list of pending pods shows."""
     result = settled.result
     spec = settled.result.spec
-    world = result.api_state
     admission = admission_of(result.simulator.controllers)
     is_unchanged = not (spec.manifests or spec.changes or spec.pruned)
-    if settled.is_preparation or spec.ignore_pending or not KueueController.is_needed(world):
+    if settled.is_preparation or spec.ignore_pending or not KueueController.is_needed(result.api_state):
         return
     if not is_unchanged and (admission is None or not admission.has_changed_queues()):
         return
     if any(task.origin is PodOrigin.NEW for task in result.tasks) and not spec.changes:
         return  # the question is about those pods
-    from kschedctl.kueue.diagnosis import owner_key
     from kschedctl.simulation.queue_admission import try_admission
 
-    admission = admission or try_admission(result.session)
-    waiting: dict[bool, dict[WorkloadKey, BlockReason]] = {True: {}, False: {}}
+    stuck_reasons, waiting_reasons = _hold_reasons(settled, admission or try_admission(result.session))
+    yield from _hold_findings(stuck_reasons, is_blocker=is_unchanged)
+    yield from _hold_findings(waiting_reasons, is_blocker=False)
+
+
+def _hold_reasons(
+    settled: SettledCluster, admission: QueueAdmission
+) -> tuple[dict[WorkloadKey, BlockReason], dict[WorkloadKey, BlockReason]]:
+    """Return why Kueue holds workloads without pods: first those that it never admits, then the others."""
+    from kschedctl.kueue.diagnosis import owner_key
+
+    api_state = settled.result.api_state
+    stuck_reasons = {}
+    waiting_reasons = {}
     for workload in admission.manager.workloads.values():
         key = owner_key(workload.source)
         code = workload.waiting.code
-        if key.kind in ("Pod", "Workload") or world.descendant_pods(key) or not workload.source.spec.active:
+        if key.kind in ("Pod", "Workload") or api_state.descendant_pods(key) or not workload.source.spec.active:
             continue
         if reason := admission.hold_reason(workload):
-            is_stuck = workload.assigned is None and not code.is_temporary and not code.is_paused
-            waiting[is_stuck][key] = reason
-    for is_stuck, reasons in waiting.items():
-        for key, reason in list(reasons.items())[:1]:
-            check = QUEUE_STUCK if is_stuck and is_unchanged else QUEUE_WAITING
-            others = f" ({len(reasons) - 1} more wait)" if len(reasons) > 1 else ""
-            step = f"Run kschedctl explain -n {key.namespace} for the details and the fix"
-            yield check.finding(
-                f"{key} is held by {reason.blocker}: {reason.text}{others}",
-                reasons,
-                blocks=reasons if check is QUEUE_STUCK else (),
-                next_step="" if check is QUEUE_WAITING else step,
-            )
+            if workload.assigned is None and not code.is_temporary and not code.is_paused:
+                stuck_reasons[key] = reason
+            else:
+                waiting_reasons[key] = reason
+    return stuck_reasons, waiting_reasons
+
+
+def _hold_findings(reasons: Mapping[WorkloadKey, BlockReason], *, is_blocker: bool) -> Iterator[Finding]:
+    """Report held workloads in one finding, with the reason of the first."""
+    if not reasons:
+        return
+    key, reason = next(iter(reasons.items()))
+    text = f"{key} is held by {reason.blocker}: {reason.text}"
+    if len(reasons) > 1:
+        text += f" ({len(reasons) - 1} more wait)"
+    if is_blocker:
+        step = f"Run kschedctl explain -n {key.namespace} for the details and the fix"
+        yield QUEUE_STUCK.finding(text, reasons, blocks=reasons, next_step=step)
+    else:
+        yield QUEUE_WAITING.finding(text, reasons)
 
 
 def _is_running(job: QueuedJob) -> bool:

@@ -256,36 +256,20 @@ def _pod_findings(
     skipped_objects: Sequence[SkippedObject] = (),
 ) -> Iterator[Finding]:
     from kschedctl.whatif.contradictions import binding_webhook
-    from kschedctl.whatif.shortfalls import highest_owners
 
     if not (contradictions := _contradictions(cluster.session)):
         return
-    store = contradictions.records.store
-    reported = set[object]()
-    bindings: dict[str, list[tuple[Contradiction, WorkloadKey]]] = {}
-    updated_workloads = {
-        workload_key(manifest)
-        for manifest in manifests
-        if isinstance(manifest, ROLLOUT_KINDS)
-        and (live := store.find(type(manifest), manifest.name, manifest.namespace)) is not None
-        and template_changed(live.spec.template, manifest.spec.template)
-    }
+    reported_records = set[object]()
+    failures_by_webhook: dict[str, list[tuple[Contradiction, WorkloadKey]]] = {}
+    updated_workloads = _updated_workloads(manifests, contradictions.records.store)
     for pod_record, nodes in pods:
         pod = pod_record.pod.source or to_api_pod(pod_record.pod)
-        workload = store.ownership.top_owner(pod)  # a release may have only the manifest of that
-        if workload.kind == "Job" and (job := session.cluster.objects.find(Job, workload.name, workload.namespace)):
-            workload = highest_owners(contradictions.records, job)[-1]  # a CronJob's next Job is not in the store
-        scopes = [
-            *contradictions.scopes_of(pod, workload, session),
-            *(WorkloadKey("Node", "", node) for node in nodes),
-        ]
-        for contradiction in contradictions.within(scopes):
-            if contradiction.stage is Stage.CREATE and (pod.metadata.creation_timestamp or dry_run_of(pod.spec)):
-                continue  # the API server has accepted this pod
-            is_updated = contradiction.scope == workload and (is_update or workload in updated_workloads)
-            if is_updated and _is_about_old_template(contradiction, cluster):
-                continue
+        workload = _top_workload(pod, contradictions, session)
+        is_updated = is_update or workload in updated_workloads
+        for contradiction in _contradictions_about(pod, workload, nodes, contradictions, session):
             record = contradiction.record
+            if is_updated and contradiction.scope == workload and _is_about_old_template(contradiction, cluster):
+                continue
             if is_supplied(record, skipped_objects):
                 continue
             is_refusal = contradiction.stage is Stage.CREATE
@@ -294,13 +278,44 @@ def _pod_findings(
             if store_after is not None and _is_volume_freed(contradiction, store_after):
                 continue
             if webhook_name := binding_webhook(record.message):
-                bindings.setdefault(webhook_name, []).append((contradiction, workload))
-            elif record not in reported:
-                reported.add(record)
+                failures_by_webhook.setdefault(webhook_name, []).append((contradiction, workload))
+            elif record not in reported_records:
+                reported_records.add(record)
                 check = _CHECK_BY_STAGE[contradiction.stage]
                 yield _ended_by_defaults(contradiction, pod, session) or _finding(check, contradiction)
-    for webhook_name, failures in bindings.items():
+    for webhook_name, failures in failures_by_webhook.items():
         yield from _binding_findings(webhook_name, failures, cluster.session, session, manifests)
+
+
+def _updated_workloads(manifests: Sequence[TopLevel], store: Store) -> set[WorkloadKey]:
+    """Return the existing workloads whose pod template the manifests change."""
+    return {
+        workload_key(manifest)
+        for manifest in manifests
+        if isinstance(manifest, ROLLOUT_KINDS)
+        and (live := store.find(type(manifest), manifest.name, manifest.namespace)) is not None
+        and template_changed(live.spec.template, manifest.spec.template)
+    }
+
+
+def _top_workload(pod: Pod, contradictions: Contradictions, session: Session) -> WorkloadKey:
+    """Return a pod's highest owner, since a release may have only the manifest of that."""
+    from kschedctl.whatif.shortfalls import highest_owners
+
+    workload = contradictions.records.store.ownership.top_owner(pod)
+    if workload.kind == "Job" and (job := session.cluster.objects.find(Job, workload.name, workload.namespace)):
+        return highest_owners(contradictions.records, job)[-1]  # a CronJob's next Job is not in the store
+    return workload
+
+
+def _contradictions_about(
+    pod: Pod, workload: WorkloadKey, nodes: Iterable[str], contradictions: Contradictions, session: Session
+) -> Iterator[Contradiction]:
+    """Yield the failures that concern a pod or its nodes. A refusal does not if the API server accepted the pod."""
+    scopes = [*contradictions.scopes_of(pod, workload, session), *(WorkloadKey("Node", "", node) for node in nodes)]
+    for contradiction in contradictions.within(scopes):
+        if contradiction.stage is not Stage.CREATE or not (pod.metadata.creation_timestamp or dry_run_of(pod.spec)):
+            yield contradiction
 
 
 def _binding_findings(

@@ -99,6 +99,27 @@ def pruned_references(settled: SettledCluster) -> Iterator[Finding]:
     if release is None or release.base_objects is None:
         return iter(())
     suppliers = settled.cluster.session.admission_inputs.with_release(release).cached(Suppliers)
+    pruned = _pruned_names(settled, release, suppliers)
+    if not pruned:
+        return iter(())
+    applied_keys = set(map(workload_key, release.objects))
+    missing = []
+    for workload in _workloads_to_check(settled):
+        key = workload_key(workload)
+        for reference, path in _references(workload).items():
+            if reference not in pruned:
+                continue
+            has_pods = not workload.spec.suspend if isinstance(workload, CronJob) else api_state.descendant_pods(key)
+            if has_pods and (key in applied_keys or not _changes_custom_resources(release)):
+                problem = suppliers.problem(workload.namespace, pruned[reference], None)
+                weight = blocker_if(problem is None or not problem.is_pruned or problem.is_certain)
+                missing.append(_Missing(key, pruned[reference], path, weight, PRUNED, is_pruned=True))
+    return _findings(missing, release)
+
+
+def _pruned_names(settled: SettledCluster, release: ManifestSet, suppliers: Suppliers) -> dict[tuple[str, str], str]:
+    """Return `KIND/NAME` of each pruned object that pods can refer to, by its namespace and stored name."""
+    api_state = settled.result.api_state
     pruned = {(namespace or release.namespace, stored_form(name)): name for namespace, name in suppliers.pruned}
     for obj in settled.result.spec.pruned:
         namespace, name = object_key(obj)
@@ -106,20 +127,15 @@ def pruned_references(settled: SettledCluster) -> Iterator[Finding]:
         is_deleted = api_state.original.find(kind, name, namespace) and not api_state.find(kind, name, namespace)
         if is_deleted and isinstance(obj, PersistentVolumeClaim | PriorityClass | RuntimeClass):
             pruned[namespace, f"{obj.kind}/{name}"] = f"{obj.kind}/{name}"
-    applied = set(map(workload_key, release.objects))
-    failing = {pod.workload for pod in settled.result.unscheduled}
-    missing = []
-    for obj in (obj for obj in (api_state.objects if pruned else ()) if isinstance(obj, WORKLOAD_TYPES)):
-        key = workload_key(obj)
-        for place, path in _references(obj).items():
-            if place not in pruned or key in failing or obj.metadata.controller or isinstance(obj, Job):
-                continue
-            has_pods = not obj.spec.suspend if isinstance(obj, CronJob) else api_state.descendant_pods(key)
-            if has_pods and (key in applied or not _changes_custom_resources(release)):
-                problem = suppliers.problem(obj.namespace, pruned[place], None)
-                weight = blocker_if(problem is None or not problem.is_pruned or problem.is_certain)
-                missing.append(_Missing(key, pruned[place], path, weight, PRUNED, is_pruned=True))
-    return _findings(missing, release)
+    return pruned
+
+
+def _workloads_to_check(settled: SettledCluster) -> Iterator[Workload]:
+    """Yield the top-level workloads, except Jobs and those that already have unscheduled pods."""
+    failing_keys = {pod.workload for pod in settled.result.unscheduled}
+    for workload in (obj for obj in settled.result.api_state.objects if isinstance(obj, WORKLOAD_TYPES)):
+        if not (workload.metadata.controller or isinstance(workload, Job) or workload_key(workload) in failing_keys):
+            yield workload
 
 
 def _references(workload: Workload) -> dict[tuple[str, str], str]:
