@@ -85,25 +85,7 @@ def notes(report: Capacity) -> list[tuple[str, str]]:
     note_rows: list[tuple[str, str]] = []
     if report.blocking is not None and len(report.pods) > 1:
         note_rows.append(("bottleneck", f"{report.blocking} is the first workload that no longer fits"))
-    misses_target = report.target is not None and report.target.missing > 0
-    root = only_root(report.blocked_workloads) if misses_target or not report.sets else None
-    if report.fixes_for_question:
-        note_rows += question_rows(report.fixes_for_question, [root_cause(root)] if root else ())
-    elif root and root.next_step:
-        note_rows += action_rows(root_cause(root), [])
-    elif report.blocked_by_quota and (misses_target or not report.sets):
-        # Reports of earlier releases have no `blocked_by`.
-        reason = report.blocked_by or BlockedBy(stage="create", code=BlockCode.QUOTA, message="")
-        note_rows.append(
-            ("next step", f"{reason.advice(report.quota_increases)}. Then check whether the nodes suffice")
-        )
-    elif misses_target and report.target and not report.target.shapes and report.blocked_by is None:
-        note_rows.append(("next step", "Use --shape like=NODE or --shape FILE to see how many nodes to add"))
-    elif misses_target and report.target and report.target.nodes:
-        nodes_text = f"{plural(report.target.nodes, 'node')} {join_names(report.target.shapes)}"
-        note_rows.append(("next step", f"Add {nodes_text} (verified by simulation)"))
-    elif misses_target or not report.sets:
-        note_rows += action_rows(cause_of_reasons(report.reasons), [])
+    note_rows += _next_step_rows(report)
     note_rows += [
         (
             "DaemonSet",
@@ -121,6 +103,34 @@ def notes(report: Capacity) -> list[tuple[str, str]]:
         ignored_pods_text = plural(report.left_out, "pending pod")
         note_rows.append(("note", f"Ignored {ignored_pods_text}; use --pending to schedule pending pods first"))
     return note_rows
+
+
+def _next_step_rows(report: Capacity) -> list[tuple[str, str]]:
+    missed_target = report.target if report.target and report.target.missing > 0 else None
+    falls_short = missed_target is not None or not report.sets
+    root = only_root(report.blocked_workloads) if falls_short else None
+    if report.fixes_for_question:
+        return question_rows(report.fixes_for_question, [root_cause(root)] if root else ())
+    if not falls_short:
+        return []
+    if root and root.next_step:
+        return action_rows(root_cause(root), [])
+    if step := _quota_or_nodes_step(report, missed_target):
+        return [("next step", step)]
+    return action_rows(cause_of_reasons(report.reasons), [])
+
+
+def _quota_or_nodes_step(report: Capacity, missed_target: Target | None) -> str:
+    """Return the advice to raise a quota or to add nodes, or an empty string."""
+    if report.blocked_by_quota:
+        # Reports of earlier releases have no `blocked_by`.
+        reason = report.blocked_by or BlockedBy(stage="create", code=BlockCode.QUOTA, message="")
+        return f"{reason.advice(report.quota_increases)}. Then check whether the nodes suffice"
+    if missed_target and not missed_target.shapes and report.blocked_by is None:
+        return "Use --shape like=NODE or --shape FILE to see how many nodes to add"
+    if missed_target and missed_target.nodes:
+        return f"Add {plural(missed_target.nodes, 'node')} {join_names(missed_target.shapes)} (verified by simulation)"
+    return ""
 
 
 def _reach_text(autoscaler_reach: AutoscalerReach, *, is_limited: bool) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -76,40 +76,70 @@ def rooted(problems: Iterable[Problem], blocked: Sequence[Blocked], fixed: Conta
     `fixed` are the workloads that the first fix changes. Such a root needs no advice.
     """
     roots = {title_of(entry.workload): entry.root for entry in blocked if entry.root and entry.stage != "evict"}
-    if not roots:
-        return list(problems)
     problems = list(problems)
+    if not roots:
+        return problems
+    reported = _own_problems(problems, roots)
+    titles_without_root = {title_of(entry.workload) for entry in blocked if not entry.root}
+    for title, followers in _followers_by_root(problems, roots).items():
+        root = roots[followers[0].title]
+        links = [link for problem in followers for link in reversed(roots[problem.title].links)]
+        is_reported = any(problem.title == title for problem in reported)
+        if not is_reported and title in titles_without_root:  # a finding states its cause
+            reported.append(Problem(link_lines(links), kind=followers[0].kind, is_background=True))
+        else:
+            reported = _with_root(reported, root, followers, link_lines(links, root.workload), is_fixed=title in fixed)
+    return reported
+
+
+def _followers_by_root(problems: Iterable[Problem], roots: Mapping[str, ChainRoot]) -> dict[str, list[Problem]]:
+    """Group the problems of the waiting workloads by the title of their root."""
+    return group_pairs(
+        (title_of(roots[problem.title].workload), problem) for problem in problems if problem.title in roots
+    )
+
+
+def _own_problems(problems: Sequence[Problem], roots: Mapping[str, ChainRoot]) -> list[Problem]:
+    """Return what no root explains. A waiting workload with a cause of its own keeps its facts, without advice."""
     facts_by_title = {problem.title: problem.facts for problem in problems}
-    kept: list[Problem] = []
-    followers: dict[str, list[Problem]] = {}
+    own_problems = []
     for problem in problems:
-        if root := roots.get(problem.title):
-            followers.setdefault(title_of(root.workload), []).append(problem)
-            if has_own_cause(root) and problem.title != title_of(root.workload):
-                stated = {*root.facts, *facts_by_title.get(title_of(root.workload), ())}
-                facts = [*problem.facts[:1], *(fact for fact in problem.facts[1:] if fact not in stated)]
-                kept.append(replace(problem, facts=facts, cause=None, hint="", fixes=(), steps=(), is_background=True))
-        else:
-            kept.append(problem)
-    listed = {title_of(entry.workload) for entry in blocked if not entry.root}
-    for title, own in followers.items():
-        root = roots[own[0].title]
-        links = [link for problem in own for link in reversed(roots[problem.title].links)]
-        waiting = link_lines(links, root.workload)
-        is_background = all(problem.is_background for problem in own)
-        index = next((index for index, problem in enumerate(kept) if problem.title == title), None)
-        if index is not None and (is_background or not kept[index].is_background):
-            cause = kept[index].cause
-            if cause is None and kept[index].is_background and title not in fixed:
-                cause = replace(root_cause(root), next_step=root.next_step, next_step_first=False)
-            kept[index] = replace(kept[index], key=root.workload, waiting=waiting, cause=cause)
-        elif index is None and title in listed:  # a finding states its cause
-            kept.append(Problem(link_lines(links), kind=own[0].kind, is_background=True))
-        else:
-            kept = [problem for problem in kept if problem.title != title]
-            problem = replace(root_problem(root), waiting=waiting, is_background=is_background)
-            kept.append(replace(problem, cause=None) if title in fixed else problem)
-    return kept
+        root = roots.get(problem.title)
+        if root is None:
+            own_problems.append(problem)
+        elif has_own_cause(root) and problem.title != title_of(root.workload):
+            root_facts = {*root.facts, *facts_by_title.get(title_of(root.workload), ())}
+            facts = [*problem.facts[:1], *(fact for fact in problem.facts[1:] if fact not in root_facts)]
+            own_problems.append(
+                replace(problem, facts=facts, cause=None, hint="", fixes=(), steps=(), is_background=True)
+            )
+    return own_problems
+
+
+def _with_root(
+    problems: Sequence[Problem],
+    root: ChainRoot,
+    followers: Sequence[Problem],
+    waiting_lines: list[str],
+    *,
+    is_fixed: bool,
+) -> list[Problem]:
+    """Put the waiting lines under the root's problem.
+
+    The root gets a new problem if it has none, or only one in the background while a follower is not.
+    """
+    title = title_of(root.workload)
+    is_background = all(problem.is_background for problem in followers)
+    index = next((index for index, problem in enumerate(problems) if problem.title == title), None)
+    if index is not None and (is_background or not problems[index].is_background):
+        cause = problems[index].cause
+        if cause is None and problems[index].is_background and not is_fixed:
+            cause = replace(root_cause(root), next_step=root.next_step, next_step_first=False)
+        extended_problem = replace(problems[index], key=root.workload, waiting=waiting_lines, cause=cause)
+        return [*problems[:index], extended_problem, *problems[index + 1 :]]
+    new_problem = replace(root_problem(root), waiting=waiting_lines, is_background=is_background)
+    other_problems = [problem for problem in problems if problem.title != title]
+    return [*other_problems, replace(new_problem, cause=None) if is_fixed else new_problem]
 
 
 def changed_by(fixes: Sequence[FixReport]) -> set[str]:

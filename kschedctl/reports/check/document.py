@@ -74,7 +74,25 @@ def names(reports: Iterable[Check]) -> Iterator[str]:
 
 
 def _blocks(report: Check) -> Iterator[Block]:
-    open_risks = sorted((risk for risk in report.risks if risk.is_open), key=lambda risk: risk.group)
+    yield from _cause_blocks(report)
+    yield FactList([], is_separate=True)
+    if control_plane_risk := sentences.control_plane_risk(report):
+        yield FactList([Fact("cluster", [control_plane_risk], is_required=True)])
+    closed_groups = grouped((risk for risk in report.risks if not risk.is_open), sentences.status)
+    closed_rows = [(sentences.status(risks[0]), sentences.closed_risks_text(risks)) for risks in closed_groups]
+    yield default_only(FactList.from_pairs(closed_rows))
+    yield from _untried_blocks(report)
+    yield wide_only(FactList.from_pairs([("lost nodes", report.fail_mode.assumption)]))
+    yield from caveat_blocks([caveat for caveat in report.cluster.caveats if caveat.message != control_plane_risk])
+    yield from _matrix_blocks(report)
+    if report.pools:
+        yield _pool_table(report)
+    if report.risks:
+        yield MediaSpecificBlock(_NON_HTML_DETAIL, lambda: _risk_table(report))
+
+
+def _cause_blocks(report: Check) -> Iterator[Block]:
+    """Yield the causes of the main risks. The default output explains only the first."""
     groups = grouped(sorted(report.main_risks, key=lambda risk: risk.group), lambda risk: risk.group)
     if groups[1:]:
         yield _cause_table(report, groups)
@@ -84,30 +102,27 @@ def _blocks(report: Check) -> Iterator[Block]:
         facts = FactList(_group_facts(report, group), is_separate=True)
         yield _only_in(_NON_HTML_DETAIL, facts)
         yield _only_in(_HTML, replace(facts, title=f"cause {number} of {len(groups)}"))
-    yield FactList([], is_separate=True)
-    if control_plane_risk := sentences.control_plane_risk(report):
-        yield FactList([Fact("cluster", [control_plane_risk], is_required=True)])
-    closed = grouped((risk for risk in report.risks if not risk.is_open), sentences.status)
-    yield default_only(
-        FactList.from_pairs((sentences.status(own[0]), sentences.closed_risks_text(own)) for own in closed)
-    )
+
+
+def _untried_blocks(report: Check) -> Iterator[Block]:
     if report.untried:
         yield FactList.from_pairs([("not tried", format_names(list(map(workload_title, report.untried)), 2))])
-    if untried := [sentences.EVENT_LABELS[event] for event in RiskEvent if event not in report.events]:
+    if event_labels := [sentences.EVENT_LABELS[event] for event in RiskEvent if event not in report.events]:
         unit = "zone" if RiskEvent.NODE_LOSS in report.events else "node"
-        yield FactList.from_pairs([("not tried", f"{format_names(untried)}, as the cluster has no second {unit}")])
-    yield wide_only(FactList.from_pairs([("lost nodes", report.fail_mode.assumption)]))
-    yield from caveat_blocks([caveat for caveat in report.cluster.caveats if caveat.message != control_plane_risk])
+        yield FactList.from_pairs(
+            [("not tried", f"{format_names(event_labels)}, as the cluster has no second {unit}")]
+        )
+
+
+def _matrix_blocks(report: Check) -> Iterator[Block]:
+    """Yield the HTML matrix of the workloads at risk, and a folded one of the others."""
+    open_risks = sorted((risk for risk in report.risks if risk.is_open), key=lambda risk: risk.group)
     at_risk = dict.fromkeys(risk.workload for risk in open_risks)
     if at_risk:
         yield MediaSpecificBlock(_HTML, lambda: _matrix(report, list(at_risk)))
-    if others := [entry.workload for entry in report.workloads if entry.tried and entry.workload not in at_risk]:
-        title = f"{plural(len(others), 'workload')} without an open risk"
-        yield MediaSpecificBlock(_HTML, lambda: Section(title, [_matrix(report, others)], is_folded=True))
-    if report.pools:
-        yield _pool_table(report)
-    if report.risks:
-        yield MediaSpecificBlock(_NON_HTML_DETAIL, lambda: _risk_table(report))
+    if not_at_risk := [entry.workload for entry in report.workloads if entry.tried and entry.workload not in at_risk]:
+        title = f"{plural(len(not_at_risk), 'workload')} without an open risk"
+        yield MediaSpecificBlock(_HTML, lambda: Section(title, [_matrix(report, not_at_risk)], is_folded=True))
 
 
 def _only_in(media: frozenset[OutputMedium], block: Block) -> Block:

@@ -78,17 +78,21 @@ def moved_pods(first_side: ComparedSide, second_side: ComparedSide) -> Iterator[
         for index, side in enumerate(sides):
             if pair[index] is None and pod_name in victims and (node := _current_node(side, pod_name)):
                 results[index] = ("Scheduled", node)
-        if results[0] == results[1]:
-            continue
-        any_pod = next(pod for pod in pair if pod is not None)
-        yield MovedPod(
-            pod=pod_name,
-            workload=str(any_pod.workload),
-            outcomes=[outcome for outcome, _ in results],
-            nodes=[node for _, node in results],
-            messages=["" if pod is None or pod.placed else pod.unbound_reason for pod in pair],
-            why=list(_placement_reasons(pair)),
-        )
+        if results[0] != results[1]:
+            yield _moved_pod(pair, results)
+
+
+def _moved_pod(pair: Sequence[TrackedPod | None], results: Sequence[tuple[str, str | None]]) -> MovedPod:
+    """Report one pod, given its outcome and node on each side."""
+    any_pod = next(pod for pod in pair if pod is not None)
+    return MovedPod(
+        pod=any_pod.name,
+        workload=str(any_pod.workload),
+        outcomes=[outcome for outcome, _ in results],
+        nodes=[node for _, node in results],
+        messages=["" if pod is None or pod.placed else pod.unbound_reason for pod in pair],
+        why=list(_placement_reasons(pair)),
+    )
 
 
 def _current_node(side: ComparedSide, full_pod_name: str) -> str | None:

@@ -128,6 +128,22 @@ def _lower_bound_lines(report: Consolidation) -> Iterator[str]:
 
 
 def _blocks(report: Consolidation) -> Iterator[Block]:
+    yield from _cause_blocks(report)
+    yield from right_sizing_blocks(report)
+    if report.nodes:
+        yield MediaSpecificBlock(DEFAULT_MEDIA, lambda: _removals_table(report, is_wide=False))
+        yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: _removals_table(report, is_wide=True))
+    yield from pending_reasons(report.lacking)
+    if report.stays:
+        yield ReasonsTable.single_group("why nodes are kept", report.stays)
+    yield from scale_down_by_reason(report.scale_down)
+    yield from _note_blocks(report)
+    yield from cluster_blocks(report.cluster)
+    yield from utilization_blocks(report)
+
+
+def _cause_blocks(report: Consolidation) -> Iterator[Block]:
+    """Yield what prevents the removal of nodes, with the next steps."""
     autoscaler_causes = list(scale_down_causes(report.scale_down))
     yield FactList.from_pairs(autoscaler_causes)
     not_created, waiting_rows = split_waiting_replicas(report.not_created, report.lacking)
@@ -151,21 +167,14 @@ def _blocks(report: Consolidation) -> Iterator[Block]:
         yield FactList.from_pairs(
             (CAUSE_LABEL, f"{plural(len(group.nodes), 'node')}: {group.text}") for group in report.stays
         )
-    yield from right_sizing_blocks(report)
-    if report.nodes:
-        yield MediaSpecificBlock(DEFAULT_MEDIA, lambda: _removals_table(report, is_wide=False))
-        yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: _removals_table(report, is_wide=True))
-    yield from pending_reasons(report.lacking)
-    if report.stays:
-        yield ReasonsTable.single_group("why nodes are kept", report.stays)
-    yield from scale_down_by_reason(report.scale_down)
+
+
+def _note_blocks(report: Consolidation) -> Iterator[Block]:
     rows = list(_note_rows(report))
-    details = [row for row in rows if report.right_sizing and row[0] in ("frees", "PDBs", "search")]
-    yield FactList.from_pairs(row for row in rows if row not in details)
-    if details:  # the comparison needs their lines
-        yield wide_only(FactList.from_pairs(details))
-    yield from cluster_blocks(report.cluster)
-    yield from utilization_blocks(report)
+    wide_rows = [row for row in rows if report.right_sizing and row[0] in ("frees", "PDBs", "search")]
+    yield FactList.from_pairs(row for row in rows if row not in wide_rows)
+    if wide_rows:  # the right-sizing comparison needs their lines
+        yield wide_only(FactList.from_pairs(wide_rows))
 
 
 def _removals_table(report: Consolidation, *, is_wide: bool) -> Table:

@@ -57,15 +57,25 @@ def build_charts(report: Drain) -> list[Chart]:
 
 def _problem_nodes(report: Drain) -> dict[str, dict[str, str]]:
     """Group the nodes that cannot be drained safely by their first problem, and name the affected pods."""
+    if report.possible:
+        return {}
+    nodes_by_problem: dict[str, dict[str, str]] = {}
+    grouped_nodes: set[str] = set()
+    for problem, pods in _pods_by_problem(report).items():
+        pods_by_node = _pods_by_node((pod.node, pod.full_name) for pod in pods if pod.node not in grouped_nodes)
+        nodes_by_problem[problem] = {
+            node: f"{problem}: {_pod_names_text(pods_by_node, node)}" for node in pods_by_node
+        }
+        grouped_nodes.update(pods_by_node)
+    return nodes_by_problem
+
+
+def _pods_by_problem(report: Drain) -> dict[str, list[DrainedPod]]:
     blocked_pods = {pod for blocking_pdb in report.deadlocks for pod in blocking_pdb.pods}
     drained_nodes = set(report.nodes)
-    pending_pod_names = {pod for group in report.pending for pod in group.pods}
-    preemptors = {victim.by for victim in report.evictions if victim.pod in pending_pod_names}
-    for victim in reversed(report.evictions):
-        if victim.pod in preemptors:
-            preemptors.add(victim.by)
+    preemptors = _preemptors_of_pending_pods(report)
     evictable = [*report.treated("evict"), *report.treated("delete")]
-    pods_by_problem = {
+    return {
         "blocked by a PodDisruptionBudget": [pod for pod in evictable if pod.full_name in blocked_pods],
         "blocked by a pod that kubectl drain refuses to evict": report.treated("refuse"),
         "pods are not evicted": [pod for pod in evictable if pod.wave is None],
@@ -73,15 +83,16 @@ def _problem_nodes(report: Drain) -> dict[str, dict[str, str]]:
         "replacement pods return to a cordoned node": [pod for pod in evictable if pod.placed_on in drained_nodes],
         "preempted pods are not rescheduled": [pod for pod in evictable if pod.full_name in preemptors],
     }
-    nodes_by_problem: dict[str, dict[str, str]] = {}
-    grouped_nodes: set[str] = set()
-    for problem, pods in () if report.possible else pods_by_problem.items():
-        pods_by_node = _pods_by_node((pod.node, pod.full_name) for pod in pods if pod.node not in grouped_nodes)
-        nodes_by_problem[problem] = {
-            node: f"{problem}: {_pod_names_text(pods_by_node, node)}" for node in pods_by_node
-        }
-        grouped_nodes.update(pods_by_node)
-    return nodes_by_problem
+
+
+def _preemptors_of_pending_pods(report: Drain) -> set[str]:
+    """Return the pods that leave a victim pending, directly or through a chain of preemptions."""
+    pending_pod_names = {pod for group in report.pending for pod in group.pods}
+    preemptors = {victim.by for victim in report.evictions if victim.pod in pending_pod_names}
+    for victim in reversed(report.evictions):
+        if victim.pod in preemptors:
+            preemptors.add(victim.by)
+    return preemptors
 
 
 def _pods_by_node(pods: Iterable[tuple[str | None, str]]) -> dict[str, list[str]]:

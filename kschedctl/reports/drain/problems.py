@@ -129,21 +129,30 @@ def _changing(pdb: HeldByBudget, fixes: Sequence[FixReport]) -> list[FixReport]:
 
 def _with_advice(problem: Problem, pdbs: Sequence[HeldByBudget], report: Drain) -> Problem:
     """Add the fixes of the first PDB, and the advice for those that have none."""
-    fixed = {pdb.budget for pdb in pdbs if _changing(pdb, report.fixes_for_pdbs)}
-    # The root's step replaces the advice to find out why pods are not ready.
+    fixed_names = {pdb.budget for pdb in pdbs if _changing(pdb, report.fixes_for_pdbs)}
+    fixed_names |= _pdbs_advised_by_root(report)
+    hint = _shared_advice([pdb for pdb in pdbs if pdb.next_step and pdb.budget not in fixed_names])
+    return replace(problem, hint=hint, fixes=[fix for pdb in pdbs[:1] for fix in _pdb_fixes(pdb, report)])
+
+
+def _pdbs_advised_by_root(report: Drain) -> set[str]:
+    """Return the PDBs whose root cause has a next step. It replaces the advice to find out why pods are not ready."""
     roots = {problem.key for problem in _roots_of_pdbs(report) if problem.cause and problem.cause.next_step}
-    fixed |= {
+    return {
         f"{setting.object.namespace}/{setting.object.name}"
         for entry in report.blocked_workloads
         if entry.root and entry.root.workload in roots
         for setting in entry.cause.settings
         if setting.object and setting.object.kind == "PodDisruptionBudget"
     }
-    unfixed = [pdb for pdb in pdbs if pdb.next_step and pdb.budget not in fixed]
-    hint = unfixed[0].next_step if unfixed else ""
-    if others := [pdb.budget for pdb in unfixed if pdb.next_step != hint and not pdb.cause]:
-        hint += f". Do the same for {join_names(others, 3)}"
-    return replace(problem, hint=hint, fixes=[fix for pdb in pdbs[:1] for fix in _pdb_fixes(pdb, report)])
+
+
+def _shared_advice(pdbs: Sequence[HeldByBudget]) -> str:
+    """Return the first PDB's next step, and name the others that need a similar one."""
+    advice = pdbs[0].next_step if pdbs else ""
+    if other_names := [pdb.budget for pdb in pdbs if pdb.next_step != advice and not pdb.cause]:
+        advice += f". Do the same for {join_names(other_names, 3)}"
+    return advice
 
 
 def _waiting_pdbs(report: Drain) -> Iterator[Problem]:

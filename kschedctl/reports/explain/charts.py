@@ -109,11 +109,12 @@ def _color_by_first_reason(report: Explanation) -> NodeColoring:
 
 
 def _node_groups(report: Explanation) -> Iterator[NodeGroup]:
-    """Put each node in one group: selected, feasible, or its main reason.
+    """Put each node in one group: selected, feasible, or its main reason."""
+    yield from _feasible_groups(report)
+    yield from _rejected_groups(report)
 
-    Insufficient resources come last, since freeing them does not help on a node that fails another filter.
-    """
-    ungrouped_nodes = {node.name: node for node in report.nodes}
+
+def _feasible_groups(report: Explanation) -> Iterator[NodeGroup]:
     feasible_nodes = [node for node in report.nodes if node.feasible]
     selected_nodes = [node for node in feasible_nodes if node.name == report.selected_node]
     other_feasible_nodes = [node for node in feasible_nodes if node.name != report.selected_node]
@@ -121,8 +122,14 @@ def _node_groups(report: Explanation) -> Iterator[NodeGroup]:
         if nodes:
             scores = [(node.name, "" if node.total is None else f"score {node.total}") for node in nodes]
             yield NodeGroup(label, True, scores)
-    for node in feasible_nodes:
-        del ungrouped_nodes[node.name]
+
+
+def _rejected_groups(report: Explanation) -> Iterator[NodeGroup]:
+    """Group the nodes that are not feasible by their main reason.
+
+    Insufficient resources come last, since freeing them does not help on a node that fails another filter.
+    """
+    ungrouped_nodes = {node.name: node for node in report.nodes if not node.feasible}
     for reason in sorted(report.reasons, key=lambda reason: reason.plugin == NodeResourcesFit.spec.name):
         nodes = [ungrouped_nodes.pop(node_name) for node_name in reason.nodes if node_name in ungrouped_nodes]
         if nodes:

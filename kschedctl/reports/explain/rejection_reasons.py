@@ -138,7 +138,6 @@ def _in_natural_order(node_names: tuple[str, ...]) -> tuple[Ints, Column]:
 def _reason_group(accumulator: _ReasonAccumulator, name_order: Ints, sorted_names: Column) -> ReasonGroup:
     has_reason = np.zeros(len(name_order), bool)
     has_reason[np.concatenate(accumulator.rows)] = True
-    causes = list(dict.fromkeys(detail.cause for detail in accumulator.details)) or [Cause()]
     free_amounts = [detail.free for detail in accumulator.details if detail.free is not None]
     eligible_details = accumulator.eligible_details or accumulator.details
     reason_text = _reason_text(accumulator)
@@ -149,20 +148,30 @@ def _reason_group(accumulator: _ReasonAccumulator, name_order: Ints, sorted_name
         plugin=accumulator.plugin,
         text=reason_text,
         eligible_text="" if eligible_text == reason_text else eligible_text,
-        too_large=bool(eligible_details)
-        and all(detail.total is not None and detail.total < (detail.needs or 0) for detail in eligible_details),
+        too_large=bool(eligible_details) and all(map(_exceeds_allocatable, eligible_details)),
         nodes=sorted_names[has_reason[name_order]].tolist(),
         reason=accumulator.details[0].reason if accumulator.details else accumulator.subject,
-        cause=causes[0] if len(causes) == 1 else Cause(causes[0].code, causes[0].key),
-        needs=max((detail.needs for detail in accumulator.details if detail.needs is not None), default=None),
+        cause=_common_cause(accumulator.details),
+        needs=_max_known(detail.needs for detail in accumulator.details),
         min_free=min(free_amounts, default=None),
         max_free=max(free_amounts, default=None),
-        closest_free=max(
-            (detail.free for detail in accumulator.closest_details or eligible_details if detail.free is not None),
-            default=None,
-        ),
-        max_allocatable=max((detail.total for detail in eligible_details if detail.total is not None), default=None),
+        closest_free=_max_known(detail.free for detail in accumulator.closest_details or eligible_details),
+        max_allocatable=_max_known(detail.total for detail in eligible_details),
     )
+
+
+def _exceeds_allocatable(detail: FailureDetail) -> bool:
+    return detail.total is not None and detail.total < (detail.needs or 0)
+
+
+def _common_cause(details: Iterable[FailureDetail]) -> Cause:
+    """Return the cause of the details. If they differ, keep only the first one's code and key."""
+    causes = list(dict.fromkeys(detail.cause for detail in details)) or [Cause()]
+    return causes[0] if len(causes) == 1 else Cause(causes[0].code, causes[0].key)
+
+
+def _max_known(amounts: Iterable[int | None]) -> int | None:
+    return max((amount for amount in amounts if amount is not None), default=None)
 
 
 def _grouping_keys(failure: Failure) -> list[tuple[str, FailureDetail | None]]:

@@ -59,10 +59,12 @@ def summary_document(reports: Sequence[Preemption]) -> Preemption | ReportDocume
     """
     if reports[0].group is not None and all(report.group == reports[0].group for report in reports):
         return next((report for report in reversed(reports) if report.outcome == "Unschedulable"), reports[0])
+    return _unrelated_pods_document(reports)
+
+
+def _unrelated_pods_document(reports: Sequence[Preemption]) -> ReportDocument:
     preempting = [report for report in reports if report.outcome == "Preempts"]
     failing = [report for report in reports if report.outcome not in ("Preempts", "Scheduled")]
-    total, more, failed = (sum(report.pod.count for report in subset) for subset in (reports, preempting, failing))
-    headline = schedulable_count_text(total - more - failed, total) + f", {more} more with preemption" * bool(more)
     caveats = list(dict.fromkeys(caveat for report in reports for caveat in report.cluster.caveats))
     fact_rows = caveat_facts(caveat for caveat in caveats if caveat.may_change_answer)
     if failing:
@@ -70,7 +72,7 @@ def summary_document(reports: Sequence[Preemption]) -> Preemption | ReportDocume
             0, ("next step", "For fixes that need no preemption, run the same pods through: kschedctl explain")
         )
     document = ReportDocument(
-        Headline(Tone.NO if failing else Tone.MIXED if preempting else Tone.YES, headline),
+        _summary_headline(reports, preempting, failing),
         lead_lines=together_lines([report.pod for report in reports], reports[0].cluster),
         blocks=[
             FactList(cause_facts(replace(_problem(report), subject=_short_name(report)) for report in failing)),
@@ -81,6 +83,18 @@ def summary_document(reports: Sequence[Preemption]) -> Preemption | ReportDocume
         fits_screen=True,
     )
     return with_findings(document, caveats)
+
+
+def _summary_headline(
+    reports: Sequence[Preemption], preempting: Sequence[Preemption], failing: Sequence[Preemption]
+) -> Headline:
+    pod_count = sum(report.pod.count for report in reports)
+    preempting_count = sum(report.pod.count for report in preempting)
+    failing_count = sum(report.pod.count for report in failing)
+    text = schedulable_count_text(pod_count - preempting_count - failing_count, pod_count)
+    if preempting_count:
+        text += f", {preempting_count} more with preemption"
+    return Headline(Tone.NO if failing else Tone.MIXED if preempting else Tone.YES, text)
 
 
 def _preemptions_table(preempting: Sequence[Preemption]) -> Table:

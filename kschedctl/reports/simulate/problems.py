@@ -35,27 +35,37 @@ _NEW_POD_STATES: Final = {"Unschedulable": "is unschedulable", "NotCreated": "ca
 def pending_problems(groups: Iterable[PendingGroup]) -> Iterator[Problem]:
     """Yield a problem for each workload with pending pods."""
     for group in groups:
-        cause = group.cause or cause_of_reasons(group.reasons)
-        hint = (group.held_by and (group.held_by.next_step or kueue_next_step(group.held_by.code))) or (
-            "" if cause else STEP_BY_OUTCOME.get(group.outcome, "")
-        )
-        main = main_reason(group.reasons) if group.reasons else None
-        is_shortage = main is not None and main.cause.code == CauseCode.INSUFFICIENT_RESOURCE
-        is_advised = not group.already_pending or (cause is not None and cause.decisive)
-        problem = Problem(
-            cause.lines() if cause else [pending_message(group)],
-            key=cause and (cause.key or cause.summary),
-            kind=cause.code if cause else "",
-            request=(main.cause.key, main.needs or 0) if main and is_shortage else None,
-            is_background=group.already_pending,
-            hint=hint if is_advised else "",
-            cause=cause if is_advised else None,
-            fixes=group.fixes_for_workload,
-        )
+        problem = _pending_problem(group)
         names = [group.workload, *group.other_workloads]
         for name, count in zip(names, group.workload_pods or [group.count], strict=False):
             subject = name + " (already pending)" * group.already_pending
             yield replace(problem, subject=subject, name=name, pods=count)
+
+
+def _pending_problem(group: PendingGroup) -> Problem:
+    """Return the problem that the workloads of a group share."""
+    cause = group.cause or cause_of_reasons(group.reasons)
+    queue_step = group.held_by and (group.held_by.next_step or kueue_next_step(group.held_by.code))
+    hint = queue_step or ("" if cause else STEP_BY_OUTCOME.get(group.outcome, ""))
+    is_advised = not group.already_pending or (cause is not None and cause.decisive)
+    return Problem(
+        cause.lines() if cause else [pending_message(group)],
+        key=cause and (cause.key or cause.summary),
+        kind=cause.code if cause else "",
+        request=_unmet_request(group),
+        is_background=group.already_pending,
+        hint=hint if is_advised else "",
+        cause=cause if is_advised else None,
+        fixes=group.fixes_for_workload,
+    )
+
+
+def _unmet_request(group: PendingGroup) -> tuple[str, int] | None:
+    """Return the resource and each pod's request for it, if a shortage is the main reason."""
+    reason = main_reason(group.reasons) if group.reasons else None
+    if reason is None or reason.cause.code != CauseCode.INSUFFICIENT_RESOURCE:
+        return None
+    return reason.cause.key, reason.needs or 0
 
 
 def uncreated_problems(

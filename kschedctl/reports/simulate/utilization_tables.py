@@ -29,30 +29,42 @@ _ALWAYS_SHOWN: Final = ("cpu", "memory")
 
 def utilization_blocks(report: Simulation | Drain | Capacity | NodePlan | Consolidation) -> Iterator[Block]:
     """Yield utilization before and after. If nothing changed, there are no bars."""
-    used_resources = [
-        load for load in report.load if load.resource in _ALWAYS_SHOWN or (load.after and load.after.requested)
-    ]
-    if not used_resources:
+    loads = [load for load in report.load if load.resource in _ALWAYS_SHOWN or (load.after and load.after.requested)]
+    if not loads:
         return
     exclusion_note = sentences.excluded_nodes_text(report.not_counted)
-    is_unchanged = not any(map(_has_changed, used_resources))
-    yield _totals_table(used_resources, [exclusion_note] if exclusion_note else [], draw_bars=not is_unchanged)
-    main_resources = [load for load in used_resources if load.resource in _ALWAYS_SHOWN]
-    # A name with a slash is an extended resource.
-    grouped_resources = [load for load in used_resources if load.resource in _ALWAYS_SHOWN or "/" in load.resource]
-    unschedulable_nodes = {node.name: node.after for node in report.not_counted if node.after}
-    for media, shown_loads in ((BRIEF_MEDIA, [] if is_unchanged else grouped_resources), (FULL_MEDIA, used_resources)):
-        resources = [load.resource for load in shown_loads]
-        zones = [load.zones for load in shown_loads]
-        pools = [load.pools for load in shown_loads]
-        for title, changes_per_resource in (("zone", zones), ("node pool", pools)):
-            if len({group for changes in changes_per_resource for group in changes}) > 1:
-                yield MediaSpecificBlock(media, partial(_groups_table, title, resources, changes_per_resource))
+    has_changed = any(map(_has_changed, loads))
+    yield _totals_table(loads, [exclusion_note] if exclusion_note else [], draw_bars=has_changed)
+    if has_changed:
+        yield from _zone_and_pool_blocks(BRIEF_MEDIA, list(filter(_is_main_or_extended, loads)))
+    yield from _zone_and_pool_blocks(FULL_MEDIA, loads)
     yield from histogram_blocks(report.rooms)
     yield from fragmentation_blocks(report.fragmentation)
+    unschedulable_nodes = {node.name: node.after for node in report.not_counted if node.after}
+    yield from _fullest_nodes_blocks(loads, unschedulable_nodes, has_changed=has_changed)
+
+
+def _is_main_or_extended(load: ResourceLoad) -> bool:
+    return load.resource in _ALWAYS_SHOWN or "/" in load.resource
+
+
+def _zone_and_pool_blocks(media: frozenset[OutputMedium], loads: Sequence[ResourceLoad]) -> Iterator[Block]:
+    """Yield a table by zone and one by node pool, each only if there are several to compare."""
+    resources = [load.resource for load in loads]
+    zones = [load.zones for load in loads]
+    pools = [load.pools for load in loads]
+    for title, changes_per_resource in (("zone", zones), ("node pool", pools)):
+        if len({group for changes in changes_per_resource for group in changes}) > 1:
+            yield MediaSpecificBlock(media, partial(_groups_table, title, resources, changes_per_resource))
+
+
+def _fullest_nodes_blocks(
+    loads: Sequence[ResourceLoad], unschedulable_nodes: Mapping[str, str], *, has_changed: bool
+) -> Iterator[Block]:
+    main_loads = [load for load in loads if load.resource in _ALWAYS_SHOWN]
     for media, shown_loads, max_nodes in (
-        (_COMPACT_MEDIA, [] if is_unchanged else main_resources, _MAX_FULLEST_NODES),
-        (_WIDE_MEDIA, used_resources, None),
+        (_COMPACT_MEDIA, main_loads if has_changed else [], _MAX_FULLEST_NODES),
+        (_WIDE_MEDIA, loads, None),
     ):
         if any(load.fullest for load in shown_loads):
             yield MediaSpecificBlock(media, partial(_fullest_nodes_table, shown_loads, unschedulable_nodes, max_nodes))

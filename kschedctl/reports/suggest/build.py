@@ -95,7 +95,23 @@ def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterat
         return
     if Trait.CAPACITY in step.kind.traits and step.kind != FixKind.UNCORDON and not step.evidence:
         return
-    settings = [
+    settings = _evidence_settings(step) or _patched_settings(step, definitions)
+    is_for_all = len(fix.helps) == 1 or not fix.steps[1:]
+    workload_keys = step.workloads or (fix.helps if is_for_all else ())
+    settings_by_workload = {_named(key): list[Setting]() for key in sorted(workload_keys)}
+    shared_settings = []
+    for setting in settings:
+        if setting.object in settings_by_workload:
+            settings_by_workload[setting.object].append(setting)
+        else:
+            shared_settings.append(setting)
+    for workload, own_settings in settings_by_workload.items():
+        for setting in (*own_settings, *shared_settings[:_MAX_SHARED_SETTINGS]):
+            yield Correction(workload=workload, setting=setting)
+
+
+def _evidence_settings(step: ChangeStep) -> list[Setting]:
+    return [
         Setting(
             object=_named(evidence.owner),
             path=evidence.path,
@@ -107,20 +123,16 @@ def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterat
         if evidence.source
         else Setting(object=_named(evidence.owner), path=evidence.path, value=evidence.now or None)
         for evidence in step.evidence
-    ] or [
+    ]
+
+
+def _patched_settings(step: ChangeStep, definitions: Definitions) -> list[Setting]:
+    return [
         Setting(object=_named(target), path=operation["path"].removesuffix("/-"))
         for change in step.changes
         if (target := change_target(change)) is not None
         for operation in definitions.as_patch(change)
     ]
-    is_for_all = len(fix.helps) == 1 or not fix.steps[1:]
-    by_owner = {_named(key): list[Setting]() for key in sorted(step.workloads or (fix.helps if is_for_all else ()))}
-    shared = [setting for setting in settings if setting.object not in by_owner][:_MAX_SHARED_SETTINGS]
-    for setting in settings:
-        if setting.object in by_owner:
-            by_owner[setting.object].append(setting)
-    for workload, own in by_owner.items():
-        yield from (Correction(workload=workload, setting=setting) for setting in (*own, *shared))
 
 
 def _named(key: WorkloadKey | Reference) -> NamedObject:
