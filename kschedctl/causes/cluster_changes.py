@@ -12,7 +12,7 @@ from kschedctl.causes.volumes.claims import bound_volume_affinity
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import count_of_total, format_names, plural
 from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
 from kschedctl.objects.selectors import lenient_node_terms, matches_any_term
 from kschedctl.objects.units import format_request
@@ -223,5 +223,5 @@ def _remaining_replicas(attempt: FailedAttempt) -> Iterator[Remark]:
     running = sum(bool(cluster.present.mask[row] and _is_up(cluster.nodes.objects[row])) for row in rows)
     total = _replicas(workload)
     is_minority = owner.kind == "StatefulSet" and 0 < running <= total / 2
-    text = f"{owner.name} keeps {running} of {plural(total, 'replica')}" + ", not a majority" * is_minority
+    text = f"{owner.name} keeps {count_of_total(running, total, 'replica')}" + ", not a majority" * is_minority
     yield Remark("RemainingReplicas", text)

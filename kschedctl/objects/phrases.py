@@ -16,6 +16,16 @@ def plural(count: int, noun: str) -> str:
     return f"{count:,} {noun}" if count == 1 else f"{count:,} {noun}s"
 
 
+def count_of_total(count: int, total: int, noun: str) -> str:
+    """Format a part of a total: `2 of 3 pods`. A total of one is left out: `0 pods`, `1 pod`."""
+    return plural(count, noun) if total == 1 else f"{count:,} of {plural(total, noun)}"
+
+
+def change_phrase(before: object, after: object, separator: str = "to") -> str:
+    """Format a change or a range: `40% to 93%`, or only `93%` if both ends read the same."""
+    return str(after) if before == after else f"{before} {separator} {after}"
+
+
 def duration_phrase(seconds: float) -> str:
     """Round a duration down to minutes, hours or days."""
     minutes = int(seconds // 60)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from functools import lru_cache
 from typing import Final
@@ -14,6 +14,8 @@ _BINARY_SUFFIXES: Final = ("", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei")
 _BYTE_RESOURCES: Final = frozenset(("memory", "ephemeral-storage", "storage"))
 _SCIENTIFIC_THRESHOLD: Final = 10**30
 """Larger amounts use scientific notation. Their digits are unreadable, and a float overflows at 10**308."""
+_MANY_MILLICORES: Final = 100_000
+"""From here, millicores have too many digits to read."""
 CLASS_STORAGE_PREFIX: Final = "storage of class "
 """The pseudo-resource prefix for a StorageClass's provisioning capacity. The class name follows it."""
 ATTACHMENTS_PREFIX: Final = "attachments of "
@@ -30,7 +32,25 @@ def format_total(resource: str, amount: int) -> str:
     """Format the size of a node or pool as people say it: 212 or 3.5 cpu. Cores are rounded to three digits."""
     if resource != "cpu" or not 1000 <= abs(amount) < _SCIENTIFIC_THRESHOLD:
         return format_resource_amount(resource, amount)
-    return f"{amount / 1000:.0f}" if abs(amount) >= 100_000 else f"{amount / 1000:.3g}"
+    return f"{amount / 1000:.0f}" if abs(amount) >= _MANY_MILLICORES else f"{amount / 1000:.3g}"
+
+
+def format_sums(resource: str, amounts: Sequence[int]) -> list[str]:
+    """Format sums over nodes or pods that appear together. From 100 cores, cpu is in cores: `93`, `5152`.
+
+    Different amounts never look equal. The texts are rounded, so they do not suit a value that a user must set.
+    """
+    if resource != "cpu" or not _MANY_MILLICORES <= max(map(abs, amounts)) < _SCIENTIFIC_THRESHOLD:
+        return format_distinct_amounts(resource, amounts)
+    rounded_texts = [format_total(resource, amount) for amount in amounts]
+    if len(set(rounded_texts)) == len(set(amounts)):
+        return rounded_texts
+    return [f"{Decimal(amount) / 1000:f}" for amount in amounts]
+
+
+def format_sum(resource: str, amount: int) -> str:
+    """Format one sum over nodes or pods; see `format_sums`."""
+    return format_sums(resource, [amount])[0]
 
 
 def format_quantity(resource: str, quantity: Quantity | str | float) -> str:
@@ -65,7 +85,7 @@ def format_distinct_amounts(resource: str, amounts: Iterable[int]) -> list[str]:
 def format_request(resource: str, amount: int, *others: int) -> list[str]:
     """Format one pod's request and the amounts beside it. Hundreds of whole cores show that `m` may be missing."""
     texts = format_distinct_amounts(resource, (amount, *others))
-    is_in_cores = resource == "cpu" and 100_000 <= amount < _SCIENTIFIC_THRESHOLD and not amount % 1000
+    is_in_cores = resource == "cpu" and _MANY_MILLICORES <= amount < _SCIENTIFIC_THRESHOLD and not amount % 1000
     return [f"{amount // 1000} cores", *texts[1:]] if is_in_cores else texts
 
 
@@ -94,7 +114,7 @@ def _format_in_unit(resource: str, amount: int, extra_precision: int) -> str:
     if abs(amount) >= _SCIENTIFIC_THRESHOLD:
         return f"{Decimal(amount):f}" if extra_precision else f"{Decimal(amount):.1e}"
     if resource == "cpu":
-        # Always millicores, as in `kubectl top`, so that any two figures of a report can be compared.
+        # Millicores, as in `kubectl top`, so that any two figures of a report can be compared.
         return f"{amount}m" if amount else "0"
     if resource in _BYTE_RESOURCES or resource.startswith(_BYTE_RESOURCE_PREFIXES):
         return _format_bytes(amount, extra_precision)

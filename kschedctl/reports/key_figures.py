@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from kschedctl.objects.phrases import change_phrase
 from kschedctl.objects.units import format_distinct_amounts
 from kschedctl.reports.document import KeyFigure
 from kschedctl.reports.free_capacity.eligible_nodes import eligible_nodes
@@ -169,7 +170,7 @@ def _utilization_figures(resource_loads: Sequence[ResourceLoad]) -> list[KeyFigu
     return [
         KeyFigure(
             f"Cluster {resource_load.resource} requested",
-            f"{resource_load.before.share:.0%} → {resource_load.after.share:.0%}",
+            change_phrase(f"{resource_load.before.share:.0%}", f"{resource_load.after.share:.0%}", "→"),
         )
         for resource_load in resource_loads
         if resource_load.resource in ("cpu", "memory") and resource_load.before and resource_load.after

@@ -8,7 +8,7 @@ from shlex import quote
 from types import MappingProxyType
 from typing import Final, Protocol
 
-from kschedctl.objects.phrases import plural, readable_count
+from kschedctl.objects.phrases import count_of_total, plural, readable_count
 from kschedctl.reports.explain.model import OutcomeName
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.model import ClusterSummary, PodSummary, WorkloadSummary
@@ -105,7 +105,7 @@ def together_lines(pods: Sequence[PodSummary], cluster: ClusterSummary, *, has_g
 
 def schedulable_count_text(schedulable_count: int, pod_count: int) -> str:
     """Summarize how many pods are schedulable."""
-    return f"{schedulable_count} of {plural(pod_count, 'pod')} can be scheduled individually"
+    return f"{count_of_total(schedulable_count, pod_count, 'pod')} can be scheduled individually"
 
 
 def snapshot_age_text(report: ClusterReport, now: datetime | None) -> str:

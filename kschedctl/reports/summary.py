@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.phrases import plural
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.units import format_sum
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.document import CAUSE_LABEL, NEXT_STEP_LABEL, Fact
 from kschedctl.reports.grouping import grouped, taking_turns
@@ -136,7 +136,7 @@ def _total_text(group: Sequence[Problem]) -> str:
         return text
     resource = requests[0][0]
     amount = sum(amount * pods for _, amount, pods in requests)
-    return f"{text}, which request {format_resource_amount(resource, amount)} {resource}"
+    return f"{text}, which request {format_sum(resource, amount)} {resource}"
 
 
 def _same_cause_table(problems: Sequence[Problem]) -> Table:

@@ -21,6 +21,7 @@ from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.times import epoch_seconds
@@ -272,8 +273,8 @@ class Contradictions:
         if records.time.is_known and is_untried(records, pod) and records.is_older(SILENT_GRACE, created):
             if self._stall_of(pod.spec.scheduler_name or DEFAULT_SCHEDULER):
                 return None  # that concerns all its pods, and has a check of its own
-            minutes = (records.age(created) or 0) // 60
-            return Record(key_of(pod), "Pending", f"no scheduling attempt in {minutes:,.0f} min")
+            duration = duration_phrase(records.age(created) or 0)
+            return Record(key_of(pod), "Pending", f"no scheduling attempt in {duration}")
         return None
 
     def _has_changed_since(self, attempt: Record, pod: Pod) -> bool:

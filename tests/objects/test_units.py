@@ -4,7 +4,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from kschedctl.objects.units import amount_phrase, format_distinct_amounts, format_resource_amount
+from kschedctl.objects.units import amount_phrase, format_distinct_amounts, format_resource_amount, format_sums
 
 KI = 2**10
 MI = 2**20
@@ -44,6 +44,19 @@ GI = 2**30
 )
 def test_amounts_are_formatted_in_human_readable_units(resource, amount, text):
     assert format_resource_amount(resource, amount) == text
+
+
+@pytest.mark.parametrize(
+    ("resource", "amounts", "texts"),
+    [
+        ("cpu", [1200, 99_999], ["1200m", "99999m"]),
+        ("cpu", [0, 500, 93_100, 5_151_991], ["0", "500m", "93.1", "5152"]),
+        pytest.param("cpu", [159_900, 160_000], ["159.9", "160"], id="almost full does not look full"),
+        ("memory", [GI, 2048 * GI], ["1Gi", "2Ti"]),
+    ],
+)
+def test_large_cpu_sums_are_in_cores(resource, amounts, texts):
+    assert format_sums(resource, amounts) == texts
 
 
 def test_one_byte_below_1gi_is_shown_as_1gi():

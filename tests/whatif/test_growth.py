@@ -155,6 +155,23 @@ def test_since_names_the_workloads_behind_a_change():
     assert changes == [("web", 1000, 4000)]
 
 
+@pytest.mark.parametrize(
+    ("earlier_workloads", "clause"),
+    [
+        (app("web", *"aabb", cpu=800), "cpu requests rose 25%"),
+        (app("web", *"aabb", cpu=2000), "cpu requests fell 50%"),
+        (app("web", *"aabb", cpu=999), "cpu requests rose less than 1%"),
+        (app("web", *"aabb", cpu=0), "cpu requests rose from 0"),
+        (WEB, "cpu and memory requests are unchanged in total"),
+    ],
+)
+def test_headline_states_the_change_since_a_snapshot(earlier_workloads, clause):
+    case = Case("capacity --since earlier.json", [*NODES, *WEB], earlier=[*NODES, *earlier_workloads])
+    case.report()  # writes the files
+
+    assert f"is blocked first; {clause}" in " ".join(cli.run(*case.arguments).stdout.split())
+
+
 @pytest.mark.parametrize(("limits", "percent"), [([], 100), ([m.quota({"pods": "30"})], 50)])
 def test_search_for_large_clusters_finds_the_same_growth(monkeypatch, limits, percent):
     monkeypatch.setattr("kschedctl.whatif.growth.search._CYCLES_FOR_ORDERS", 1)

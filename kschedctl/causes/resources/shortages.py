@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -23,7 +22,7 @@ from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import parse_quantities, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, Quantity
 from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.units import format_sums
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.workloads import WorkloadKey
@@ -180,13 +179,12 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
     column = cluster.resources.names.index(resource)
     total = sum(cluster.nodes.allocatable[rows, column].tolist())
     free = (cluster.nodes.allocatable[rows, column] - cluster.usage.requested[rows, column]).clip(0).tolist()
-    text = partial(format_resource_amount, resource)
     pods = plural(len(own_amounts), "pod")
     if nodes[1:] and own_amounts[1:] and _is_fragmented(main.needs or 0, total, free, movable):
+        free_text, total_text, largest_text = format_sums(resource, (sum(free), total, max(free)))
         yield Remark(
             "Fragmented",
-            f"{resource} is fragmented: {text(sum(free))} of {text(total)} are free, but at most {text(max(free))} "
-            "on one node",
+            f"{resource} is fragmented: {free_text} of {total_text} are free, but at most {largest_text} on one node",
         )
         yield Remark("LargestConsumer", f"{owner} holds the most ({pods})")
     elif sum(own_amounts) > total * (0.5 if nodes[1:] else _MIN_SHARE_OF_ONE_NODE):
@@ -194,9 +192,10 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
         spec = next(record for record in attempt.pods_on(nodes) if attempt.owner_of(record) == owner).pod.spec
         paths = ["/spec/replicas"] if is_scalable else []
         paths.append(pointer(*template_path(owner.kind)) + resource_setting(spec, "requests", resource).path)
+        held_text, total_text = format_sums(resource, (sum(own_amounts), total))
         yield Remark(
             "LargestConsumer",
-            f"{owner} holds {text(sum(own_amounts))} of the {text(total)} there ({pods})",
+            f"{owner} holds {held_text} of the {total_text} there ({pods})",
             settings=tuple(Setting(object=named(owner), path=path) for path in paths),
         )
 

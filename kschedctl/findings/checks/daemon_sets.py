@@ -9,7 +9,7 @@ from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster, SinglePod
 from kschedctl.objects.apps import DaemonSet
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import count_of_total, format_names
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import TRANSIENT_TAINTS
@@ -75,7 +75,7 @@ def skipped_nodes(daemon_set: DaemonSet, session: Session, *, is_asked: bool) ->
         more_reasons = ["..."] if reasons[_MAX_NAMES:] else []
         step = f"If {key} should also run on the tainted nodes, let it tolerate "
         yield DAEMONSET_SKIPS_NODES.finding(
-            f"{key} covers {covered_count:,} of {plural(len(nodes), 'node')}: "
+            f"{key} covers {count_of_total(covered_count, len(nodes), 'node')}: "
             + "; ".join([*reasons[:_MAX_NAMES], *more_reasons]),
             [key],
             next_step=step + format_names(list(doubtful_taints), _MAX_NAMES) if doubtful_taints else "",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.phrases import count_of_total, plural
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
 from kschedctl.reports.cause.build import cause_of_reasons
@@ -86,13 +86,9 @@ def notes(report: Capacity) -> list[tuple[str, str]]:
     if report.blocking is not None and len(report.pods) > 1:
         note_rows.append(("bottleneck", f"{report.blocking} is the first workload that no longer fits"))
     note_rows += _next_step_rows(report)
-    note_rows += [
-        (
-            "DaemonSet",
-            f"{daemon_set.workload} is scheduled first, on {daemon_set.placed} of {plural(daemon_set.wanted, 'node')}",
-        )
-        for daemon_set in report.daemons
-    ]
+    for daemon_set in report.daemons:
+        nodes_text = count_of_total(daemon_set.placed, daemon_set.wanted, "node")
+        note_rows.append(("DaemonSet", f"{daemon_set.workload} is scheduled first, on {nodes_text}"))
     note_rows += [
         ("autoscaler", _reach_text(autoscaler_reach, is_limited=report.limit is not None))
         for autoscaler_reach in report.autoscalers

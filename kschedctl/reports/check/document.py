@@ -82,7 +82,7 @@ def _blocks(report: Check) -> Iterator[Block]:
     closed_rows = [(sentences.status(risks[0]), sentences.closed_risks_text(risks)) for risks in closed_groups]
     yield default_only(FactList.from_pairs(closed_rows))
     yield from _untried_blocks(report)
-    yield wide_only(FactList.from_pairs([("lost nodes", report.fail_mode.assumption)]))
+    yield wide_only(FactList.from_pairs([("assumes", sentences.fail_mode_text(report.fail_mode))]))
     yield from caveat_blocks([caveat for caveat in report.cluster.caveats if caveat.message != control_plane_risk])
     yield from _matrix_blocks(report)
     if report.pools:

@@ -7,10 +7,11 @@ from textwrap import shorten
 from typing import Final
 
 from kschedctl.objects.phrases import format_names, plural
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.units import format_sum
 from kschedctl.reports.check.model import Check, PoolReserve, RiskGroup, WorkloadRisk
 from kschedctl.reports.grouping import grouped
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
 
@@ -171,12 +172,18 @@ def closed_risks_text(risks: Sequence[WorkloadRisk]) -> str:
 
 def pool_name(pool: PoolReserve, report: Check) -> str:
     """Name a pool, which may have no label."""
-    return pool.pool or ("(no pool label)" if any(headroom.pool for headroom in report.pools) else "all nodes")
+    return pool.pool or ("(no pool label)" if any(reserve.pool for reserve in report.pools) else "all nodes")
 
 
 def free_text(pool: PoolReserve) -> str:
     """Say how much is free after the worst node loss, or missing."""
     if not pool.after.allocatable:
         return "no node left"
-    amount = format_resource_amount(pool.resource, abs(pool.after.allocatable - pool.after.requested))
+    amount = format_sum(pool.resource, abs(pool.after.allocatable - pool.after.requested))
     return f"{amount} ({pool.free_share:.0%})" if pool.free_share >= 0 else f"{amount} short"
+
+
+def fail_mode_text(fail_mode: FailMode) -> str:
+    """Say what is assumed about a lost node, and which option sets that."""
+    outcome = "is removed from the cluster" if fail_mode is FailMode.GONE else "stays in the cluster, unreachable"
+    return f"A lost node {outcome} (--fail-mode {fail_mode.value})"

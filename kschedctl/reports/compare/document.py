@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.phrases import change_phrase, count_of_total, plural
 from kschedctl.reports.compare.build import ABSENT, paired_balances
 from kschedctl.reports.compare.charts import build_charts
 from kschedctl.reports.compare.model import Balance, MovedPod, SideBySide, WhyThere
@@ -71,7 +71,7 @@ def _verdict_text(report: SideBySide) -> str:
         for kind in _SINGULAR_PHRASES
         if difference_counts[kind]
     ]
-    pending_count_text = f"{second_side.wanted - second_side.placed:,} of {plural(second_side.wanted, 'pod')}"
+    pending_count_text = count_of_total(second_side.wanted - second_side.placed, second_side.wanted, "pod")
     return f"{', '.join(difference_phrases)}; {pending_count_text} pending"
 
 
@@ -172,6 +172,6 @@ def _balance_rows(balance: Balance | None) -> dict[str, str]:
         rows[f"{balance.resource}: std. deviation"] = f"± {balance.deviation:.0%}"
         for title, fraction_range in (("zones", balance.zones), ("pools", balance.pools)):
             if fraction_range and fraction_range[0] != fraction_range[1]:
-                rows[f"{balance.resource}: {title}"] = f"{fraction_range[0]:.0%} to {fraction_range[1]:.0%}"
+                rows[f"{balance.resource}: {title}"] = change_phrase(*(f"{share:.0%}" for share in fraction_range))
         rows[f"{balance.resource}: largest free"] = balance.largest_free_text
     return rows

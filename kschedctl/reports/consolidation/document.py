@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import count_of_total, format_names, plural
 from kschedctl.objects.units import format_total
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.consolidation.model import Consolidation
@@ -97,11 +97,11 @@ def _verdict_text(report: Consolidation) -> str:
         return f"No node can be removed: the cluster already cannot survive the loss of {failed_text}"
     is_protected = (report.drainable or 0) > len(report.nodes)
     if not report.nodes and is_protected:
-        count_text = f"{report.drainable} of {plural(report.total, 'node')}"
+        count_text = count_of_total(report.drainable or 0, report.total, "node")
         return f"{count_text} can be drained, but scale-down rules protect {'it' if report.drainable == 1 else 'them'}"
     if not report.nodes:
-        return f"0 of {plural(report.total, 'node')} can be removed"
-    verdict_text = f"{len(report.nodes)} of {plural(report.total, 'node')} can be removed"
+        return f"{count_of_total(0, report.total, 'node')} can be removed"
+    verdict_text = f"{count_of_total(len(report.nodes), report.total, 'node')} can be removed"
     if is_protected:
         verdict_text += f" ({report.drainable} without scale-down rules)"
     if report.priced:

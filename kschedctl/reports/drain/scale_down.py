@@ -7,7 +7,7 @@ from typing import Annotated, Final, Literal
 
 from msgspec import Struct
 
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import count_of_total, format_names
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.document import Block, FactList, ReasonsTable, wide_only
 from kschedctl.whatif.disruption.scale_down.blockers import NodeScaleDown
@@ -141,7 +141,7 @@ def _scale_down_rows(reports: Sequence[ScaleDownReport], drained_count: int) -> 
         else:
             yield "Scale-down", f"Nothing in the input keeps {autoscaler} from removing {nodes_text}{separately_note}"
     if drained_count > len(reports):
-        yield "note", f"Scale-down was checked for {len(reports)} of {plural(drained_count, 'node')}"
+        yield "note", f"Scale-down was checked for {count_of_total(len(reports), drained_count, 'node')}"
 
 
 class _ReasonRow(Struct, frozen=True):

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import count_of_total, format_names, plural
 from kschedctl.reports.explain.pod_group_report import GroupKindName, GroupMember, GroupPlacement, GroupReport
 
 _MAX_NAMES = 6
@@ -29,7 +29,7 @@ def group_headline(pod_group: GroupReport) -> str:
             topology_text = f", all with {pod_group.topology_key}={pod_group.placement}" if pod_group.placement else ""
             minimum_text = f" ({_minimum_text(pod_group)})" if pod_group.minimum is not None else ""
             return (
-                f"{_group_title(pod_group)}: {placed_member_count} of {plural(len(pod_group.members), 'pod')} "
+                f"{_group_title(pod_group)}: {count_of_total(placed_member_count, len(pod_group.members), 'pod')} "
                 f"scheduled{topology_text}{minimum_text}"
             )
         case "Unschedulable":
@@ -84,7 +84,7 @@ def _unschedulable_text(pod_group: GroupReport) -> str:
         return "none of its pods fits"
     tried_members = [member for member in pod_group.members if member.tried]
     fitting_count = sum(member.node is not None for member in tried_members)
-    fit_summary = f"{_minimum_text(pod_group)}, but {fitting_count} of {plural(len(pod_group.members), 'pod')} fit"
+    fit_summary = f"{_minimum_text(pod_group)}, but {count_of_total(fitting_count, len(pod_group.members), 'pod')} fit"
     if len(tried_members) < len(pod_group.members) and tried_members:
         return f"{fit_summary}; stopped at {short_name(tried_members[-1].pod)}"
     return fit_summary

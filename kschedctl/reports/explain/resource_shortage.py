@@ -7,7 +7,7 @@ from typing import Final
 
 import numpy as np
 
-from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
+from kschedctl.objects.units import format_distinct_amounts, format_resource_amount, format_sums
 from kschedctl.reports.explain.model import NodeReport, Room, RoomVerdict
 from kschedctl.reports.explain.rejection_reasons import group_by_failures
 from kschedctl.scheduler.cycle.decision import Decision
@@ -110,8 +110,10 @@ def _shortage_text(shortage: Room) -> str | None:
     resource_name = shortage.resource
     node_noun = "otherwise eligible node" if shortage.others else "node"
     nodes_have = f"the only {node_noun} has" if shortage.nodes == 1 else f"the {shortage.nodes} {node_noun}s have"
-    request_text, largest_node_text, total_free_text, largest_free = format_distinct_amounts(
-        resource_name, (shortage.needs, shortage.largest_node, shortage.free_in_all, shortage.largest_free)
+    request_text, largest_node_text = format_distinct_amounts(resource_name, (shortage.needs, shortage.largest_node))
+    # The request is included so that no free amount is rounded up to it.
+    total_free_text, largest_free, _ = format_sums(
+        resource_name, (shortage.free_in_all, shortage.largest_free, shortage.needs)
     )
     match shortage.verdict:
         case "LargerThanAnyNode" if shortage.largest_node:

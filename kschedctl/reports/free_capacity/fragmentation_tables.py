@@ -6,7 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final
 
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.phrases import change_phrase
+from kschedctl.objects.units import format_resource_amount, format_sum
 from kschedctl.reports.document import Block, FactList, MediaSpecificBlock
 from kschedctl.reports.free_capacity.fragmentation import Fragmentation, GroupRoom, SizeRoom
 from kschedctl.reports.output_media import FULL_MEDIA, UNLIMITED
@@ -37,7 +38,7 @@ def fragmentation_blocks(fragmentation: Fragmentation | None) -> Iterator[Block]
 
 def _unusable_text(name: str, amount: int) -> str:
     be_verb = "is" if amount == 1 else "are"
-    free_text = f"{format_resource_amount(name, amount)} {name} {be_verb} free"
+    free_text = f"{format_sum(name, amount)} {name} {be_verb} free"
     return f"{free_text} on nodes where no pending pod that requests it fits"
 
 
@@ -100,7 +101,8 @@ def _pod_sizes_table(pod_sizes: Sequence[SizeRoom]) -> Table:
 
 def _change_text(group: GroupRoom, before: Mapping[str, int], after: Mapping[str, int], name: str) -> str:
     """Format two amounts as percentages of what a group had allocatable at each time."""
-    return " -> ".join(
+    before_text, after_text = (
         f"{amounts.get(name, 0) / totals[name] * 100:.0f}%" if totals.get(name) else "-"
         for amounts, totals in ((before, group.allocatable_before), (after, group.allocatable))
     )
+    return change_phrase(before_text, after_text, "->")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from kschedctl.objects.phrases import plural
-from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.units import format_sums
 from kschedctl.reports.charts import UtilizationStrip, UtilizationStrips
 from kschedctl.reports.free_capacity.charted_resources import charted_resources
 from kschedctl.reports.free_capacity.model import NodeRoom
@@ -38,7 +38,7 @@ def free_capacity_summary(resource: str, node_capacities: Sequence[NodeRoom]) ->
     free_amounts = [node.free(resource) for node in schedulable_nodes]
     stranded_amount, stranded_nodes = stranded_capacity(resource, node_capacities)
     amounts = (sum(free_amounts), max(free_amounts, default=0), stranded_amount)
-    total, largest, stranded = format_distinct_amounts(resource, amounts)
+    total, largest, stranded = format_sums(resource, amounts)
     summary_text = f"{total} free on {plural(len(schedulable_nodes), 'node')}"
     if len(schedulable_nodes) > 1 and any(free_amounts):
         summary_text += f", at most {largest} on one node"

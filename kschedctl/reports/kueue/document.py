@@ -10,7 +10,7 @@ from kschedctl.causes.filter_wording import kueue_next_step
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.report_object import NamedObject
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.units import format_sum
 from kschedctl.reports.document import RECORDED_LABEL, Block, FactList, Headline, ReportDocument
 from kschedctl.reports.kueue.model import KueueDecision, PreemptedWorkload, QuotaUser, cause_title
 from kschedctl.reports.model import Caveat
@@ -101,7 +101,7 @@ def _waiting_blocks(decision: KueueDecision, queue: str) -> Iterator[Block]:
 def _user_text(user: QuotaUser, decision: KueueDecision) -> str:
     name = user.workload.name if user.workload.namespace == decision.workload.namespace else _name(user.workload)
     queue = "" if user.cluster_queue == decision.cluster_queue else f" in {user.cluster_queue}"
-    return f"{user.workload.kind} {name} ({format_resource_amount(user.resource, user.amount)}{queue})"
+    return f"{user.workload.kind} {name} ({format_sum(user.resource, user.amount)}{queue})"
 
 
 def _victims_table(victims: Sequence[PreemptedWorkload]) -> Table:

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.reasons import SHORTAGES
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import change_phrase, format_names, plural
 from kschedctl.objects.units import format_total
 from kschedctl.reports.charts import Bar, BarChart, Chart, PoolChart, ShareChange
 from kschedctl.reports.check.model import workload_title
@@ -54,8 +54,9 @@ def documents(reports: Iterable[CapacityOverview], context: DocumentContext) -> 
     """Lay out each report."""
     for report in reports:
         answer = report.simulated_answer()
+        verdict = f"{_verdict(report)}; {_trend_clause(report.since)}" if report.since else _verdict(report)
         document = ReportDocument(
-            Headline(Tone.NO if answer == "no" else Tone.YES, _verdict(report)),
+            Headline(Tone.NO if answer == "no" else Tone.YES, verdict),
             header_line=header_line(report, context.now),
             changes=report.changes,
             build_charts=partial(_charts, report),
@@ -92,6 +93,22 @@ def _verdict(report: CapacityOverview) -> str:
     if not report.changes_fit:
         return f"The changes do not fit: {first} lacks pods"
     return f"{f'{growth.percent}%' if growth.percent else 'No'} {subject} fits; {first} is blocked first"
+
+
+def _trend_clause(trend: CapacityTrend) -> str:
+    """State the larger relative change of cpu and memory requests, over all pools."""
+    relative_changes = {}
+    for resource in _MAIN_RESOURCES:
+        before = sum(pool.before[resource].requested for pool in trend.pools if resource in pool.before)
+        after = sum(pool.after[resource].requested for pool in trend.pools if resource in pool.after)
+        if after and not before:
+            return f"{resource} requests rose from 0"
+        relative_changes[resource] = after / before - 1 if before else 0.0
+    resource, change = max(relative_changes.items(), key=lambda pair: abs(pair[1]))
+    if not change:
+        return "cpu and memory requests are unchanged in total"
+    extent = f"{abs(change):.0%}" if abs(change) >= 0.01 else "less than 1%"
+    return f"{resource} requests {'rose' if change > 0 else 'fell'} {extent}"
 
 
 def _blocks(report: CapacityOverview) -> Iterator[Block]:
@@ -239,7 +256,7 @@ def _amount_table(pools: Sequence[PoolOverview]) -> Table:
 def _trend_blocks(trend: CapacityTrend) -> Iterator[Block]:
     table = TableBuilder(trend.pools)
     table.add(_POOL, _name)
-    table.add(Column("nodes", CellKind.NUMBER), lambda pool: _from_to(pool.nodes_before, pool.nodes_after))
+    table.add(Column("nodes", CellKind.NUMBER), lambda pool: change_phrase(pool.nodes_before, pool.nodes_after))
     for resource in _MAIN_RESOURCES:
         table.add(Column(f"{resource} requested"), partial(_share_trend, resource))
     yield FactList.from_pairs([("since", trend.source)])
@@ -253,10 +270,6 @@ def _trend_blocks(trend: CapacityTrend) -> Iterator[Block]:
     yield Table([Column("changed workload", CellKind.NAME_CUT), _POOL, *numbers], rows, "workload", _WORKLOAD_ROWS)
 
 
-def _from_to(before: object, after: object) -> str:
-    return str(after) if before == after else f"{before} to {after}"
-
-
 def _difference(resource: str, amount: int) -> str:
     return f"{'+' * (amount > 0)}{format_total(resource, amount)}"
 
@@ -264,13 +277,13 @@ def _difference(resource: str, amount: int) -> str:
 def _share_trend(resource: str, pool: PoolTrend) -> str:
     before = pool.before.get(resource, Load(0, 0))
     after = pool.after.get(resource, Load(0, 0))
-    shares = _from_to(*(f"{load.share:.0%}" if load.allocatable else "none" for load in (before, after)))
+    shares = change_phrase(*(f"{load.share:.0%}" if load.allocatable else "none" for load in (before, after)))
     added = after.requested - before.requested
     return f"{shares} ({_difference(resource, added)})" if added else shares
 
 
 def _workload_row(pool: PoolTrend, trend: WorkloadTrend) -> Row:
-    pods = _from_to(trend.before.get(PODS, 0), trend.after.get(PODS, 0))
+    pods = change_phrase(trend.before.get(PODS, 0), trend.after.get(PODS, 0))
     added = (_difference(name, trend.after.get(name, 0) - trend.before.get(name, 0)) for name in _MAIN_RESOURCES)
     return Row([workload_title(trend.workload), _name(pool), pods, *added])
 

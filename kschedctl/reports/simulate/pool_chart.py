@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from kschedctl.objects.phrases import plural
-from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.units import format_sums
 from kschedctl.reports.charts import PoolChart, ShareChange
 from kschedctl.reports.simulate.model import Load, LoadChange, ResourceLoad
 
@@ -83,6 +83,6 @@ def _share_change(resource: str, change: LoadChange | None) -> ShareChange | Non
     if not any(sides):
         return None
     free_amounts = [max(load.allocatable - load.requested, 0) if load else 0 for load in sides]
-    free_texts = format_distinct_amounts(resource, free_amounts)
+    free_texts = format_sums(resource, free_amounts)
     before, after = (load.share if load else None for load in sides)
     return ShareChange(before, after, f"{' → '.join(dict.fromkeys(free_texts))} free")

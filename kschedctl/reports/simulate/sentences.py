@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
-from kschedctl.objects.phrases import lower_first, plural
-from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.phrases import count_of_total, lower_first, plural
+from kschedctl.objects.units import format_sums
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.model import (
@@ -44,7 +44,7 @@ def verdict(report: Simulation) -> str:
     if not report.wanted:
         phrases = [] if report.removed else [_text_without_pods(report)]
     elif report.left:
-        phrases = [f"{report.placed:,} of {plural(report.wanted, 'pod')} scheduled", *_unscheduled_phrases(report)]
+        phrases = [f"{count_of_total(report.placed, report.wanted, 'pod')} scheduled", *_unscheduled_phrases(report)]
     else:
         phrases = ["1 pod scheduled" if report.wanted == 1 else f"All {report.wanted:,} pods scheduled"]
         cannot_start = any(caveat.blocks and caveat.stage == "start" for caveat in report.cluster.caveats)
@@ -208,5 +208,5 @@ def usage_text(resource: str, load: Load | None) -> str:
     """Format `requested/allocatable`."""
     if load is None:
         return "-"
-    requested_text, allocatable_text = format_distinct_amounts(resource, (load.requested, load.allocatable))
+    requested_text, allocatable_text = format_sums(resource, (load.requested, load.allocatable))
     return f"{requested_text}/{allocatable_text}"

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from kschedctl.objects.phrases import change_phrase
 from kschedctl.reports.document import Block, MediaSpecificBlock
 from kschedctl.reports.free_capacity.fragmentation_tables import fragmentation_blocks
 from kschedctl.reports.free_capacity.histogram import histogram_blocks
@@ -102,7 +103,8 @@ def _change_text(change: LoadChange | None) -> str:
     if not any(load and load.allocatable for load in (load_before, load_after)):
         return "-"
     is_removed = load_after is None and load_before is not None
-    return f"{sentences.percent_text(load_before)} -> {'none' if is_removed else sentences.percent_text(load_after)}"
+    after_text = "none" if is_removed else sentences.percent_text(load_after)
+    return change_phrase(sentences.percent_text(load_before), after_text, "->")
 
 
 def _fullest_nodes_table(

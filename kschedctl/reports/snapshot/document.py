@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Any, Final
 
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import count_of_total, format_names, plural
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.units import format_sum
 from kschedctl.reports.document import Block, DocumentContext, FactList, Headline, ReportDocument, Section, TextLines
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
 from kschedctl.reports.output_media import UNLIMITED
@@ -62,7 +62,9 @@ def _content_blocks(report: SnapshotInfo) -> Iterator[Block]:
         table.add(Column("requested", CellKind.NUMBER), lambda total: _amount_text(total.resource, total.requested))
         yield Table(table.columns, table.rows, limits=UNLIMITED)
     if self_check := report.self_check:
-        fact_text = f"{self_check.same} of {plural(self_check.compared, 'pending pod')} explained as the cluster did"
+        fact_text = (
+            f"{count_of_total(self_check.same, self_check.compared, 'pending pod')} explained as the cluster did"
+        )
         hint = f"; run kschedctl explain on {format_names(self_check.different)}" if self_check.different else ""
         yield FactList.from_pairs([("self-check", fact_text + hint)], is_separate=True)
     gaps = [gap for gap in report.missing if gap.weakens]
@@ -99,7 +101,7 @@ def _amount_text(resource: str, quantity: str) -> str:
     """Format a quantity in a readable unit."""
     # A total can exceed the scheduler's int64 range and the length limit for one quantity.
     parsed_quantity = parse_quantity(quantity, max_length=len(quantity))
-    return format_resource_amount(resource, -(-parsed_quantity.nano // (10**6 if resource == "cpu" else 10**9)))
+    return format_sum(resource, -(-parsed_quantity.nano // (10**6 if resource == "cpu" else 10**9)))
 
 
 def _origin_rows(origin: SnapshotOrigin, now: datetime | None) -> Iterator[tuple[str, str]]:

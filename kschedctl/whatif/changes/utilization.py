@@ -19,7 +19,7 @@ from msgspec import Struct
 from kschedctl.objects.go_semantics import INT64_MAX, INT64_MIN
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import pool_or_instance_type
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.units import format_resource_amount, format_sums
 from kschedctl.objects.well_known import BETA_ZONE, CORDON_TAINT, NOT_READY_TAINT, UNREACHABLE_TAINT, ZONE
 from kschedctl.scheduler.cache.state import ClusterState
 
@@ -80,7 +80,8 @@ class ResourceUsage(Struct, frozen=True):
         add_nodes_text = (
             f", or add nodes with {format_amount(ceil(excess_requests / usable_fraction))}" if usable_fraction else ""
         )
-        usage_text = f"pods request {format_amount(self.requested)} of {format_amount(self.allocatable)} {resource}"
+        requested_text, allocatable_text = format_sums(resource, (self.requested, self.allocatable))
+        usage_text = f"pods request {requested_text} of {allocatable_text} {resource}"
         return f"{usage_text}; lower requests by {format_amount(ceil(excess_requests))}{add_nodes_text} {resource}"
 
 
