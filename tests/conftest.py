@@ -33,6 +33,8 @@ settings.load_profile("repeatable")
 
 ROOT = Path(__file__).parents[1]
 
+CORPUS_FOLDERS = ("conformance", "live", "controllers", "controllers-1.37")
+
 SAMPLE_DIVISOR = 6
 """Without `--full`, seeded tests run one in this many of their inputs."""
 
@@ -53,6 +55,9 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "all_orders: always repeat tight simulations as often as the program does")
     if not config.getoption("--full") and not config.getoption("--hypothesis-profile"):
         settings.load_profile("quick")
+    corpus = config.getoption("--corpus")
+    if corpus and not any((corpus / folder).is_dir() for folder in CORPUS_FOLDERS):
+        raise pytest.UsageError(f"--corpus: {corpus} has none of the folders {', '.join(CORPUS_FOLDERS)}")
     gc.set_threshold(100_000, 10, 100)
     # A failed suggestion search fails a test that runs the program in a subprocess, too.
     os.environ["PYTHONWARNINGS"] = "error:internal error"
@@ -66,6 +71,17 @@ def pytest_addoption(parser):
     )
     parser.addoption("--worlds", type=int, help="number of random clusters for the tests of equivalent-pod caches")
     parser.addoption("--full", action="store_true", help="also run the slow tests, and every sample at its full size")
+    parser.addoption("--corpus", type=Path, metavar="DIR", help="also replay the recordings in this directory")
+
+
+def pytest_generate_tests(metafunc):
+    """Parametrize `corpus` tests with their recordings, or skip them if there are none."""
+    if marker := metafunc.definition.get_closest_marker("corpus"):
+        names, find_cases = marker.args
+        corpus = metafunc.config.getoption("--corpus")
+        cases = list(find_cases(corpus.resolve())) if corpus else []
+        skip = pytest.mark.skip(reason="needs recordings from --corpus=DIR")
+        metafunc.parametrize(names, cases or [pytest.param(*[None] * len(names), marks=skip, id="no corpus")])
 
 
 @pytest.hookimpl(trylast=True)

@@ -1,4 +1,4 @@
-"""Compares admission with the real API server's verdict and messages for every available golden pod."""
+"""Compares admission with the real API server's verdict and messages for the golden pods of `--corpus`."""
 
 import gzip
 import json
@@ -14,25 +14,12 @@ from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.pod_requests import admit_in_context
+from kschedctl.conformance.golden_files import GoldenFile
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.framework.versions import feature_gates, get_version, parse_version
-from tests.support.conformance import KNOWN_MESSAGE_AGREEMENT, KNOWN_REJECTION_AGREEMENT, verdict
-
-CORPUS = Path(__file__).parents[3] / "shared" / "conformance"
-FILES = sorted(CORPUS.glob("**/*.jsonl.gz"))
-
-pytestmark = [
-    pytest.mark.corpus,
-    pytest.mark.slow("invalid", "1.34/invalid", "1.35/invalid", "1.37/invalid", "1.34/gates34"),
-    pytest.mark.skipif(not FILES, reason="the golden decisions are not at hand"),
-    pytest.mark.parametrize("file", FILES, ids=lambda file: category(file)),
-]
-
-
-def category(file: Path) -> str:
-    return str(file.relative_to(CORPUS)).removesuffix(".jsonl.gz")
+from tests.support.conformance import KNOWN_MESSAGE_AGREEMENT, KNOWN_REJECTION_AGREEMENT, corpus_files, verdict
 
 
 def without_nulls(value: Any) -> Any:
@@ -59,7 +46,8 @@ def admission_of(scenario: dict[str, Any]) -> AdmissionChain:
 
 def candidates(file: Path) -> Iterator[tuple[str, dict[str, Any], Any]]:
     """Yield the scenario name, the expected result and the admission result for each pod."""
-    with gzip.open(file, "rt") as lines:
+    open_file = gzip.open if file.suffix == ".gz" else open
+    with open_file(file, "rt") as lines:
         for line in lines:
             case = json.loads(line)
             scenario = case["scenario"]
@@ -74,11 +62,12 @@ def candidates(file: Path) -> Iterator[tuple[str, dict[str, Any], Any]]:
 
 
 @pytest.mark.slow(keep=2)
-def test_invalid_pods_are_rejected_with_the_api_server_messages(file: Path) -> None:
+@pytest.mark.corpus(["file"], corpus_files)
+def test_invalid_pods_are_rejected_with_the_api_server_messages(file: GoldenFile) -> None:
     same: list[bool] = []
     same_messages: list[bool] = []
     wrong: list[str] = []
-    for name, expected, actual in candidates(file):
+    for name, expected, actual in candidates(file.path):
         same.append((expected["outcome"] == "Invalid") == isinstance(actual, AdmissionRejection))
         wrong += [] if same[-1] else [name]
         if "fieldErrors" in expected:
@@ -88,5 +77,5 @@ def test_invalid_pods_are_rejected_with_the_api_server_messages(file: Path) -> N
             wrong += [] if same_messages[-1] else [name]
     for agreeing, table in ((same, KNOWN_REJECTION_AGREEMENT), (same_messages, KNOWN_MESSAGE_AGREEMENT)):
         if agreeing:
-            failure = verdict(category(file), sum(agreeing), len(agreeing), table)
+            failure = verdict(file.category, sum(agreeing), len(agreeing), table)
             assert not failure, f"{failure}: {wrong[:10]}"

@@ -1,6 +1,4 @@
-"""Compares decisions with kube-scheduler's: always the shipped cases, and with `--full` the whole corpus."""
-
-from pathlib import Path
+"""Compares decisions with kube-scheduler's: always the shipped cases, and with `--full` those of `--corpus`."""
 
 import pytest
 
@@ -9,10 +7,7 @@ from kschedctl.conformance.case_result import replay_cases
 from kschedctl.conformance.golden_files import golden_files
 from kschedctl.conformance.table import table_pieces
 from kschedctl.writers.formats import DisplayOptions
-from tests.support.conformance import KNOWN_AGREEMENT, verdict
-
-CORPUS = Path(__file__).parents[3] / "shared" / "conformance"
-"""The full corpus, next to the repository."""
+from tests.support.conformance import KNOWN_AGREEMENT, corpus_files, verdict
 
 
 def agreement_on(file):
@@ -30,23 +25,16 @@ def test_bundled_cases_match_kube_scheduler_decisions(file):
 
 
 @pytest.mark.slow
-@pytest.mark.corpus
-@pytest.mark.skipif(not CORPUS.is_dir(), reason="the full corpus is not at hand")
-@pytest.mark.parametrize(
-    "file",
-    golden_files([str(CORPUS)]) if CORPUS.is_dir() else [None],
-    ids=lambda file: file and file.category,
-)
+@pytest.mark.corpus(["file"], corpus_files)
 def test_full_corpus_agreement_matches_the_recorded_baseline(file):
     result = agreement_on(file)
     wrong = verdict(file.category, result.total.agreeing, result.total.pods)
     assert not wrong, wrong + "\n" + "".join(table_pieces([result.report(3)], DisplayOptions()))
 
 
-@pytest.mark.corpus
-@pytest.mark.skipif(not CORPUS.is_dir(), reason="the full corpus is not at hand")
-def test_baseline_lists_only_existing_categories():
-    assert KNOWN_AGREEMENT.keys() <= {file.category for file in golden_files([str(CORPUS)])}
+@pytest.mark.corpus(["corpus"], lambda corpus: [pytest.param(corpus)])
+def test_baseline_lists_only_existing_categories(corpus):
+    assert KNOWN_AGREEMENT.keys() <= {case.id for case in corpus_files(corpus)}
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,11 @@ import json
 import random
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
+import pytest
+
+from kschedctl.conformance.golden_files import golden_files
 from kschedctl.conformance.scenario import GoldenCase, read_cases
 
 KNOWN_AGREEMENT: Final[dict[str, tuple[float, str]]] = {}
@@ -28,6 +31,13 @@ KNOWN_MESSAGE_AGREEMENT: Final[dict[str, tuple[float, str]]] = {
 
 CORPUS = Path(__file__).parents[2] / "fixtures" / "conformance"
 CATEGORIES = sorted(path.name.removesuffix(".jsonl.gz") for path in CORPUS.glob("*.jsonl.gz"))
+
+
+def corpus_files(corpus: Path) -> list[Any]:
+    """Return a test case for each golden file in a `--corpus` directory."""
+    folder = corpus / "conformance"
+    files = golden_files([str(folder)]) if folder.is_dir() else []
+    return [pytest.param(file, id=file.category) for file in files]
 
 
 def verdict(category: str, agreeing: int, pods: int, table: Mapping[str, tuple[float, str]] = KNOWN_AGREEMENT) -> str:

@@ -23,15 +23,8 @@ from kschedctl.whatif.disruption.drain import drain
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from tests.support.builders import session
 
-SHARED = Path(__file__).parents[3] / "shared"
 FOLDERS: Final = {"controllers": "1.36", "controllers-1.37": "1.37"}
 OPTIONS = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM)
-CASES = [
-    pytest.param(path, version, id=f"{version} {path.name}")
-    for folder, version in FOLDERS.items()
-    for path in sorted((SHARED / folder).glob("*"))
-    if path.is_dir()
-]
 BY_CHANCE: Final = {
     "1.37 ds_surge": "which node gets its new daemon first, of which only some have room",
     "1.37 drain_job": "how many pods of the job had ended; it differs from run to run",
@@ -41,6 +34,15 @@ BY_CHANCE: Final = {
 
 Ends = dict[str, tuple[int, int, Counter[str], list[int]]]
 """Maps each app to: scheduled pods, pending pods, pods per image/cpu, and pods per node in descending order."""
+
+
+def recordings(corpus: Path) -> list[Any]:
+    return [
+        pytest.param(path, version, id=f"{version} {path.name}")
+        for folder, version in FOLDERS.items()
+        for path in sorted((corpus / folder).glob("*"))
+        if path.is_dir()
+    ]
 
 
 def recorded_results(after: Any) -> Ends:
@@ -77,8 +79,7 @@ def simulated_results(tasks: Sequence[TrackedPod], at_end: Session) -> Ends:
 
 
 @pytest.mark.slow(keep=12)
-@pytest.mark.skipif(not CASES, reason="what real clusters did is not at hand")
-@pytest.mark.parametrize(("path", "version"), CASES)
+@pytest.mark.corpus(["path", "version"], recordings)
 def test_releases_and_drains_match_recordings_from_real_clusters(path, version):
     real = json.loads((path / "real.json").read_text())
     loaded = session(load([str(path / "cluster.json")]).objects, version=get_version(version))

@@ -3,7 +3,6 @@
 import json
 import re
 from collections import Counter
-from pathlib import Path
 
 import pytest
 
@@ -14,8 +13,6 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.sources.load import load
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from tests.support.builders import node, pod, session
-
-REAL = Path(__file__).parents[3] / "shared" / "controllers"
 
 
 def owned(name, kind, **parts):
@@ -60,11 +57,14 @@ def test_replacement_name_suffix_increments():
     assert ended(objects, ["victim", "victim-1"]) == {"victim-2": "a"}
 
 
-@pytest.mark.skipif(not REAL.is_dir(), reason="what real clusters did is not at hand")
-@pytest.mark.parametrize("name", ["preempt_pair", "preempt_scale"])
-def test_preemption_results_match_recordings_from_a_real_cluster(name, tmp_path):
+def recorded_preemptions(corpus):
+    folders = [corpus / "controllers" / name for name in ("preempt_pair", "preempt_scale")]
+    return [pytest.param(folder, id=folder.name) for folder in folders if folder.is_dir()]
+
+
+@pytest.mark.corpus(["folder"], recorded_preemptions)
+def test_preemption_results_match_recordings_from_a_real_cluster(folder, tmp_path):
     """Each node loses one victim, not the first node both, because deletions outlasted the next cycles."""
-    folder = REAL / name
     slow = tmp_path / "cluster.json"
     text = (folder / "cluster.json").read_text()
     slow.write_text(re.sub('"terminationGracePeriodSeconds": *0', '"terminationGracePeriodSeconds": 1', text))

@@ -15,7 +15,6 @@ from kschedctl.scheduler.queue.event_loop import SchedulerRun
 from kschedctl.sources.load import load
 from tests.support.builders import session
 
-LIVE = Path(__file__).parents[4] / "shared" / "live"
 FILES: Final = {"rounds": "1.36", "rounds-1.35": "1.35", "rounds-1.37": "1.37"}
 
 SLOW: Final = {
@@ -43,9 +42,9 @@ DIFFERENT_MESSAGES: Final = {"1.37 crowd-5", "1.37 tight-51"}
 GRACE: Final = '"terminationGracePeriodSeconds": '
 
 
-def rounds() -> Iterator[Any]:
+def rounds(corpus: Path) -> Iterator[Any]:
     for name, version in FILES.items():
-        path = LIVE / f"{name}.jsonl.gz"
+        path = corpus / "live" / f"{name}.jsonl.gz"
         if path.is_file():
             with gzip.open(path, "rt") as lines:
                 for data in map(json.loads, lines):
@@ -80,8 +79,7 @@ def first_failures(run: SchedulerRun) -> dict[str, str]:
 
 
 @pytest.mark.slow(keep=8)
-@pytest.mark.skipif(not LIVE.is_dir(), reason="the rounds are not at hand")
-@pytest.mark.parametrize(("version", "data"), list(rounds()))
+@pytest.mark.corpus(["version", "data"], rounds)
 def test_replay_matches_placements_recorded_on_a_real_cluster(version, data, tmp_path):
     run = replayed(version, data, tmp_path)
     real = data["real"]
