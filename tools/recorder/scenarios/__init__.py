@@ -1,25 +1,16 @@
-"""Random scenarios for comparing kschedctl with kube-scheduler."""
+"""Random scenarios for comparing kschedctl with kube-scheduler.
 
-from collections.abc import Iterator
-from typing import Any
+The scenario format is described in kschedctl/conformance/golden/README.md.
 
-from tools.recorder.scenarios import node_filters, pod_topology
-from tools.recorder.scenarios.rng import Rng
+- `catalog` maps categories to generators and versions.
+- `api`, `storage_api`, `device_api`, and `timeline` build fixed objects.
+- `rng`, `draw`, `draw_small`, `constraints`, and `group_cluster` draw random ones.
+- `release_changes` adapts older scenarios to locked gates and graduated APIs.
+- Every other module holds the generators of one topic.
 
-_GENERATORS = (
-    ("affinity", pod_topology.pod_affinity),
-    ("node", node_filters.node_constraints),
-    ("topology", pod_topology.topology_spread),
-)
+To add a category, write a function from an `Rng` to a scenario, and add a row to `catalog`.
+"""
 
+from tools.recorder.scenarios.catalog import categories, generate
 
-def categories(version: str) -> list[str]:
-    """Return the categories that are valid for a minor version."""
-    return list(dict(_GENERATORS))
-
-
-def generate(category: str, count: int, seed: int, version: str) -> Iterator[dict[str, Any]]:
-    """Generate scenarios. The same arguments give the same scenarios."""
-    for index in range(count):
-        scenario = dict(_GENERATORS)[category](Rng(f"{category}-{seed}-{index}"))
-        yield {"name": f"{category}-{seed}-{index:04d}", **scenario, "kubernetesVersion": version}
+__all__ = ["categories", "generate"]

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
-from tools.recorder.scenarios import api, draw
+from tools.recorder.scenarios import api, device_api, draw
 from tools.recorder.scenarios.api import (
     ZONE,
     Json,
@@ -88,9 +88,12 @@ def pod(
     return drawn
 
 
-def pods(rng: Rng, count: int) -> list[Json]:
-    """Draw the pending pods p0, p1, and so on."""
-    return [pod(rng, f"p{index}") for index in range(count)]
+def pods_with_claims(rng: Rng) -> list[Json]:
+    """Draw the pending pods p0 to p2, which use the ResourceClaims c0 to c2."""
+    pods = [pod(rng, f"p{index}") for index in range(3)]
+    for index, pending in enumerate(pods):
+        device_api.use_references(pending, [device_api.reference("x0", f"c{index}")])
+    return pods
 
 
 def scoring_config(rng: Rng) -> Json | None:
@@ -98,3 +101,14 @@ def scoring_config(rng: Rng) -> Json | None:
     strategy = rng.pick(None, None, "MostAllocated", "RequestedToCapacityRatio")
     shape = api.score_shape({0: 0, 100: 10}) if strategy == "RequestedToCapacityRatio" else None
     return api.plugin_config(args=api.fit_args(strategy, shape=shape)) if strategy else None
+
+
+def fitting_cpu_requests(rng: Rng, node: Json, max_count: int, millicores: Sequence[int]) -> Iterator[str]:
+    """Draw cpu requests for the pods of a node, and stop at the first that does not fit."""
+    free = int(node["status"]["allocatable"]["cpu"]) * 1000
+    for _ in range(max_count):
+        request = rng.choice(millicores)
+        if request > free:
+            return
+        free -= request
+        yield f"{request}m"

@@ -7,7 +7,7 @@ every scenario of the category. Never draw from a set, whose order depends on PY
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
 Option = TypeVar("Option")
@@ -36,3 +36,7 @@ class Rng(random.Random):
     def optional(self, probability: float, **fields: Any) -> dict[str, Any]:
         """Return the fields with the given probability, and otherwise no fields."""
         return fields if self.chance(probability) else {}
+
+
+ScenarioGenerator = Callable[[Rng], dict[str, Any]]
+"""Draws one scenario, without its name and version."""
