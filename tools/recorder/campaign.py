@@ -8,6 +8,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.conformance.agreement import Agreement
 from kschedctl.conformance.table import table_pieces
 from kschedctl.writers.formats import DisplayOptions
@@ -88,5 +90,6 @@ class Campaign:
         lines += [f"  Set aside:  {count} ({reason})" for reason, count in sorted(reasons.items())]
         report = self.agreement.report(_MAX_DIFFERENCES_SHOWN)
         if report.agreeing < report.pods:
+            report = replace(report, categories=[row for row in report.categories if row.agreeing < row.pods])
             lines += ["", "".join(table_pieces([report], DisplayOptions())).rstrip()]
         return "\n".join(lines)
