@@ -105,7 +105,9 @@ _CATEGORIES = (
     _category("limscale", volume_limits.limit_scaling, since=36),
     # Devices.
     _category("dra", device_claims.basic),
-    _category("taintrules", device_claims.beta_taint_rules, since=36),
+    # 1.37 watches only v1 DeviceTaintRules, and the recorder does not convert objects. `news` covers the rules there.
+    _category("taintrules", device_claims.beta_taint_rules, since=36, until=36),
+    _category("taintrules", device_claims.beta_taint_rules, since=38),
     _category("dra-advanced", device_sharing.mixed),
     _category("dra2", device_pools.pools_and_allocations),
     _category("dra3", device_features.allocator_rules, since=38),
