@@ -12,6 +12,7 @@ from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.leases import CONTROLLER_MANAGER_LEASE, SCHEDULER_LEASE, Lease
 from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.simulation.records import RETRY_GRACE, SILENT_GRACE, Records, created_after
@@ -116,10 +117,10 @@ def _stall(
     # Both Leases are read together, so the other one shows when that was.
     other_time = max((epoch_seconds(other.renew_time) or 0 for other in leases.values()), default=0)
     if is_overdue(expiry, records.confirmed_time if waiting or not other_time else other_time):
-        text = f"the Lease of {component} expired {(now - expiry) // 60:,.0f} min before the cluster was read"
+        text = f"the Lease of {component} expired {duration_phrase(now - expiry)} before the cluster was read"
         return Stall(component, text, bool(waiting) or other_time - expiry > SILENT_GRACE, waiting)
     for key, time in waiting.items():
         if (since := epoch_seconds(time)) and is_overdue(since, 0 if lease else records.confirmed_time):
-            text = f"{component} may not be working: {key} {problem} for {(now - since) // 60:,.0f} min"
+            text = f"{component} may not be working: {key} {problem} for {duration_phrase(now - since)}"
             return Stall(component, text, False, waiting)
     return None

@@ -17,6 +17,7 @@ from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.meta import TimedCondition, TopLevel
+from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.times import epoch_seconds
@@ -278,7 +279,7 @@ class Records:
             return next((event for event in warnings if event.reason == "FailedAttachVolume"), warnings[0])
         if age is not None and age > SILENT_GRACE:
             reason = reasons[0] if reasons else "Pending"
-            return Record(key_of(pod), reason, f"has not started for {age // 60:,.0f} min")
+            return Record(key_of(pod), reason, f"has not started for {duration_phrase(age)}")
         return None
 
 

@@ -27,6 +27,7 @@ from kschedctl.autoscaling.results import AutoscalerName, NewNode, NoScaleUpCode
 from kschedctl.objects.karpenter import DISRUPTED_TAINT, Ec2NodeClass, NodeClaim, NodeClassReference, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import PODS
 from kschedctl.objects.well_known import CORDON_TAINT, ZONE
@@ -238,7 +239,7 @@ def _stuck_claim_reason(api_state: ApiState, state_node: StateNode) -> NoScaleUp
     repair = _STARTUP_REPAIRS.get(condition.reason, "Check the node's kubelet, network plugin and startup logs")
     message = (
         f"it waits for NodeClaim {claim.name} ({instance_type}), which is not {condition.type.lower()} after "
-        f"{age // 60:,.0f} min ({': '.join(filter(None, [condition.reason, condition.message]))})"
+        f"{duration_phrase(age)} ({': '.join(filter(None, [condition.reason, condition.message]))})"
     )
     reason = _no_node_reason(NoScaleUpCode.UNAVAILABLE, message, claim.metadata.labels.get(NODE_POOL, ""))
     return replace(reason, remedy=f"{repair.format(instance_type)}. Then delete NodeClaim {claim.name}")
