@@ -31,6 +31,7 @@ func main() {
 	flag.IntVar(&timing.percent, "percent", 100, "with -time: percentageOfNodesToScore; 0 is the default sampling")
 	flag.IntVar(&timing.maxPods, "n", 0, "with -time: schedule only this many pods")
 	flag.BoolVar(&timing.preempt, "preempt", false, "with -time: dry-run preemption on all nodes for the first pod")
+	flag.BoolVar(&timing.evict, "evict", false, "with -time: let each unschedulable pod preempt, and schedule it again")
 	flag.Parse()
 
 	klog.SetLogger(logr.Discard())

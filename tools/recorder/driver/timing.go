@@ -11,8 +11,11 @@ import (
 	"time"
 
 	v1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
+	fwk "k8s.io/kube-scheduler/framework"
+	"k8s.io/kubernetes/pkg/scheduler/framework"
 	"k8s.io/utils/ptr"
 )
 
@@ -22,6 +25,7 @@ type timingOptions struct {
 	percent     int
 	maxPods     int
 	preempt     bool
+	evict       bool
 }
 
 func readList[T runtime.Object](path string) ([]T, error) {
@@ -75,9 +79,10 @@ func runTiming(options timingOptions) error {
 		}
 		return err
 	}
-	scheduled, seconds := c.timeScheduling(pods)
-	fmt.Printf("%s pods %d scheduled %d unschedulable %d percent %d load %.2fs loop %.3fs = %.1f pods/s\n",
-		size, len(pods), scheduled, len(pods)-scheduled, options.percent, loadSeconds, seconds, float64(len(pods))/seconds)
+	scheduled, preempted, seconds := c.timeScheduling(pods, options.evict)
+	fmt.Printf("%s pods %d scheduled %d unschedulable %d preempted %d percent %d load %.2fs loop %.3fs = %.1f pods/s\n",
+		size, len(pods), scheduled, len(pods)-scheduled, preempted, options.percent, loadSeconds, seconds,
+		float64(len(pods))/seconds)
 	return nil
 }
 
@@ -97,17 +102,48 @@ func (c *cluster) loadPendingPods(options timingOptions, classes priorityClasses
 	return pods, nil
 }
 
-func (c *cluster) timeScheduling(pods []*v1.Pod) (scheduled int, seconds float64) {
+func (c *cluster) timeScheduling(pods []*v1.Pod, evict bool) (scheduled, preempted int, seconds float64) {
 	start := time.Now()
 	for _, pod := range pods {
 		attempt := c.newCycle(pod, nil)
-		if decision, err := attempt.schedulePod(); err == nil {
+		decision, err := attempt.schedulePod()
+		if fitError := asFitError(err); evict && fitError != nil {
+			if chosen := attempt.evictVictims(fitError.Diagnosis.NodeToStatus); chosen != nil {
+				preempted += len(chosen.Victims().Pods)
+				attempt = c.newCycle(c.nominate(pod, chosen.Name()), nil)
+				decision, err = attempt.schedulePod()
+			}
+		}
+		if err == nil {
 			_, status := attempt.reserve(decision.SuggestedHost)
 			utilruntime.Must(status.AsError())
 			scheduled++
 		}
 	}
-	return scheduled, time.Since(start).Seconds()
+	return scheduled, preempted, time.Since(start).Seconds()
+}
+
+// evictVictims chooses from the scheduler's usual sample of candidates, and removes that node's victims at once.
+// It returns nil if preemption does not help.
+func (c *cycle) evictVictims(statuses *framework.NodeToStatus) preemptionCandidate {
+	nodes := must(statuses.NodesForStatusCode(c.scheduler.RecorderSnapshot(), fwk.Unschedulable))
+	if len(nodes) == 0 {
+		return nil
+	}
+	// Sorting the PDBs would be charged to the scheduler.
+	pdbs := must(c.profile.SharedInformerFactory().Policy().V1().PodDisruptionBudgets().Lister().List(labels.Everything()))
+	offset, count := c.evaluator().GetOffsetAndNumCandidates(int32(len(nodes)))
+	candidates, _, err := c.evaluator().DryRunPreemption(c.ctx, c.state, c.pod, nodes, pdbs, offset, count)
+	utilruntime.Must(err)
+	if len(candidates) == 0 {
+		return nil
+	}
+	chosen := c.evaluator().SelectCandidate(c.ctx, candidates)
+	for _, victim := range chosen.Victims().Pods {
+		utilruntime.Must(c.scheduler.Cache.RemovePod(c.logger, victim))
+		c.dropPod(victim)
+	}
+	return chosen
 }
 
 func (c *cluster) timePreemption(pod *v1.Pod) (string, error) {
