@@ -6,9 +6,11 @@ import pytest
 
 from commands.main import run
 from kschedctl.sources.document import load_document
+from tests.benchmarks import kube_scheduler
 from tests.benchmarks.processes import Run
 from tests.benchmarks.production.__main__ import ROWS, Measurement, main, summary
 from tests.benchmarks.production.files import FILES, input_file
+from tests.support import cli
 
 pytestmark = pytest.mark.slow
 
@@ -40,3 +42,18 @@ def test_summary_shows_speedup_ratio_and_growth_exponent():
     sides = [(60, "current", 2), (60, "baseline", 9), (600, "current", 200)]
     table = summary([Measurement("drain", nodes, side, Run(0, cpu, 50, "ok")) for nodes, side, cpu in sides])
     assert [line[-2:] for line in cells(table)] == [["", ""], ["4.50x", ""], ["", "2.00"]]
+
+
+def test_preemption_load_evicts_several_pods_for_each_preemptor(tmp_path):
+    cluster, pods = (str(input_file(tmp_path, name, 12, 1)) for name in kube_scheduler.LOADS["preemption"])
+    work = kube_scheduler.kschedctl_work(cli.run("simulate", "-c", cluster, "-c", pods, "--orders", "1", "-q").stdout)
+    assert work.scheduled == 12
+    assert work.preempted > 3 * 12
+
+
+def test_schedulers_are_compared_only_on_the_same_work():
+    own_run = Run(2, 2, 100, "All 600 pods scheduled, 6,000 running pods preempted")
+    rows = kube_scheduler.table_rows("load", own_run, Run(5, 9, 300, "pods 600 scheduled 600 preempted 6100"))
+    assert rows[-1][2:5] == ["4.5x", "2.5x", "3.0x"]
+    with pytest.raises(RuntimeError):
+        kube_scheduler.table_rows("load", own_run, Run(5, 9, 300, "pods 600 scheduled 600 preempted 0"))

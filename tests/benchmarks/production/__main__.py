@@ -29,7 +29,6 @@ ROWS = {
     "shrink": "plan --shrink -c cluster.json",
     "displaced": "simulate -c two-zones.json -c displaced.json -q",
 }
-_SCHEDULER_ARGUMENTS = "-time -cluster two-zones.json -podsfile displaced.json -percent 0"
 _CURRENT = "current"
 _ANY_EXIT_CODE = range(-signal.NSIG, 256)
 
@@ -43,7 +42,7 @@ class Measurement:
 
     @property
     def completed(self) -> bool:
-        return bool(self.run.output) and self.run.code in ((0,) if self.side == "scheduler" else (0, 1))
+        return bool(self.run.output) and self.run.code in (0, 1)
 
 
 def _program(name: str) -> str:
@@ -58,7 +57,6 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--rows", nargs="+", choices=ROWS, default=list(ROWS), help="default: all")
     parser.add_argument("--nodes", nargs="+", type=int, default=[600], help="cluster sizes; shrink uses a tenth")
     parser.add_argument("--baseline", type=_program, help="another kschedctl, run at the smallest size")
-    parser.add_argument("--scheduler", type=_program, help="kube-scheduler harness, run at the smallest size")
     parser.add_argument("--one-order", action="store_true", help="also run with --orders 1, at the smallest size")
     parser.add_argument("--inputs", type=Path, help="keep the generated files here and reuse them")
     parser.add_argument("--repeat", type=int, default=1, help="report the median of this many runs")
@@ -82,8 +80,6 @@ def _measure(row: str, size: int, folder: Path, options: argparse.Namespace) -> 
             commands["baseline"] = [options.baseline, *with_paths(ROWS[row])]
         if options.one_order:
             commands["one order"] = [*commands[_CURRENT], "--orders", "1"]
-        if options.scheduler and row == "displaced":
-            commands["scheduler"] = [options.scheduler, *with_paths(_SCHEDULER_ARGUMENTS)]
     runs: dict[str, list[Run]] = {side: [] for side in commands}
     for _ in range(options.repeat):  # in turns, so that all sides meet the same load
         for side, command in commands.items():

@@ -65,6 +65,10 @@ def _victims(items: Iterable[Item]) -> Iterator[Item]:
             yield item
 
 
+def _without_pdbs(items: Iterable[Item]) -> Iterator[Item]:
+    return (item for item in items if item.template is not templates.disruption_budget)
+
+
 def _preemptors(items: Iterable[Item]) -> Iterator[Item]:
     """Yield a large pod for each node, in groups of ten equal ones."""
     node_count = 0
@@ -101,6 +105,7 @@ FILES: dict[str, Callable[[Iterable[Item]], Iterable[str]]] = {
     "two-zones.json": lambda items: _list(_two_zones(items), "compact"),
     "displaced.json": lambda items: _list(_displaced(items), "compact"),
     "victims.json": lambda items: _list(_victims(items), "compact"),
+    "victims-without-pdbs.json": lambda items: _list(_without_pdbs(_victims(items)), "compact"),
     "preemptors.json": lambda items: _list(_preemptors(items), "compact"),
     "pod.json": lambda _: _pod(),
     "survives.json": lambda _: _scenario({"survives": {"nodes": 1}}),
