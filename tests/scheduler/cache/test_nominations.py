@@ -1,5 +1,7 @@
 """Nominations, as a mapping and by row, across changes and undo."""
 
+import random
+
 from tests.support.builders import node, pod, session
 
 
@@ -55,3 +57,17 @@ def test_change_log_lists_nodes_affected_by_nominate_and_undo():
     assert follower.read_new() == ["n1", "n2"]
     cluster.undo_to(start)
     assert follower.read_new() == ["n2", "n1"]
+
+
+def test_rows_equal_the_mapping_however_many_changes_lie_between_reads():
+    rng = random.Random(0)
+    cluster, *pod_ids = two_nominated_pods()
+    for _ in range(300):
+        if node_name := rng.choice(["n1", "n2", "n3", "gone", "", ""]):
+            cluster.nominate(rng.choice(pod_ids), node_name)
+        else:
+            cluster.drop_nomination(rng.choice(pod_ids))
+        if rng.random() < 0.6:
+            names = enumerate(cluster.nodes.names)
+            expected = [(row, pod_id) for row, name in names for pod_id in cluster.nominations.get(name, ())]
+            assert nominations_by_row(cluster) == expected
