@@ -34,7 +34,7 @@ inputs:
     default: ${{ github.token }}
 outputs:
   exit-code:
-    description: 0 if the gate passes, 1 if it fails, and 2 if there is no verdict.
+    description: 0 if the gate passes, 1 if it fails, and 2 after an error or an uncertain result in strict mode.
     value: ${{ steps.gate.outputs.exit-code }}
 runs:
   using: composite

@@ -102,7 +102,8 @@ def check(
     each node, and the loss of each zone. Node autoscalers count if the cluster has them. To accept a risk, annotate
     the workload with kschedctl.dev/accept-risks, and list the events or all.
 
-    Exit codes: 0 no risk reaches --fail-on, 1 a workload is stuck or would stay down, 2 error or no verdict.
+    Exit codes: 0 no risk reaches --fail-on, 1 a workload is stuck or would stay down, 2 error. With --strict-caveats,
+    an uncertain result also gives 2.
     """
     from kschedctl.operations.check import CheckQuestion
     from kschedctl.operations.check import check as run_request

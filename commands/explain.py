@@ -131,7 +131,8 @@ def explain(
     recreated. For a workload, its missing pods are explained, and then one additional replica. Without arguments,
     list what is stuck, grouped by cause.
 
-    Exit codes: 0 all pods are schedulable, 1 a pod is unschedulable or blocked, 2 error or no verdict.
+    Exit codes: 0 all pods are schedulable, 1 a pod is unschedulable or blocked, 2 error. With --strict-caveats, an
+    uncertain result also gives 2.
     """
     from kschedctl.advice.search_limits import FULL_LIMITS, default_limits_for
     from kschedctl.operations.explain import explain_request

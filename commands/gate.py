@@ -115,7 +115,7 @@ def gate(
     --fail-mode and --rollout override a scenario's setting.
 
     Exit codes: 0 all expectations are met, 1 an expectation fails or the release is blocked, 2 a scenario could not
-    run or has no verdict.
+    run. With --strict-caveats, an uncertain result also gives 2.
     """
     from kschedctl.operations.gate import gate as run_gate
     from kschedctl.operations.options import SimulationOptions

@@ -139,7 +139,8 @@ def plan(
     violating a PodDisruptionBudget. With --replace-pool POOL, compares node types for that pool; with POOL=TYPE,
     finds the number of nodes.
 
-    Exit codes: 0 a plan was found, 1 none was found (within --max-cost, if set), 2 error or no verdict.
+    Exit codes: 0 a plan was found, 1 none was found (within --max-cost, if set), 2 error. With --strict-caveats, an
+    uncertain result also gives 2.
     """
     from kschedctl.operations.consolidate import ConsolidationQuestion, consolidate
     from kschedctl.operations.plan import PlanQuestion

@@ -68,7 +68,8 @@ def preempt(
 
     Select pods as for explain. The real cluster is never modified.
 
-    Exit codes: 0 all pods fit, with or without preemption, 1 a pod stays pending or is blocked, 2 error or no verdict.
+    Exit codes: 0 all pods fit, with or without preemption, 1 a pod stays pending or is blocked, 2 error. With
+    --strict-caveats, an uncertain result also gives 2.
     """
     from kschedctl.advice.search_limits import default_limits_for
     from kschedctl.operations.preempt import evaluate_preemption

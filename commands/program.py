@@ -67,7 +67,7 @@ def _main(
     Commands read the current kubeconfig context, or files with -c. As in kubectl, -n, --context and the other
     connection options may precede the command.
 
-    Exit codes: 0 yes, 1 no, 2 error or no verdict, 130 interrupted.
+    Exit codes: 0 yes, 1 no, 2 error, 130 interrupted. With --strict-caveats, an uncertain result also gives 2.
     """
 
 

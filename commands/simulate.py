@@ -126,7 +126,8 @@ def simulate(
     Manifests are applied first, then the changes in command-line order. A manifest replaces an existing
     workload of the same name. The real cluster is never modified.
 
-    Exit codes: 0 all pods are scheduled, 1 a workload is blocked, 2 error or no verdict.
+    Exit codes: 0 all pods are scheduled, 1 a workload is blocked, 2 error. With --strict-caveats, an uncertain result
+    also gives 2.
     """
     from kschedctl.operations.scheduler import parse_version_pair
     from kschedctl.operations.simulate import SimulationQuestion
