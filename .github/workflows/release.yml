@@ -62,7 +62,12 @@ jobs:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
       - run: packaging/build-image --tag "kschedctl:$ARCH" --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
-      - run: packaging/smoke-test docker run --rm -i --read-only --tmpfs /tmp --network none --volume .:/data:ro "kschedctl:$ARCH"
+      - name: Test the image
+        run: |
+          run=(docker run --rm -i --read-only --tmpfs /tmp --network none)
+          "${run[@]}" --volume ./fixtures/quickstart:/data:ro "kschedctl:$ARCH" explain pod.yaml -c cluster.yaml
+          # `render` must run as the repository's owner.
+          packaging/smoke-test "${run[@]}" --user "$(id -u)" --volume .:/data "kschedctl:$ARCH"
       - run: docker save --output image.tar "kschedctl:$ARCH"
       - uses: actions/upload-artifact@v7
         with: {name: "image-${{ matrix.arch }}", path: image.tar, retention-days: 7}
