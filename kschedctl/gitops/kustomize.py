@@ -35,6 +35,8 @@ def build(programs: Programs, root: Path, directory: Path, edits: Object, *, inf
     remote_references = _remote_references(root, directory, content)
     if remote_references:
         programs.require_network(remote_references[0])
+    if not (programs.find("kustomize") or programs.find("kubectl")):
+        raise RenderError("kustomize is not on PATH; install it or kubectl")
     directory = programs.writable(root, directory)
     path = kustomization_in(directory) or directory / KUSTOMIZATION_FILES[0]
     original = path.read_bytes() if path.exists() else None

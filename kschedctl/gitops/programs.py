@@ -59,7 +59,7 @@ class Programs:
     def run(self, program: str, *arguments: str | Path) -> str:
         """Return a program's output. The error has a `detail` only if the program has reported a failure."""
         if not (path := self.find(program)):
-            raise RenderError(f"{program} is not on PATH")
+            raise RenderError(f"{program} is not on PATH; install it")
         process = subprocess.run(
             [path, *arguments],
             stdin=subprocess.DEVNULL,

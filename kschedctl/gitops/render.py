@@ -59,8 +59,8 @@ def _remotes(programs: Programs) -> list[str]:
     try:
         return re.findall(r"\t(\S+)", programs.run("git", "remote", "--verbose"))
     except RenderError as error:
-        hint = "Run it in the root of a Git repository, with git installed."
-        raise UsageError(error.detail or error.message, hint=hint) from None
+        hint = "Run it in the root of a Git repository that you own, with git installed."
+        raise UsageError(error.detail.partition("\n")[0] or error.message, hint=hint) from None
 
 
 def _report_problems(head: Checkout, on_warning: Callable[[str], None]) -> None:
