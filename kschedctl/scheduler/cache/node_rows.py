@@ -208,6 +208,19 @@ class HypotheticalRows(Rows):
                     self._used_ports = self.cluster.usage.ports.take(self.index)
                 self._used_ports.column(port)[rows[pod_class == class_index]] = sign > 0
 
+    def remove_pods(self, pods: Ints) -> None:
+        """Remove up to k pods per row, as k calls of `change` would: ids int64 (k, R), padded with -1."""
+        classes = self.cluster.pods.classes
+        is_pod = pods >= 0
+        pod_class = self.cluster.pods.pod_class[pods]
+        if classes.resources.may_saturate or classes.has_ports[pod_class[is_pod]].any():
+            for one_per_row in pods:
+                self.change(one_per_row, -1)
+            return
+        self.requested -= classes.requests.take(pod_class, axis=0).sum(axis=0, where=is_pod[:, :, None])
+        self.pod_count -= is_pod.sum(axis=0)
+        self._pod_changes += ((-1, one_per_row) for one_per_row in pods)
+
     def pods(self, row: int) -> list[int]:
         """Return the ids of a row's pods after the hypothetical changes, in list order."""
         pod_ids = super().pods(row)

@@ -46,7 +46,7 @@ def find_nominated_pods(pod: PodRecord, rows: Rows, row_mask: Mask | None = None
     pods = pods[is_relevant]
     counts_in_full = counts_in_full[is_relevant]
     counts_as_empty = counts_as_empty[is_relevant]
-    starts_node = np.diff(nodes, prepend=-1) != 0
+    starts_node = nodes.searchsorted(nodes) == np.arange(len(nodes))
     nominated_nodes = nodes[starts_node]
     node_position = np.cumsum(starts_node) - 1
     column_by_node = np.full(cluster.nodes.count, -1, np.int64)
@@ -81,8 +81,7 @@ def _is_same_pod(pod: PodRecord, nominated_pod_ids: Ints, cluster: ClusterState)
 
 def _stack_by_column(columns: Ints, pods: Ints, column_count: int) -> Ints:
     """Stack pods into their columns, int64 (depth, count). `columns`, int64 (K,), must be ascending."""
-    column_starts = np.flatnonzero(np.diff(columns, prepend=-1))
-    depth_in_column = np.arange(len(columns)) - np.repeat(column_starts, np.diff(column_starts, append=len(columns)))
+    depth_in_column = np.arange(len(columns)) - columns.searchsorted(columns)
     stacked_pod_ids = np.full((int(depth_in_column.max(initial=-1)) + 1, column_count), -1, np.int64)
     stacked_pod_ids[depth_in_column, columns] = pods
     return stacked_pod_ids

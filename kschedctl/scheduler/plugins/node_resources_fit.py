@@ -199,6 +199,19 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
             codes[too_small_rows] = _UNRESOLVABLE
         return Verdicts(codes, tuple(reasons))
 
+    @staticmethod
+    def free_after_placement(state: tuple[_ResourceRequest, ...], rows: Rows) -> tuple[list[int], Ints] | None:
+        """Return the k columns that `filter` compares, and what the pod would leave of them, int64 (R, 1 + k).
+
+        The pod slots come first. A row passes if no amount is negative. None if devices or a resize also decide.
+        """
+        if any(request.delegated_to_dra or request.current_node_row >= 0 or request.resizing_uid for request in state):
+            return None
+        columns = [request.column for request in state]
+        amounts = np.array([request.amount for request in state], np.int64)
+        free = rows.allocatable[:, columns] - rows.requested[:, columns] - amounts
+        return columns, np.column_stack([rows.allowed_pods - rows.pod_count - 1, free])
+
     def _is_insufficient(
         self, request: _ResourceRequest, allocatable: Ints, requested: Ints, cluster: ClusterState, nodes: Ints
     ) -> Mask:

@@ -30,10 +30,14 @@ def row_statuses(filter_phase: FilterPhase, rows: Ints) -> list[Status]:
 
     Rows that the same plugin rejects for the same reasons share one status.
     """
+    if not len(rows):
+        return []
     status_by_position = np.empty(len(rows), object)
     # A node with nominated pods may get its status from a separate filter pass.
     nominated_nodes, _ = filter_phase.rows.cluster.nominations.by_row(filter_phase.rows.cluster.nodes)
-    needs_own_status = np.isin(filter_phase.rows.index[rows], nominated_nodes)
+    has_nominations = np.zeros(filter_phase.rows.cluster.nodes.count, bool)
+    has_nominations[nominated_nodes] = True
+    needs_own_status = has_nominations[filter_phase.rows.index[rows]]
     lacks_status = ~needs_own_status
     for _, verdicts in filter_phase.verdicts:
         if verdicts.codes is None:

@@ -14,9 +14,12 @@ from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.node_rows import HypotheticalRows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.plugin_spec import Reads
 from kschedctl.scheduler.framework.runtime import Framework, PreFilterPhase
 from kschedctl.scheduler.framework.status import Code, Status
 from kschedctl.scheduler.framework.versions import VersionBehavior
+from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 from kschedctl.scheduler.preemption.dry_run_cache import DryRunCache
 from kschedctl.scheduler.preemption.group_victims_on_node import (
     NodeVictims,
@@ -66,8 +69,12 @@ def _select_victims_on_nodes(
     potential_rows = potential_rows[with_victims]
     victims = PotentialVictims(victims.pods, np.searchsorted(with_victims, victims.rows), victims.ranks)
     trial_rows = framework.hypothetical_rows(phase, cluster, potential_rows)
-    for pods in victims.by_rank(len(potential_rows)):
-        framework.add_or_remove_pods(phase, trial_rows, pods, -1)
+    pods_by_rank = victims.by_rank(len(potential_rows))
+    if trial_rows.row_states:  # a plugin's hook takes one pod per row
+        for pods in pods_by_rank:
+            framework.add_or_remove_pods(phase, trial_rows, pods, -1)
+    else:
+        trial_rows.remove_pods(np.array(pods_by_rank))
     filters = framework.run_filter_plugins_with_nominated_pods(pod, phase, trial_rows)
     for position in np.flatnonzero(filters.codes == Code.ERROR).tolist():
         status = filters.row_status(position)
@@ -97,6 +104,8 @@ def lower_priority_pods(cluster: ClusterState, pod: PodRecord, potential_rows: I
 
 def _victims_on_rows(victims: PotentialVictims, kept_rows: Ints) -> PotentialVictims:
     """Keep the victims on the ascending rows `kept_rows`, and renumber those rows."""
+    if len(kept_rows) > victims.rows[-1]:
+        return victims
     is_kept = np.isin(victims.rows, kept_rows)
     new_rows = np.searchsorted(kept_rows, victims.rows[is_kept])
     return PotentialVictims(victims.pods[is_kept], new_rows, victims.ranks[is_kept])
@@ -121,12 +130,37 @@ def _reprieve_pods(
     reprieve_order = PotentialVictims(ranked.pods[sort_order], ranked.rows, ranked.ranks)
     node_rows = trial_rows.index
     row_count = len(trial_rows)
-    evicted_mask = np.zeros(len(reprieve_order.pods), bool)
-    position_by_rank = np.full((int(reprieve_order.ranks.max(initial=-1)) + 1, row_count), -1, np.int64)
-    position_by_rank[reprieve_order.ranks, reprieve_order.rows] = np.arange(len(reprieve_order.pods))
+    pods_by_rank = np.array(reprieve_order.by_rank(row_count))
     trial_rows, nominated_rows = framework.append_rows_with_nominated_pods(pod, phase, trial_rows)
+    must_evict = _evictions_by_resources(framework, phase, pod, trial_rows, nominated_rows, pods_by_rank)
+    if must_evict is None:
+        must_evict = _evictions_by_filters(framework, phase, pod, trial_rows, nominated_rows, pods_by_rank)
+    evicted_mask = must_evict[reprieve_order.ranks, reprieve_order.rows]
+
+    victim_ids = _ordered_victims(trial_rows.cluster, reprieve_order, evicted_mask, violating_mask[sort_order], facts)
+    victim_counts = np.bincount(reprieve_order.rows[evicted_mask], minlength=row_count)
+    victim_offsets = np.append(0, np.cumsum(victim_counts[victim_counts > 0]))
+    violates_pdb = np.isin(victim_ids, reprieve_order.pods[violating_mask[sort_order]])
+    candidates = Candidates(node_rows[victim_counts > 0], victim_offsets, victim_ids, violates_pdb)
+    return candidates, node_rows[victim_counts == 0]
+
+
+def _evictions_by_filters(
+    framework: Framework,
+    phase: PreFilterPhase,
+    pod: PodRecord,
+    trial_rows: HypotheticalRows,
+    nominated_rows: Ints,
+    pods_by_rank: Ints,
+) -> Mask:
+    """Add `pods_by_rank`, int64 (k, R), back in turn, and return those beside which `pod` no longer fits, bool (k, R).
+
+    `trial_rows` holds the R rows, and then a copy of each of `nominated_rows` with its nominated pods.
+    """
+    row_count = pods_by_rank.shape[1]
     original_row = np.append(np.arange(row_count), nominated_rows)
-    for rank, pods in enumerate(reprieve_order.by_rank(row_count)):
+    must_evict = np.zeros(pods_by_rank.shape, bool)
+    for rank, pods in enumerate(pods_by_rank):
         returning_pods = pods[original_row]
         framework.add_or_remove_pods(phase, trial_rows, returning_pods, 1)
         passing_mask = framework.run_filter_plugins(
@@ -134,15 +168,43 @@ def _reprieve_pods(
         ).feasible
         fitting_mask = passing_mask[:row_count]
         fitting_mask[nominated_rows] &= passing_mask[row_count:]
-        must_evict = (pods >= 0) & ~fitting_mask
-        evicted_mask[position_by_rank[rank, must_evict]] = True
-        framework.add_or_remove_pods(phase, trial_rows, np.where(must_evict, pods, -1)[original_row], -1)
-    victim_ids = _ordered_victims(trial_rows.cluster, reprieve_order, evicted_mask, violating_mask[sort_order], facts)
-    victim_counts = np.bincount(reprieve_order.rows[evicted_mask], minlength=row_count)
-    victim_offsets = np.append(0, np.cumsum(victim_counts[victim_counts > 0]))
-    violates_pdb = np.isin(victim_ids, reprieve_order.pods[violating_mask[sort_order]])
-    candidates = Candidates(node_rows[victim_counts > 0], victim_offsets, victim_ids, violates_pdb)
-    return candidates, node_rows[victim_counts == 0]
+        must_evict[rank] = (pods >= 0) & ~fitting_mask
+        framework.add_or_remove_pods(phase, trial_rows, np.where(must_evict[rank], pods, -1)[original_row], -1)
+    return must_evict
+
+
+def _evictions_by_resources(
+    framework: Framework,
+    phase: PreFilterPhase,
+    pod: PodRecord,
+    trial_rows: HypotheticalRows,
+    nominated_rows: Ints,
+    pods_by_rank: Ints,
+) -> Mask | None:
+    """Return the result of `_evictions_by_filters` by subtraction, or None unless only NodeResourcesFit reads pods."""
+    cluster = trial_rows.cluster
+    classes = cluster.pods.classes
+    plugins = [
+        plugin
+        for plugin in framework.plugins_at(ExtensionPoint.FILTER)
+        if plugin.name not in phase.skipped and plugin.spec.reads is not Reads.NODES
+    ]
+    if list(map(type, plugins)) != [NodeResourcesFit] or trial_rows.row_states or classes.resources.may_saturate:
+        return None
+    state = framework.filter_state(plugins[0], pod, phase, cluster)
+    if (left_over := NodeResourcesFit.free_after_placement(state, trial_rows)) is None:
+        return None
+    columns, free = left_over
+    row_count = pods_by_rank.shape[1]
+    free[nominated_rows] = np.minimum(free[nominated_rows], free[row_count:])
+    free = free[:row_count]
+    # The padding reads as some pod, but comes after the last pod of its row.
+    requests = classes.requests[cluster.pods.pod_class[pods_by_rank]][:, :, columns]
+    must_evict = np.zeros(pods_by_rank.shape, bool)
+    for rank, needed in enumerate(np.dstack([np.ones_like(pods_by_rank), requests])):
+        must_evict[rank] = (needed > free).any(axis=1)
+        free -= needed * ~must_evict[rank, :, None]
+    return must_evict & (pods_by_rank >= 0)
 
 
 def _ordered_victims(
@@ -158,6 +220,8 @@ def _ordered_victims(
     violating_count = np.bincount(rows, violating_mask)
     is_on_mixed_node = ((violating_count > 0) & (violating_count < victim_count_by_row))[rows[evicted_mask]]
     victim_ids = reprieve_order.pods[evicted_mask]
+    if not is_on_mixed_node.any():
+        return victim_ids
     mixed_victims = ranked_victims(victim_ids[is_on_mixed_node], rows[evicted_mask][is_on_mixed_node])
     victim_ids[is_on_mixed_node] = sort_by_importance(cluster, mixed_victims, facts).pods
     return victim_ids

@@ -35,8 +35,7 @@ class PotentialVictims(Struct, frozen=True):
 
 def ranked_victims(pods: Ints, rows: Ints) -> PotentialVictims:
     """Build victims from flat (V,) arrays that are sorted by row and already ordered within each row."""
-    row_starts = np.flatnonzero(np.diff(rows, prepend=-1))
-    row_start_by_pod = np.repeat(row_starts, np.diff(row_starts, append=len(rows)))
+    row_start_by_pod = rows.searchsorted(rows)
     return PotentialVictims(pods, rows, np.arange(len(pods)) - row_start_by_pod)
 
 

@@ -1,9 +1,12 @@
 """Compares vectorized preemption with a node-by-node oracle on small random clusters."""
 
+import random
+
 from hypothesis import HealthCheck, assume, given
 from hypothesis import strategies as st
 
 from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.preemption import select_victims
 from tests.support.builders import HOST, ZONE, decide, node, pod, session
 from tests.support.hypothesis_profiles import examples
 from tests.support.preemption_oracle import actual_result, expected
@@ -104,3 +107,27 @@ def test_victims_match_the_naive_reference_on_random_clusters(objects, preemptor
     decision = decide(session(objects), preemptor)
     assume(decision.outcome is Outcome.UNSCHEDULABLE)
     assert actual_result(decision) == expected(decision)
+
+
+def test_reprieving_by_subtraction_equals_running_the_filters(monkeypatch, sample_size):
+    by_resources = select_victims._evictions_by_resources
+    nominated_counts = []
+
+    def compared(*arguments):
+        must_evict = by_resources(*arguments)
+        assert must_evict.tolist() == select_victims._evictions_by_filters(*arguments).tolist()
+        nominated_counts.append(len(arguments[4]))
+        return must_evict
+
+    def sized_pod(name, *node_name, **fields):
+        return pod(name, *node_name, cpu=f"{rng.randint(0, 4) * 250}m", memory=f"{rng.randint(0, 3)}Gi", **fields)
+
+    monkeypatch.setattr(select_victims, "_evictions_by_resources", compared)
+    rng = random.Random(0)
+    for _ in range(sample_size(180)):
+        objects = [node(name, cpu="3", memory="8Gi", pods=str(rng.randint(3, 9))) for name in "abc"]
+        objects += [sized_pod(f"p{i}", rng.choice("abc"), priority=rng.randint(0, 60)) for i in range(22)]
+        objects += [sized_pod(f"w{i}", nominated=rng.choice("abc"), priority=rng.choice((0, 99))) for i in range(2)]
+        decision = decide(session(objects), sized_pod("vip", priority=PREEMPTOR_PRIORITY))
+        assert decision.outcome is Outcome.SCHEDULED or actual_result(decision) == expected(decision)
+    assert {0, 1} <= set(nominated_counts)
