@@ -11,6 +11,7 @@ from kschedctl.gitops.documents import Document, Key, application_name, dump, ke
 from kschedctl.gitops.revision import RENDERERS
 from kschedctl.gitops.unrendered import reduced_resource
 from kschedctl.products.sync_errors import REASON, RENDERED, SYNC_ERROR
+from kschedctl.sources.repository import RENDERED_SUFFIX
 
 
 def annotated_documents(checkout: Checkout) -> dict[str, list[Document]]:
@@ -53,7 +54,7 @@ def write_applications(
 ) -> None:
     """Write a file for each of these applications. An object that several have goes to the last."""
     directory.mkdir(parents=True, exist_ok=True)
-    for old_file in directory.glob("*.rendered.yaml"):
+    for old_file in directory.glob(f"*{RENDERED_SUFFIX}"):
         old_file.unlink()
     objects = [obj for name in names for obj in objects_in(documents.get(name, ()))]
     last_copies = {key_of(obj): obj for obj in objects if key_of(obj) not in skipped_keys}
@@ -61,5 +62,5 @@ def write_applications(
     for name in names:
         if kept := [document for document in documents.get(name, ()) if id(document) not in dropped_ids]:
             stem = re.sub(r"[^A-Za-z0-9_-]+", ".", name).strip(".")[:200] or "root"
-            with (directory / f"{stem}.rendered.yaml").open("a", encoding="utf-8") as file:  # stems may collide
+            with (directory / f"{stem}{RENDERED_SUFFIX}").open("a", encoding="utf-8") as file:  # stems may collide
                 file.write(dump(kept))

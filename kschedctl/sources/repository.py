@@ -15,6 +15,8 @@ from kschedctl.errors import InputError, InputErrors, Place
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.sources.document import Document, load_documents
 
+RENDERED_SUFFIX: Final = ".rendered.yaml"
+"""Ends the names of the files that `render` writes."""
 _KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _PATH_LISTS: Final = ("patches", "patchesStrategicMerge", "components", "resources", "bases")
 """The fields of a kustomization that name files, with those that are applied last first."""
@@ -47,7 +49,12 @@ class Repository:
             if kind and os.path.basename(tracked_path) in _KUSTOMIZATIONS
             for path in self._kustomization_files(os.path.dirname(tracked_path) or ".", seen_paths)
         ]
-        places = _best_places(self._objects(paths, kind, name), line_text)
+        documents = self._objects(paths, kind, name)
+        if kind and not documents and file.endswith(RENDERED_SUFFIX):  # Flux and Argo CD also apply plain directories
+            documents = self._objects(
+                [path for path in self._tracked_files if path.endswith((".yaml", ".yml"))], kind, name
+            )
+        places = _best_places(documents, line_text)
         return places[0] if len(places) == 1 else None  # other environments may have the same object
 
     def kustomization_inputs(self, directory: str) -> Iterator[str]:

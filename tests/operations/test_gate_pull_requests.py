@@ -431,3 +431,22 @@ def test_advice_names_an_overhead_that_fits_no_node(gate, overhead, cpu, names_c
 
     assert done.code == 1
     assert ("overhead.podFixed.cpu" in done.out.partition("Next step")[2]) == names_class
+
+
+@pytest.mark.parametrize(
+    ("file", "directories", "annotated"),
+    [
+        ("app.rendered.yaml", ["prod"], "prod/big.yaml"),
+        ("app.rendered.yaml", ["prod", "staging"], "app.rendered.yaml"),
+        ("draft.yaml", ["prod"], "draft.yaml"),
+    ],
+)
+def test_rendered_plain_directory_is_traced_to_its_only_source(run, in_tmp_path, file, directories, annotated):
+    deploy([])
+    for directory in directories:
+        write(f"{directory}/big.yaml", [STUCK])
+    subprocess.run("git init -q . && git add .", shell=True, check=True)
+    write(file, [STUCK])
+    done = run("gate", "-c", "cluster.json", "-f", file, "-o", "github", "--no-fixes")
+
+    assert annotated_locations(done) == [(annotated, line_with(annotated, "cpu"))]
