@@ -53,6 +53,7 @@ class Problem(Struct, frozen=True):
         steps: Advice that is already laid out, in place of the three above.
         outlasts_fix: Whether its advice holds beside a fix for the whole question.
         waiting: The workloads that wait for its subject, as lines.
+        failure: The lost nodes or zones that cause it. The pods of different failures do not add up.
     """
 
     facts: Sequence[str]
@@ -73,6 +74,7 @@ class Problem(Struct, frozen=True):
     steps: Sequence[tuple[str, str]] = ()
     outlasts_fix: bool = False
     waiting: Sequence[str] = ()
+    failure: tuple[str, ...] = ()
 
     @property
     def title(self) -> str:
@@ -130,6 +132,9 @@ def _total_text(group: Sequence[Problem]) -> str:
     count = len({problem.title for problem in group})
     if not all(problem.pods for problem in group):
         return f"in total, {count} have this cause"
+    if len(failures := grouped(group, lambda problem: problem.failure)) > 1:
+        worst = max(sum(problem.pods for problem in problems) for problems in failures)
+        return f"{len(failures)} failures affect {plural(count, 'workload')}, up to {plural(worst, 'pod')} each"
     text = f"in total, {plural(sum(problem.pods for problem in group), 'pod')} of {plural(count, 'workload')}"
     requests = [(*problem.request, problem.pods) for problem in group if problem.request]
     if len(requests) < len(group) or len({resource for resource, _, _ in requests}) > 1:

@@ -85,6 +85,7 @@ def _problem(finding: GateFinding, title: str, kind: str, locate: Callable[[Sour
         label=finding.workload or "",
         pods=finding.pods,
         cells={"if lost": " and ".join(finding.failed)} if finding.failed else {},
+        failure=tuple(finding.failed),
         location="" if is_omission else locate(finding.source),
         is_background=is_omission,
     )
