@@ -118,5 +118,6 @@ def render(
         environment=os.environ,
     )
     written_count, total_count = render_repository(options, lambda text: print_stderr(text, "warning"))
-    print_stderr(f"wrote {written_count} of {total_count} applications to {output}")
+    remark = "; the others are unchanged" if written_count < total_count else ""
+    print_stderr(f"wrote {written_count} of {total_count} applications to {output}{remark}")
     return ExitCode.YES

@@ -26,7 +26,7 @@ UNKNOWN_VERSION = register(
     Stage.SCHEDULE,
     Weight.UNKNOWN,
     "The Kubernetes version is not supported, so the nearest one was simulated.",
-    _DIFFERS,
+    "this Kubernetes version is not supported",
 )
 VERSION_ASSUMED = register(
     "version-assumed",

@@ -64,7 +64,9 @@ def document(report: SideBySide, context: DocumentContext) -> ReportDocument:
 def _verdict_text(report: SideBySide) -> str:
     first_side, second_side = report.sides
     if report.same:
-        return f"No difference in the placement of {plural(first_side.wanted, 'pod')}"
+        text = f"No difference in the placement of {plural(first_side.wanted, 'pod')}"
+        unscheduled_count = first_side.wanted - first_side.placed
+        return f"{text}; {unscheduled_count:,} not scheduled on either side" if unscheduled_count else text
     difference_counts = Counter(_difference_kind(moved_pod) for moved_pod in report.moved)
     difference_phrases = [
         f"{plural(difference_counts[kind], 'pod')} {_SINGULAR_PHRASES[kind] if difference_counts[kind] == 1 else kind}"
