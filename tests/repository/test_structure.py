@@ -13,6 +13,7 @@ from functools import cache
 from graphlib import TopologicalSorter
 from pathlib import Path
 
+import pytest
 from grimp import build_graph
 
 ROOT = Path(__file__).parents[2]
@@ -70,6 +71,24 @@ def test_architecture_layout_shows_every_package():
 
 def test_every_module_has_a_docstring():
     assert [short(path) for path in SOURCES if not ast.get_docstring(syntax_tree(path))] == []
+
+
+def is_paired_assignment(node):
+    if not (
+        isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Tuple) and isinstance(node.value, ast.Tuple)
+    ):
+        return False
+    is_swap = set(map(ast.unparse, node.targets[0].elts)) == set(map(ast.unparse, node.value.elts))
+    return not is_swap
+
+
+@pytest.mark.slow
+def test_each_assignment_has_its_own_line():
+    assert [
+        f"{short(path)}:{node.lineno}"
+        for path in SOURCES
+        for node in filter(is_paired_assignment, ast.walk(syntax_tree(path)))
+    ] == []
 
 
 def test_public_class_names_are_unique():
