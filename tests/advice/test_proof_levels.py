@@ -137,6 +137,7 @@ def test_only_advice_sets_a_proof():
     assert setters == {"stored.py"}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("proof", CASES)
 @pytest.mark.parametrize("emptied", [("remedies", "suggestions"), ("fixes",)], ids=["fixes", "older keys"])
 def test_next_step_is_printed_from_either_set_of_keys(proof, emptied):

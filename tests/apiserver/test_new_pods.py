@@ -68,6 +68,7 @@ def _in_empty_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
+@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize("rule", RULES)
 @pytest.mark.parametrize(
     "command",

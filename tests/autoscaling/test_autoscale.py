@@ -157,6 +157,7 @@ def test_pod_preempts_first_and_its_victim_gets_the_new_node(ask, cluster):
     assert (victim["fate"], summary(report)) == ("Moves", ("fits-with-new-nodes", 1))
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("autoscale", [False, True])
 @pytest.mark.parametrize(("spare", "maximum", "code"), [(3, 2, 0), (3, 1, 1), (1, 2, 1)])
 def test_max_new_nodes_check_fails_if_more_are_needed_or_pool_is_full(ask, cluster, autoscale, spare, maximum, code):

@@ -75,6 +75,7 @@ def assert_claims_no_link(name, command):
     assert not any(entry["waitsFor"] or entry["root"] for entry in entries)
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("name", c.CHAINS)
 def test_link_leads_to_the_root(name):
     assert_follows(name, BY_NAME)

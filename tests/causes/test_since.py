@@ -67,6 +67,7 @@ def snapshot(objects, **header):
     return {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "ClusterSnapshot", "items": objects, **header}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", COMMANDS)
 def test_lost_label_is_named_and_restored(command):
     report = ask(f"{command} --save-fix fix.yaml", HEALTHY, UNLABELED)

@@ -31,6 +31,7 @@ def _registered():
     registry.PLUGINS.remove(RequireAudit)
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("question", QUESTIONS)
 def test_cause_and_verified_fix_are_in_every_report(question):
     report = ask(question, (), None, "-o", "json").report

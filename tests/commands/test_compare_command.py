@@ -13,6 +13,7 @@ SHOP = ("fixtures/release-shop/manifests", "-c", "fixtures/release-shop/cluster.
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [

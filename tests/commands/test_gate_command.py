@@ -42,6 +42,7 @@ def render(run, reports_by_files, monkeypatch):
     return run
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
 @pytest.mark.all_orders
-@pytest.mark.slow("plan-too-dear", "plan-markdown", "shrink")
+@pytest.mark.slow("plan-markdown", "shrink-markdown", "shrink-release")
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [

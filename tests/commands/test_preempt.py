@@ -88,6 +88,7 @@ def test_quiet_prints_only_the_verdict(run):
     assert result.out == "! default/trainer fits after preempting 4 pods on a\n"
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("width", [60, 80, 120])
 @pytest.mark.parametrize("case", CASES)
 def test_tables_fit_terminal_width(run, monkeypatch, case, width):

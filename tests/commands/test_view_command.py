@@ -185,6 +185,7 @@ def test_open_flag_requires_html_output(run, command):
     assert "--open requires -o html" in result.err
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("saved_as", ["json", "yaml", "html"])
 @pytest.mark.parametrize("pod_count", [0, 2])
 def test_list_opens_whole(run, in_tmp_path, saved_as, pod_count):

@@ -27,6 +27,7 @@ def gate(run_on, policies, release=(WEB,)):
     return outcome(run_on, "gate", [*BASE, *policies], release)
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize(
     ("resource", "expression", "expected"),
     [

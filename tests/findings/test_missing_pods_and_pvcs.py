@@ -143,6 +143,7 @@ WITH_CLAIM = [*NODES, SYSTEM_POD | {"status": {"phase": "Succeeded"}}, *workload
 OTHER_CLAIM = m.manifest("v1", "PersistentVolumeClaim", "other", m.NAMESPACE)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "text",
     [

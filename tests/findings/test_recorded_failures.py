@@ -87,6 +87,7 @@ HEALTHY = {
 }
 
 
+@pytest.mark.slow(keep=24)
 @pytest.mark.parametrize("name", CONTRADICTED)
 def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run_on, command, name):
     objects, manifest, stage, quote = CONTRADICTED[name]
@@ -96,6 +97,7 @@ def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run_on, c
     assert quote in finding["message"]
 
 
+@pytest.mark.slow(keep=9)
 @pytest.mark.parametrize("command", ["gate", "explain"])
 @pytest.mark.parametrize("name", HEALTHY)
 def test_prediction_outside_its_scope_passes(run_on, command, name):
@@ -148,6 +150,7 @@ def launching(reason):
     return claim | {"status": {"conditions": [{"type": "Launched", "status": "Unknown", "reason": reason}]}}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("autoscaler", "records", "is_unknown"),
     [
@@ -181,6 +184,7 @@ def test_attached_volume_is_recognized_in_any_wording(prefix):
     assert start_failure_of("FailedAttachVolume", message) is start_failure_of("FailedAttachVolume", "Multi-Attach")
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("command", ["simulate", "gate", "explain"])
 @pytest.mark.parametrize(
     ("autoscaler", "records", "is_unknown"),

@@ -184,6 +184,7 @@ def test_replacement_needs_what_was_deleted(ask, kind, question):
     assert ask(cluster, [PROBE], **question)[1] == set()
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_release_repairs_a_live_workload(ask, command, kind):
     cluster = [*web(NEEDS[kind]), *LISTS]

@@ -144,6 +144,7 @@ def shortfalls(path):
     return [report.shortfall for report in explain_stuck(Cluster.load(path)) if report.shortfall]
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("name", STUCK)
 def test_stuck_workload_is_reported_from_files_and_from_a_redacted_snapshot(cli, name):
     objects, expected = STUCK[name]
@@ -206,6 +207,7 @@ def test_many_workloads_fit_one_screen(cli, golden):
     golden(Path(__file__).parent / "stuck-workloads.txt", out)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["wide", "markdown", "html"])
 def test_other_formats_name_every_workload_and_escape_recorded_text(cli, output):
     hostile = s.deployment("odd", failure="\x1b[2J<script>alert(1)</script>")

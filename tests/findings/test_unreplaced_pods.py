@@ -65,6 +65,7 @@ def result_of(run_on, *arguments, **options):
     return code, {finding["code"] for finding in json.loads(out)["findings"] if finding["weight"] != "note"}
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("kind", ["Deployment", "DaemonSet"])
 @pytest.mark.parametrize(
     "make_spec", [lambda v: with_port(100, v), lambda v: spec(3000, v)], ids=["host port", "capacity"]

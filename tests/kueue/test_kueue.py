@@ -92,6 +92,7 @@ def test_each_kind_is_admitted_in_its_own_units(ask, release, scheduled, held):
     assert not [code for code in caveats(report) if code.startswith(("queue", "custom-fields"))]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("objects", "release", "code"),
     [

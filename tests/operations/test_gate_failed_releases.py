@@ -151,6 +151,7 @@ def test_delete_policy_shows_whether_a_hook_secret_exists(verdict, policy, weigh
     assert verdict(base, chart(BUMPED, *hooks), installed(app("web"))) == (2 * bool(codes), codes)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 @pytest.mark.parametrize(
     ("hook_cpu", "is_from_helm", "is_restored", "codes"),

@@ -81,6 +81,7 @@ def tight(replicas=4, cpu=1200, image="app:1"):
     return m.deployment("web", replicas, m.pod_spec(cpu, image=image), **NO_SURGE)
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("expect", "base", "head", "expected"),
     [
@@ -228,6 +229,7 @@ def test_impact_lists_only_what_changes(gate):
     jsonschema.validate(json.loads(Path("report.json").read_text()), shipped_schema(Gate))
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("base", "head", "expected"),
     [

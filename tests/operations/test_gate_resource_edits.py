@@ -116,6 +116,7 @@ def stateful_set(strategy):
     return workload
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("workload", "owner", "code"),
     [

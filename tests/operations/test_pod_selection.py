@@ -183,6 +183,7 @@ LEFT_OUT = "pod group default/train-w is ignored: it requires feature gate Gener
 BOTH_GATES = "(--feature-gates GenericWorkload=true,GangScheduling=true)"
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("verb", [*VERBS, "simulate", "capacity"])
 @pytest.mark.parametrize(
     ("version", "membership", "code", "told"),
@@ -302,6 +303,7 @@ def test_bound_pod_is_evaluated_as_if_recreated(asked, verb):
 NAMESPACE = plain("Namespace", "prod")
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("candidates", "cluster", "missing"),

@@ -84,6 +84,8 @@ def run_block(block):
     return block[0]
 
 
+@pytest.mark.slow("README.md", "docs/getting-started.md")
+@pytest.mark.all_orders
 @for_each([page for page in PAGES if page in GUIDES or " fixtures/" in read(page)])
 def test_examples_run_as_shown(page, golden, in_tmp_path, monkeypatch):
     (in_tmp_path / "fixtures").symlink_to(ROOT / "fixtures")

@@ -85,6 +85,7 @@ FAULTS = {
 }
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", FAULTS)
 def test_fault_is_one_cause_and_its_twin_is_clean(tmp_path, name):
     faulty, healthy, (event, effect) = FAULTS[name]
@@ -98,6 +99,7 @@ def test_fault_is_one_cause_and_its_twin_is_clean(tmp_path, name):
     assert {caveat.code for caveat in twin.cluster.caveats if caveat.may_change_answer} <= {"kind-absent", "no-pods"}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", ["label", "taint", "quota", "no surge", "one node", "one zone", "pdb"])
 def test_first_fix_passes_the_whole_check(tmp_path, name):
     report = checked(tmp_path, *FAULTS[name][0], fixes=True, fail_on=RiskEffect.BLOCKS_MAINTENANCE)
@@ -211,6 +213,7 @@ def test_mutating_webhook_makes_pod_security_uncertain(tmp_path):
     assert [caveat.weight for caveat in report.cluster.caveats if caveat.code == "pod-security"] == ["unknown"]
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("seed", range(12))
 def test_proofs_agree_with_simulations(tmp_path, monkeypatch, seed):
     rng = random.Random(seed)

@@ -25,6 +25,7 @@ def plan(*objects, flags="--keep a --keep b"):
     return Case(f"plan --shrink {flags}", [*NODES, *objects]).report()
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("objects", "is_needed"),
     [
@@ -52,6 +53,7 @@ def test_another_node_goes_instead():
     assert [node["name"] for node in report["nodes"]] == ["a", "b"]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("source", "mount", "has_data"),
     [

@@ -48,6 +48,7 @@ def test_commands_agree_on_lost_and_drained_nodes(sample_size):
     assert len(outcomes) == 2
 
 
+@pytest.mark.slow
 def test_gate_loses_the_margins_that_check_reports(sample_size):
     kinds = set()
     for seed in range(sample_size(40, at_least=4)):
@@ -70,6 +71,7 @@ def test_gate_loses_the_margins_that_check_reports(sample_size):
     assert kinds
 
 
+@pytest.mark.slow
 def test_shortcuts_change_no_risk(sample_size, monkeypatch):
     def risks(cluster):
         fields = ("workload", "event", "effect", "targets", "running", "likelihood")

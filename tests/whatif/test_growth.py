@@ -63,6 +63,7 @@ def test_bad_growth_is_an_error(argument):
     assert not cli.run("simulate", "-c", "cluster.json", f"--grow={argument}", exit_codes=(2,)).stdout
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("cluster", "percent", "cause", "resource"),
     [
@@ -155,6 +156,7 @@ def test_since_names_the_workloads_behind_a_change():
     assert changes == [("web", 1000, 4000)]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("earlier_workloads", "clause"),
     [

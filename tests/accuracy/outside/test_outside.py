@@ -162,6 +162,7 @@ def _asked_of(factory, arguments):
     return made, asked(factory.mktemp("outside"), made, arguments(made))
 
 
+@pytest.mark.slow
 def test_checker_accepts_correct_simulate_report(simulated):
     made, report = simulated
     assert list(simulation(World(made.objects, made.release), report)) == []

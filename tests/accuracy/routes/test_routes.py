@@ -19,7 +19,7 @@ COVERED = {name for text in (*(row.covers for row in ROWS.values()), *WITHOUT_RO
 GROUPS = [group for groups in INVENTORY.values() for group in groups]
 
 
-@pytest.mark.slow("healthy-Deployment", "runtime-selector-StatefulSet", keep=6)
+@pytest.mark.slow("healthy-Deployment", "runtime-selector-StatefulSet", keep=3)
 @pytest.mark.parametrize(("row", "kind"), [(name, kind) for name, row in ROWS.items() for kind in row.kinds])
 def test_every_question_gets_the_real_verdict(tmp_path, row, kind):
     cells = matrix.replay(row, kind, tmp_path)

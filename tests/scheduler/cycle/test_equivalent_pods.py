@@ -176,6 +176,7 @@ def test_cached_decisions_match_full_cycles_with_node_sampling(seed: int) -> Non
     play(seed, replace(ALL_NODES, sampling=Sampling.UPSTREAM))
 
 
+@pytest.mark.slow
 def test_random_clusters_exercise_the_cache_and_fill_up() -> None:
     """The random clusters do use cached top-scoring nodes, and their nodes do fill up."""
     seen = sum((play(seed, ALL_NODES) for seed in range(10, 20)), Counter[str]())

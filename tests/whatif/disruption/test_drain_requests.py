@@ -51,6 +51,7 @@ def causes(report):
     return " ".join(finding["message"] for finding in report["findings"] if finding["weight"] != "note")
 
 
+@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize("command", DRAINS)
 @pytest.mark.parametrize("rule", [EVICTION, ("UPDATE", "nodes")], ids=["eviction", "cordon"])
 @pytest.mark.parametrize(("expression", "verdict"), VERDICTS)

@@ -86,6 +86,7 @@ SEARCHES = {
 }
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", SEARCHES)
 def test_mixes_that_are_simulated(name, monkeypatch, golden):
     seed, types, requirements = SEARCHES[name]
@@ -168,6 +169,7 @@ def test_proposals_and_forecasts(golden):
     golden(GOLDEN / "proposals.txt", "".join(f"{name}: {text(mix)}\n" for name, mix in mixes.items()))
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("seed", range(8))
 def test_nodes_that_are_removed(seed, golden):
     rng = random.Random(seed)

@@ -32,6 +32,7 @@ def plan(request, in_tmp_path, tmp_path):
     return run
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("spare", "cost"), [(0, 7), (2, 5), (6, 1), (7, 0)])
 def test_plan_covers_only_what_exceeds_the_pool_limit(plan, spare, cost):
     assert plan([m.deployment("web", 16, m.pod_spec(2000))], spare) == (True, cost)
