@@ -24,7 +24,7 @@ def after_zone_failure(objects, mode="gone"):
 def test_pod_pinned_to_a_lost_zone(fields):
     (cause,) = after_zone_failure([*bound_claim("a"), *running("db", ["a1"], 100, **fields)])
     assert cause["decisive"]
-    assert "0 of 1" in cause["text"]
+    assert "keeps 0 replicas" in cause["text"]
 
 
 def test_share_of_a_lost_zone():
