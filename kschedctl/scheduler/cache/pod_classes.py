@@ -39,8 +39,8 @@ class _SpecIdentity:
     def __hash__(self) -> int:
         return id(self.spec)
 
-    def __eq__(self, other_pod: object) -> bool:
-        return isinstance(other_pod, _SpecIdentity) and self.spec is other_pod.spec
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, _SpecIdentity) and self.spec is other.spec
 
 
 class PodClasses:

@@ -35,7 +35,7 @@ class StartTimes:
 
     @property
     def column(self) -> Ints:
-        """int64 (P,): start times in nanoseconds since the Unix epoch, or NO_START for a pod without one."""
+        """int64 (P,): start times in nanoseconds since the Unix epoch, or NO_START_TIME for a pod without one."""
         removed_records, added_records = self._pod_cursor.read_changes()
         if removed_records or added_records:
             timestamps = [pod_record.pod.status.start_time for pod_record in added_records]
@@ -52,13 +52,13 @@ class StartTimes:
 
 
 def start_times(cluster: ClusterState, pods: Ints | Sequence[int]) -> Ints:
-    """Return the nanoseconds since 1970 at which pods started, int64 (k,), or NO_START if a pod has no start time."""
+    """Return the nanoseconds since 1970 at which pods started, or NO_START_TIME: int64 (k,)."""
     return cluster.extension(StartTimes, StartTimes).column[pods]
 
 
 @lru_cache(maxsize=1 << 17)
 def parse_start_time(timestamp_text: str | None) -> int:
-    """Parse an RFC 3339 time to nanoseconds since 1970. Return NO_START if it is missing or invalid.
+    """Parse an RFC 3339 time to nanoseconds since 1970. Return NO_START_TIME if it is missing or invalid.
 
     Times outside the years 1678 to 2262 are clamped to the int64 range.
     """

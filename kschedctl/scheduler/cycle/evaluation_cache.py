@@ -277,7 +277,7 @@ class TemplateEvaluation(Struct):
             return phase, _FeasibleNodes(passing_mask, b"", has_reachable_node=False)
         self.row_results.catch_up(cluster)
         passing_mask &= self.row_results.passes
-        if cluster.nominations:
+        if cluster.nominations and np.count_nonzero(passing_mask):
             rejections = self.framework.nominated_pod_rejections(pod, phase, Rows(cluster), row_mask=passing_mask)
             if rejections is not None:
                 passing_mask[rejections.rows] = False

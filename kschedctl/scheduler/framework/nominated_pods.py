@@ -33,55 +33,40 @@ def find_nominated_pods(pod: PodRecord, rows: Rows, row_mask: Mask | None = None
     """Find a pod's rivals on `rows`, optionally restricted to `row_mask`, bool (R,)."""
     cluster = rows.cluster
     nodes, pods = cluster.nominations.by_row(cluster.nodes)
-    # A dry run or a check of the nominated node asks about a few rows, among hundreds of nominations.
-    is_asked = np.zeros(cluster.nodes.count, bool)
-    is_asked[rows.index if row_mask is None else rows.index[row_mask]] = True
-    pods = pods[is_asked[nodes]]
-    nodes = nodes[is_asked[nodes]]
-    counts_in_full, counts_as_empty = _classify_nominated(pod, pods, cluster)
-    is_relevant = counts_in_full | counts_as_empty
-    if not is_relevant.any():
-        return NominatedPods(nodes[:0], np.zeros((0, 0), np.int64), nodes[:0])
-    nodes = nodes[is_relevant]
-    pods = pods[is_relevant]
-    counts_in_full = counts_in_full[is_relevant]
-    counts_as_empty = counts_as_empty[is_relevant]
-    starts_node = nodes.searchsorted(nodes) == np.arange(len(nodes))
-    nominated_nodes = nodes[starts_node]
-    node_position = np.cumsum(starts_node) - 1
-    column_by_node = np.full(cluster.nodes.count, -1, np.int64)
-    column_by_node[nominated_nodes] = np.arange(len(nominated_nodes))
-    row_columns = column_by_node[rows.index]
-    positions = np.flatnonzero(row_columns >= 0 if row_mask is None else (row_columns >= 0) & row_mask)
-    selected_columns = row_columns[positions]
-    stacked_pod_ids = _stack_by_column(node_position[counts_in_full], pods[counts_in_full], len(nominated_nodes))
-    empty_counts = np.bincount(node_position[counts_as_empty], minlength=len(nominated_nodes))
-    return NominatedPods(positions, stacked_pod_ids[:, selected_columns], empty_counts[selected_columns])
+    counts_in_full, counts_as_empty = _classify_nominated(pod, pods, nodes, cluster)
+    full_counts = np.bincount(nodes[counts_in_full], minlength=cluster.nodes.count)
+    empty_counts = np.bincount(nodes[counts_as_empty], minlength=cluster.nodes.count)
+    has_rivals = (full_counts + empty_counts)[rows.index] > 0
+    (positions,) = (has_rivals if row_mask is None else has_rivals & row_mask).nonzero()
+    rival_nodes = rows.index[positions]
+    rival_counts = full_counts[rival_nodes]
+    first_rivals = full_counts.cumsum()[rival_nodes] - rival_counts
+    depths = np.arange(rival_counts.max(initial=0))[:, None]
+    stacked_pod_ids = pods[counts_in_full].take(first_rivals + depths, mode="clip")
+    stacked_pod_ids[depths >= rival_counts] = -1
+    return NominatedPods(positions, stacked_pod_ids, empty_counts[rival_nodes])
 
 
-def _classify_nominated(pod: PodRecord, nominated_pod_ids: Ints, cluster: ClusterState) -> tuple[Mask, Mask]:
+def _classify_nominated(
+    pod: PodRecord, nominated_pod_ids: Ints, nodes: Ints, cluster: ClusterState
+) -> tuple[Mask, Mask]:
     """Return which nominated pods count in full and which count only toward the pod limit, bool (K,)."""
     pod_table = cluster.pods
-    counts_in_full = pod_table.classes.priority[pod_table.pod_class[nominated_pod_ids]] >= pod.priority
-    if cluster.nominations.nodes_for_uid(pod.pod.uid):
-        counts_in_full &= ~_is_same_pod(pod, nominated_pod_ids, cluster)
+    is_other_pod = _is_other_pod(pod, nominated_pod_ids, nodes, cluster)
+    priorities = pod_table.classes.priority[pod_table.pod_class[nominated_pod_ids]]
+    counts_in_full = is_other_pod & (priorities >= pod.priority)
     if not cluster.in_flight:
         return counts_in_full, np.zeros(len(nominated_pod_ids), bool)
     is_in_flight = np.isin(nominated_pod_ids, list(cluster.in_flight))
-    counts_as_empty = is_in_flight & ~_is_same_pod(pod, nominated_pod_ids, cluster) & (pod.priority <= 0)
+    counts_as_empty = is_in_flight & is_other_pod & (pod.priority <= 0)
     return counts_in_full & ~is_in_flight, counts_as_empty
 
 
-def _is_same_pod(pod: PodRecord, nominated_pod_ids: Ints, cluster: ClusterState) -> Mask:
-    """Return which of the nominated pods are the candidate, perhaps as another record: bool (K,)."""
-    records = cluster.pods.records
-    is_same = [other == pod.id or records[other].pod.uid == pod.pod.uid for other in nominated_pod_ids.tolist()]
-    return np.array(is_same, bool)
-
-
-def _stack_by_column(columns: Ints, pods: Ints, column_count: int) -> Ints:
-    """Stack pods into their columns, int64 (depth, count). `columns`, int64 (K,), must be ascending."""
-    depth_in_column = np.arange(len(columns)) - columns.searchsorted(columns)
-    stacked_pod_ids = np.full((int(depth_in_column.max(initial=-1)) + 1, column_count), -1, np.int64)
-    stacked_pod_ids[depth_in_column, columns] = pods
-    return stacked_pod_ids
+def _is_other_pod(pod: PodRecord, nominated_pod_ids: Ints, nodes: Ints, cluster: ClusterState) -> Mask:
+    """Return which pods, nominated to the rows `nodes`, are not `pod` or another record of it: bool (K,)."""
+    uid = pod.pod.uid
+    is_other_pod = np.ones(len(nominated_pod_ids), bool)
+    for node in set(cluster.nominations.nodes_for_uid(uid)):
+        for position in np.flatnonzero(nodes == cluster.nodes.row_of.get(node, -1)).tolist():
+            is_other_pod[position] = cluster.pods.records[nominated_pod_ids[position]].pod.uid != uid
+    return is_other_pod

@@ -25,8 +25,7 @@ class PdbDisruptions(Struct, frozen=True):
         pdb_index: int64 (k,), the PDB's index, ascending.
         victim_index: int64 (k,), the victim's index, ascending within each PDB.
         disruptions_used: int64 (k,), the running count for this PDB and node, including this victim. 0 if the
-            victim is
-            not counted.
+            victim is not counted.
         is_violation: bool (k,), whether that count exceeds the allowed disruptions.
     """
 
@@ -40,6 +39,8 @@ class PdbDisruptions(Struct, frozen=True):
 def pdb_violating_victims(cluster: ClusterState, victims: PotentialVictims, facts: VersionBehavior) -> Mask:
     """Return which victims would violate a PDB, bool (V,). They must be sorted by importance per row."""
     violating_mask = np.zeros(len(victims.pods), bool)
+    if not cluster.objects.has_any(PodDisruptionBudget):
+        return violating_mask
     disruptions = count_pdb_disruptions(cluster, victims, facts)
     violating_mask[disruptions.victim_index[disruptions.is_violation]] = True
     return violating_mask

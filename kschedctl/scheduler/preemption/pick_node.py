@@ -29,7 +29,8 @@ def _victim_priorities(cluster: ClusterState, candidates: Candidates) -> Ints:
 
 
 def _highest_priority_score(cluster: ClusterState, candidates: Candidates) -> Ints:
-    return -_victim_priorities(cluster, candidates)[candidates.victim_offsets[:-1]]
+    first_victims = candidates.victims[candidates.victim_offsets[:-1]]
+    return -np.asarray(cluster.pods.classes.priority[cluster.pods.pod_class[first_victims]])
 
 
 def _priority_sum_score(cluster: ClusterState, candidates: Candidates) -> Ints:
@@ -57,13 +58,13 @@ CRITERIA: tuple[Criterion, ...] = (
 
 def pick_one_node_for_preemption(cluster: ClusterState, candidates: Candidates) -> tuple[list[int], dict[int, str]]:
     """Return the rows tied for best, and the criterion that eliminated each other row."""
-    remaining_indexes = np.arange(len(candidates))
     eliminated_by: dict[int, str] = {}
     for criterion in CRITERIA:
-        if len(remaining_indexes) <= 1:
+        if len(candidates) <= 1:
             break
-        criterion_scores = criterion.values(cluster, candidates)[remaining_indexes]
+        criterion_scores = criterion.values(cluster, candidates)
         is_best = criterion_scores == criterion_scores.max()
-        eliminated_by.update(dict.fromkeys(candidates.rows[remaining_indexes[~is_best]].tolist(), criterion.name))
-        remaining_indexes = remaining_indexes[is_best]
-    return candidates.rows[remaining_indexes].tolist(), eliminated_by
+        if not is_best.all():
+            eliminated_by.update(dict.fromkeys(candidates.rows[~is_best].tolist(), criterion.name))
+            candidates = candidates.take(np.flatnonzero(is_best))
+    return candidates.rows.tolist(), eliminated_by

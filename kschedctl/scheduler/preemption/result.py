@@ -89,10 +89,15 @@ class Candidates(Mapping[int, Candidate]):
         position_by_row = np.full(max(int(rows.max(initial=-1)), int(self.rows.max(initial=-1))) + 1, -1, np.int64)
         position_by_row[self.rows] = np.arange(len(self.rows))
         positions = position_by_row[rows]
-        positions = positions[positions >= 0]
-        victim_counts = np.diff(self.victim_offsets)[positions]
-        offsets = np.append(0, np.cumsum(victim_counts))
-        victims = np.arange(offsets[-1]) + np.repeat(self.victim_offsets[positions] - offsets[:-1], victim_counts)
+        return self.take(positions[positions >= 0])
+
+    def take(self, positions: Ints) -> Candidates:
+        """Return the candidates at `positions`, int64 (k,), in that order."""
+        first_victims = self.victim_offsets[positions]
+        victim_counts = self.victim_offsets[positions + 1] - first_victims
+        offsets = np.zeros(len(positions) + 1, np.int64)
+        victim_counts.cumsum(out=offsets[1:])
+        victims = np.arange(offsets[-1]) + (first_victims - offsets[:-1]).repeat(victim_counts)
         violations = None if self.extender_violations is None else self.extender_violations[positions]
         return Candidates(self.rows[positions], offsets, self.victims[victims], self.violates_pdb[victims], violations)
 
@@ -101,7 +106,7 @@ class Candidates(Mapping[int, Candidate]):
 
         Neither side may have `extender_violations` counts.
         """
-        kept = self.on_rows(self.rows[~np.isin(self.rows, rows)])
+        kept = self.take(np.flatnonzero(~np.isin(self.rows, rows)))
         return Candidates(
             np.append(kept.rows, new_candidates.rows),
             np.append(kept.victim_offsets, kept.victim_offsets[-1] + new_candidates.victim_offsets[1:]),

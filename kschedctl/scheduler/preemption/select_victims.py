@@ -98,7 +98,7 @@ def lower_priority_pods(cluster: ClusterState, pod: PodRecord, potential_rows: I
     """Return the pods of lower priority on the potential nodes, in list order per row."""
     pods, pod_count_by_row = cluster.usage.pod_ids_on(potential_rows)
     rows = np.repeat(np.arange(len(potential_rows)), pod_count_by_row)
-    is_lower_priority = (cluster.pods.classes.priority < pod.priority)[cluster.pods.pod_class[pods]]
+    is_lower_priority = cluster.pods.classes.priority.take(cluster.pods.pod_class.take(pods)) < pod.priority
     return ranked_victims(pods[is_lower_priority], rows[is_lower_priority])
 
 
@@ -126,7 +126,7 @@ def _reprieve_pods(
     facts = framework.version.facts
     ranked = sort_by_importance(trial_rows.cluster, victims, facts)
     violating_mask = pdb_violating_victims(trial_rows.cluster, ranked, facts)
-    sort_order = np.lexsort((ranked.ranks, ~violating_mask, ranked.rows))
+    sort_order = np.lexsort((~violating_mask, ranked.rows))
     reprieve_order = PotentialVictims(ranked.pods[sort_order], ranked.rows, ranked.ranks)
     node_rows = trial_rows.index
     row_count = len(trial_rows)
@@ -197,14 +197,17 @@ def _evictions_by_resources(
     columns, free = left_over
     row_count = pods_by_rank.shape[1]
     free[nominated_rows] = np.minimum(free[nominated_rows], free[row_count:])
-    free = free[:row_count]
+    # Rows go on the last axis, because reducing a short last axis is slow.
+    free = free[:row_count].T.copy()
     # The padding reads as some pod, but comes after the last pod of its row.
-    requests = classes.requests[cluster.pods.pod_class[pods_by_rank]][:, :, columns]
-    must_evict = np.zeros(pods_by_rank.shape, bool)
-    for rank, needed in enumerate(np.dstack([np.ones_like(pods_by_rank), requests])):
-        must_evict[rank] = (needed > free).any(axis=1)
-        free -= needed * ~must_evict[rank, :, None]
-    return must_evict & (pods_by_rank >= 0)
+    requests = classes.requests.take(cluster.pods.pod_class.take(pods_by_rank), axis=0)
+    needed_by_rank = np.ones((len(pods_by_rank), *free.shape), np.int64)  # the first amount is the pod count
+    needed_by_rank[:, 1:] = requests.transpose(0, 2, 1)[:, columns]
+    is_reprieved = np.zeros(pods_by_rank.shape, bool)
+    for needed, fits in zip(needed_by_rank, is_reprieved, strict=True):
+        np.logical_and.reduce(needed <= free, axis=0, out=fits)
+        free -= needed * fits
+    return ~is_reprieved & (pods_by_rank >= 0)
 
 
 def _ordered_victims(

@@ -64,7 +64,10 @@ def sort_by_importance(cluster: ClusterState, victims: PotentialVictims, facts: 
     reads_clock = facts.unstarted_pods_read_the_clock
     tie_breaker = np.where(is_unstarted & reads_clock, -victims.ranks, victims.ranks)
     list_position = np.where(is_unstarted & (not reads_clock), cluster.pods.place[pods], 0)
-    sort_order = np.lexsort((tie_breaker, list_position, pod_start_times, -priority, rows))
+    unstarted_keys = (tie_breaker, list_position) if is_unstarted.any() else ()
+    sort_order = np.lexsort((*unstarted_keys, pod_start_times, -priority, rows))
+    if np.diff(pod_start_times[sort_order]).all():  # without ties, every sort gives this order
+        return PotentialVictims(pods[sort_order], rows, victims.ranks)
     importance_level, tied_ranges = _importance_levels(
         rows, priority[sort_order], pod_start_times[sort_order], list_position[sort_order]
     )

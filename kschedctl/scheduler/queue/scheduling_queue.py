@@ -316,6 +316,8 @@ class SchedulingQueue:
         """Return the unschedulable pods that an event may help, sorted by key."""
         plugins = self._queueing_hints.registered_plugins(event)
         event_pods = self._pods_in_event(event)
+        if not (event_pods or event.resource is Resource.ANYTHING or self._unschedulable_pods.has_rejector(plugins)):
+            return []
 
         def should_requeue(bucket: EquivalentPods) -> bool:
             sample_pod = next((pod for pod_key, pod in bucket.pods.items() if pod_key not in event_pods), None)

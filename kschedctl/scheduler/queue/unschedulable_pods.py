@@ -76,6 +76,10 @@ class UnschedulablePods:
             for topic in bucket.topics:
                 del self._buckets_by_topic[topic][bucket_key]
 
+    def has_rejector(self, plugins: Iterable[str]) -> bool:
+        """Return whether one of some plugins has rejected a waiting pod."""
+        return any(map(self._buckets_by_topic.get, plugins))
+
     def buckets_to_requeue(
         self,
         should_requeue: Callable[[EquivalentPods], bool],
