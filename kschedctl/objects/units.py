@@ -48,6 +48,14 @@ def format_sums(resource: str, amounts: Sequence[int]) -> list[str]:
     return [f"{Decimal(amount) / 1000:f}" for amount in amounts]
 
 
+def format_sums_with_units(resource: str, amounts: Sequence[int]) -> list[str]:
+    """Like `format_sums`, for a sentence in which the resource's name does not follow the amount."""
+    texts = format_sums(resource, amounts)
+    if resource != "cpu":
+        return texts
+    return [text if text == "0" or text.endswith("m") else f"{text} core{'s' * (text != '1')}" for text in texts]
+
+
 def format_sum(resource: str, amount: int) -> str:
     """Format one sum over nodes or pods; see `format_sums`."""
     return format_sums(resource, [amount])[0]

@@ -4,7 +4,13 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from kschedctl.objects.units import amount_phrase, format_distinct_amounts, format_resource_amount, format_sums
+from kschedctl.objects.units import (
+    amount_phrase,
+    format_distinct_amounts,
+    format_resource_amount,
+    format_sums,
+    format_sums_with_units,
+)
 
 KI = 2**10
 MI = 2**20
@@ -109,3 +115,8 @@ def test_formatted_amounts_are_equal_only_if_the_amounts_are(resource, amounts):
 )
 def test_amount_phrase_includes_the_unit_and_resource_name(amount, text):
     assert amount_phrase("memory", amount) == text
+
+
+def test_sums_in_sentences_have_a_unit():
+    assert format_sums_with_units("cpu", [0, 500, 1000, 120_000]) == ["0", "500m", "1 core", "120 cores"]
+    assert format_sums_with_units("memory", [GI]) == ["1Gi"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from operator import attrgetter
 from typing import Final
 
 from msgspec.structs import replace
@@ -11,6 +12,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.refused_fields import resource_setting
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable, pods_by_owner
+from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.resources.request_parts import request_parts_text, request_setters
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.json_patch import pointer
@@ -22,7 +24,7 @@ from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import parse_quantities, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, Quantity
 from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.units import format_sums
+from kschedctl.objects.units import format_sums_with_units
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.workloads import WorkloadKey
@@ -181,7 +183,7 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
     free = (cluster.nodes.allocatable[rows, column] - cluster.usage.requested[rows, column]).clip(0).tolist()
     pods = plural(len(own_amounts), "pod")
     if nodes[1:] and own_amounts[1:] and _is_fragmented(main.needs or 0, total, free, movable):
-        free_text, total_text, largest_text = format_sums(resource, (sum(free), total, max(free)))
+        free_text, total_text, largest_text = format_sums_with_units(resource, (sum(free), total, max(free)))
         yield Remark(
             "Fragmented",
             f"{resource} is fragmented: {free_text} of {total_text} are free, but at most {largest_text} on one node",
@@ -192,11 +194,31 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
         spec = next(record for record in attempt.pods_on(nodes) if attempt.owner_of(record) == owner).pod.spec
         paths = ["/spec/replicas"] if is_scalable else []
         paths.append(pointer(*template_path(owner.kind)) + resource_setting(spec, "requests", resource).path)
-        held_text, total_text = format_sums(resource, (sum(own_amounts), total))
+        held_text, total_text = format_sums_with_units(resource, (sum(own_amounts), total))
         yield Remark(
             "LargestConsumer",
             f"{owner} holds {held_text} of the {total_text} there ({pods})",
             settings=tuple(Setting(object=named(owner), path=path) for path in paths),
+        )
+
+
+def disabled_preemption(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Name a lower-priority pod that keeps the resource because of `preemptionPolicy: Never`."""
+    pod = attempt.decision.pod
+    main = attempt.main
+    if pod.pod.preemption_policy != "Never" or main.cause.code not in SHORTAGES or main.too_large:
+        return
+    is_pod_limit = main.cause.code == CauseCode.TOO_MANY_PODS
+    spared = (
+        record
+        for record in attempt.pods_on(attempt.nodes)
+        if record.priority < pod.priority and is_movable(record) and not record.pod.is_terminating
+        if is_pod_limit or record.pod_class.requests.get(main.cause.key)
+    )
+    if lowest := min(spared, key=attrgetter("priority", "full_name"), default=None):
+        yield Remark(
+            "PreemptionDisabled",
+            f"preemptionPolicy: Never keeps it from evicting the lower-priority pod {lowest.full_name}",
         )
 
 

@@ -12,7 +12,7 @@ from kschedctl.objects.units import amount_phrase
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.document import EVENT_LABEL, RECORDED_LABEL
 from kschedctl.reports.explain import sentences
-from kschedctl.reports.explain.model import Explanation, PreemptionReport
+from kschedctl.reports.explain.model import Explanation, Holder, PreemptionReport
 from kschedctl.reports.explain.resource_consumers import blocked_by_rows, device_consumer_rows
 from kschedctl.reports.explain.resource_shortage import request_with_decimal_suffix, shortage_texts
 from kschedctl.reports.explain.shortfalls import record_rows
@@ -21,6 +21,7 @@ from kschedctl.reports.sentences import join_names, pod_notes
 from kschedctl.reports.suggest.sentences import action_rows, fix_rows, question_rows, with_leading_clause
 from kschedctl.reports.verdicts import caveat_facts
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
 _MAX_CONTEXT_NOTES: Final = 2
 _MAX_SUGGESTIONS: Final = 3
@@ -102,7 +103,7 @@ def specific_hint(report: Explanation) -> str:
         return report.blocked_by.advice()
     if (blocker := report.blocked_by) is not None and blocker.kind not in (None, "Pod"):
         return f"Check {blocker.kind} {blocker.name}, which keeps the pod from the scheduler"
-    spared_pod = sentences.pod_spared_by_never_policy(report)
+    spared_pod = _pod_spared_by_never_policy(report)
     if spared_pod is not None and spared_pod.priority < 0:  # the convention for overprovisioning
         return (
             f"Give {report.pod.full_name} a PriorityClass with preemptionPolicy: PreemptLowerPriority, if "
@@ -248,3 +249,12 @@ def _preemption_matters(preemption: PreemptionReport) -> bool:
         or preemption.nominated is not None
         or any(failure.plugin for failure in preemption.failed)
     )
+
+
+def _pod_spared_by_never_policy(report: Explanation) -> Holder | None:
+    """Return a lower-priority pod that keeps its resources because of `preemptionPolicy: Never`."""
+    if report.preemption is None or report.preemption.message != REASON_POLICY_NEVER:
+        return None
+    evictable_consumers = (consumer for consumer in report.holders if not (consumer.terminating or consumer.stays))
+    lowest = min(evictable_consumers, key=lambda consumer: consumer.priority, default=None)
+    return lowest if lowest is not None and lowest.priority < (report.pod.priority or 0) else None

@@ -7,7 +7,7 @@ from typing import Final
 
 import numpy as np
 
-from kschedctl.objects.units import format_distinct_amounts, format_resource_amount, format_sums
+from kschedctl.objects.units import format_distinct_amounts, format_resource_amount, format_sums_with_units
 from kschedctl.reports.explain.model import NodeReport, Room, RoomVerdict
 from kschedctl.reports.explain.rejection_reasons import group_by_failures
 from kschedctl.scheduler.cycle.decision import Decision
@@ -112,7 +112,7 @@ def _shortage_text(shortage: Room) -> str | None:
     nodes_have = f"the only {node_noun} has" if shortage.nodes == 1 else f"the {shortage.nodes} {node_noun}s have"
     request_text, largest_node_text = format_distinct_amounts(resource_name, (shortage.needs, shortage.largest_node))
     # The request is included so that no free amount is rounded up to it.
-    total_free_text, largest_free, _ = format_sums(
+    total_free_text, largest_free, _ = format_sums_with_units(
         resource_name, (shortage.free_in_all, shortage.largest_free, shortage.needs)
     )
     match shortage.verdict:

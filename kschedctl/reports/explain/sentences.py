@@ -9,7 +9,7 @@ from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.findings.subjects import NO_NODES
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.cause.build import cause_of_reasons
-from kschedctl.reports.explain.model import Explanation, FaultReport, Holder, NodeReport, PreemptionReport, Victim
+from kschedctl.reports.explain.model import Explanation, FaultReport, NodeReport, PreemptionReport, Victim
 from kschedctl.reports.explain.pod_group_sentences import group_headline, member_verdict
 from kschedctl.reports.explain.rejection_reasons import count_rejecting_plugins, group_by_failures, natural_key
 from kschedctl.reports.sentences import UNEVALUATED_VERDICTS, UNREADABLE_DEPENDENCIES_TEXT, join_names, subject_text
@@ -55,9 +55,7 @@ def cause_lines(report: Explanation, *, with_detail: bool = False) -> list[str]:
     if report.cluster.unevaluated or (cause := report.cause or cause_of_reasons(report.reasons)) is None:
         return []
     lines = cause.lines(with_detail=with_detail)
-    if spared := pod_spared_by_never_policy(report):
-        lines.append(f"preemptionPolicy: Never keeps it from evicting the lower-priority pod {spared.pod}")
-    elif any(FixKind.WAIT in fix.kinds for fix in report.fixes_for_workload[:1]):
+    if any(FixKind.WAIT in fix.kinds for fix in report.fixes_for_workload[:1]):
         lines[0] += ", until terminating pods are gone"
     return lines
 
@@ -146,15 +144,6 @@ def tie_break_text(report: Explanation) -> str | None:
         return f"{rule_text}; showing {report.selected_node}, by list order"
     choice_text = "the first by name" if ties.rule == "first" else "the one chosen by --seed"
     return f"{report.selected_node} is {choice_text} (--tie-break {ties.rule}); kube-scheduler may pick another"
-
-
-def pod_spared_by_never_policy(report: Explanation) -> Holder | None:
-    """Return a lower-priority pod that keeps its resources because of `preemptionPolicy: Never`."""
-    if report.preemption is None or report.preemption.message != REASON_POLICY_NEVER:
-        return None
-    evictable_consumers = (consumer for consumer in report.holders if not (consumer.terminating or consumer.stays))
-    lowest = min(evictable_consumers, key=lambda consumer: consumer.priority, default=None)
-    return lowest if lowest is not None and lowest.priority < (report.pod.priority or 0) else None
 
 
 def preemption_text(preemption: PreemptionReport) -> str:

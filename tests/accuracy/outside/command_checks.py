@@ -328,9 +328,9 @@ def gate(world: World, expectations: Data, report: Data) -> Iterator[str]:
         "no-preemption": not scenario["simulation"]["evictions"],
         "headroom": _free(world, "cpu") * 100 >= int(expectations["headroom"]["cpu"].removesuffix("%")),
     }
-    for eviction in scenario["expectations"]:
-        if eviction["passed"] != held[eviction["rule"]]:
-            yield f"{eviction['rule']} is wrongly reported as {'passed' if eviction['passed'] else 'failed'}"
+    for expectation in scenario["expectations"]:
+        if expectation["passed"] != held[expectation["rule"]]:
+            yield f"{expectation['rule']} is wrongly reported as {'passed' if expectation['passed'] else 'failed'}"
 
 
 def _free(world: World, resource: str) -> float:
