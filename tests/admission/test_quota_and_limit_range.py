@@ -104,6 +104,7 @@ def test_pod_without_limit_required_by_quota_is_not_created(asked, effects):
     assert "waiting for limits.memory in container c, which ResourceQuota default/q requires" in output
 
 
+@pytest.mark.slow(keep=2)
 @_BOTH
 @pytest.mark.parametrize(
     ("strategy", "code", "text"),

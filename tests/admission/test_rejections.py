@@ -20,7 +20,7 @@ def namespace(name=m.NAMESPACE, level=None):
     return m.manifest("v1", "Namespace", name, metadata={"name": name, "labels": labels})
 
 
-@pytest.mark.slow(keep=8)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("case", r.APPLIES)
 def test_manifest_that_the_api_server_would_reject_is_a_caveat(ask, case):
     live, applied, rejected = r.APPLIES[case]
@@ -180,7 +180,7 @@ POD_LEVEL = r.SPEC | {"resources": {"limits": {"cpu": "1"}}}
 DEFAULTED = r.with_resources(requests={"cpu": "1"}, limits={"cpu": "1"})
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("template", "spec", "objects", "fails"),
     [

@@ -62,6 +62,7 @@ ON_DELETE = {"updateStrategy": {"type": "OnDelete"}}
 PARALLEL = {"podManagementPolicy": "Parallel"}
 
 
+@pytest.mark.slow(keep=2)
 @both_commands
 @pytest.mark.parametrize(
     ("objects", "is_deleted"),

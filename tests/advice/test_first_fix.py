@@ -104,7 +104,7 @@ def partly_started_jobs(mode, completions):
     return objects
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(

@@ -84,7 +84,7 @@ KINDS = {
 }
 
 
-@pytest.mark.slow(keep=11)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("cpu", "fits"), [(200, True), (900_000, False)])

@@ -150,7 +150,7 @@ def assert_first_fix_edits(case, kind):
     assert case.run("--changes", "fix.yaml").report["verdict"] != "no"
 
 
-@pytest.mark.slow(keep=5)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", CASES)
 def test_first_fix_edits_the_side_at_fault(name):
     cluster, workload, kind = CASES[name]
@@ -158,6 +158,7 @@ def test_first_fix_edits_the_side_at_fault(name):
     assert_first_fix_edits(Case("gate", cluster, [workload]), kind)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "template",
     [
@@ -297,6 +298,7 @@ def patched_fields(fix):
     return [op["path"].rpartition("/")[2] for change in fix["changes"] for op in change["patch"]]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("cohort", "limit", "spare", "field"),
     [

@@ -47,7 +47,7 @@ def test_failed_drain_or_upgrade_gate_prints_a_cause_and_a_fix(ask, expectations
     assert fix in printed(GATE)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fields", "step"),
     [

@@ -47,12 +47,14 @@ CASES = {
 }
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("proof", CASES)
 def test_first_fix_has_the_level_only_in_its_case(proof):
     with_level, without_level = (case.run().report["fixes"][0]["proof"] for case in CASES[proof])
     assert with_level == proof != without_level
 
 
+@pytest.mark.slow
 def test_alternative_fix_is_tried_in_other_orders_too():
     """A lower request fits only if the two small pods share a node."""
     release = [web(1, 3100), m.deployment("small", 2, m.pod_spec(1500)), m.deployment("z", 1, m.pod_spec(1100))]
@@ -67,6 +69,7 @@ def test_fix_for_one_workload_is_tried_in_other_orders_too(monkeypatch):
     assert {fix["proof"] for fix in report["fixes"]} == {"some-orders"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "proof"), [(1000, "passes"), (1001, "some-orders")])
 def test_fix_of_check_passes_only_if_no_order_takes_a_workload_down(cpu, proof):
     """If `old` fails and all three small pods move first, they may leave too little of a1 for the pinned one."""
@@ -99,6 +102,7 @@ def test_only_a_complete_fix_without_any_reservation_passes():
     }
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "explain"])
 @pytest.mark.parametrize(
     ("cpu", "priority", "is_culprit"),
@@ -179,6 +183,7 @@ def test_other_pending_pods_compete_for_new_nodes(priority, count):
     assert (fix["proof"], fix["changes"][0]["entry"]["add-node"]["count"]) == ("passes", count)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "explain"])
 @pytest.mark.parametrize(
     ("pool_label", "new_labels", "proof"),

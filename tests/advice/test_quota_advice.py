@@ -30,7 +30,7 @@ def run(ask, command, hard, kind="Deployment"):
     return code, " ".join(cli.run(*command.split()).stdout.split())
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
 @pytest.mark.parametrize("command", COMMANDS)
 def test_advice_names_each_exceeded_limit(ask, command, kind):

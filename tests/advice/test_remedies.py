@@ -36,7 +36,7 @@ def added_nodes(remedy):
     ]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "expectations", "count"),
     [

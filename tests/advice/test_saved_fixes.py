@@ -69,13 +69,14 @@ def test_fix_for_a_pdb_of_the_release_changes_the_release(ask):
     assert {change["file"] for change in fix["changes"]} == {"r.json"}
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("question", ["simulate --remove-node a", "drain a"])
 def test_new_nodes_can_copy_a_node_that_the_question_removes(ask, question):
     fix = first_fix(ask, f"{question} -c c.json", c=FULL)
     assert {change["object"]["kind"] for change in fix["changes"]} == {"NewNode"}
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("autoscaler", "kind"), [("karpenter", "json-patch"), ("cluster-autoscaler", "pool-limit")])
 def test_higher_pool_limit_comes_with_counting_the_new_nodes(ask, autoscaler, kind):
     release = [m.deployment("large", 30, m.pod_spec(3000))]
@@ -97,6 +98,7 @@ def test_fix_for_a_stateful_set_deletes_its_pending_pod(ask):
     ]
 
 
+@pytest.mark.slow
 def test_one_step_corrects_the_same_setting_in_all_workloads(ask):
     same = [m.deployment(f"app{index}", 1, TYPO["spec"]["template"]["spec"]) for index in range(15)]
     other = m.deployment("other", 1, m.pod_spec(100, nodeSelector={"pool": "General"}))
@@ -235,6 +237,7 @@ def test_changes_file_is_something_to_compare(ask):
     assert report["changes"] == ["cordon a1"]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain r.json", "preempt r.json", f"plan r.json --catalogue {CATALOGUE}"])
 def test_single_pod_commands_and_plan_save_a_fix(ask, command):
     release = TYPO if "plan" not in command else m.deployment("web", 3, m.pod_spec(3000))
@@ -262,6 +265,7 @@ def test_fix_is_complete_only_if_its_own_command_passes(in_tmp_path, seed):
     assert list(saved_fixes.check(seed, Counter())) == []
 
 
+@pytest.mark.slow
 def test_gate_has_one_fix_for_all_scenarios(ask):
     files = {"s": scenario(expectations={"survives": {"nodes": 1}}), "t": scenario(expectations={"drainable": "*"})}
     files["t"]["metadata"] = {"name": "other"}

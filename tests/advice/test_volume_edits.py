@@ -21,6 +21,7 @@ def mounting(claim_name):
     return web(volumes=[volume], **container(volumeMounts=[{"name": "files", "mountPath": "/files"}]))
 
 
+@pytest.mark.slow
 def test_removed_volume_takes_its_mounts_along():
     fixes = Case("gate", [*CLUSTER, *app("web", "a1")], [mounting("archive")]).run().report["fixes"]
     patches = [change["patch"] for fix in fixes for change in fix["changes"] if change["patch"]]

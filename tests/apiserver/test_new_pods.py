@@ -68,7 +68,7 @@ def _in_empty_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-@pytest.mark.slow(keep=7)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("rule", RULES)
 @pytest.mark.parametrize(
     "command",
@@ -85,6 +85,7 @@ def test_refusal_is_a_no_unless_it_is_accepted(command, rule):
     assert Case(strict, [*cluster, *healthy]).report()["verdict"] == "yes"
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("rule", RULES)
 def test_refused_pods_leave_the_nodes_to_others(rule):
     fields, refusing, _ = RULES[rule]
@@ -169,6 +170,7 @@ def outcome_of(result):
     return result.metadata, result.spec, result.violations
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("seed", range(8))
 def test_reused_answers_equal_fresh_ones(seed):
     rng = random.Random(seed)

@@ -56,6 +56,7 @@ def counting_caveats(report):
     return {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["mayChangeAnswer"]}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("command", "nodes"),
     [(SIMULATE, 2), ("explain web.json -c cluster.json", 1), ("drain na -c cluster.json", 1)],
@@ -91,6 +92,7 @@ def test_pool_limit_is_reported_with_the_value_that_would_be_enough(ask, cluster
     assert report["pending"][0]["suggestions"][0]["text"].endswith(("from 8000m to 16000m", "from 2 to 4"))
 
 
+@pytest.mark.slow
 def test_suggested_patch_raises_every_blocking_node_pool_limit(ask):
     node = m.node("n1")
     [pool] = karpenter([node], spare=0)
@@ -129,6 +131,7 @@ def test_replicas_beyond_the_pod_limits_of_current_nodes_are_created(ask, cluste
     assert (code, report["placed"]) == (1, 219)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate -f", "capacity"])
 def test_no_node_is_added_in_a_failed_zone(ask, cluster, command):
     line = f"{command} web.json -c cluster.json --autoscale --fail-domain {m.ZONE}=a"
@@ -136,6 +139,7 @@ def test_no_node_is_added_in_a_failed_zone(ask, cluster, command):
     assert ask(line, web=web(1, nodeSelector={m.ZONE: "b"}))[0] == 0
 
 
+@pytest.mark.slow(keep=1)
 def test_survives_check_does_not_add_nodes_in_the_failed_zone(ask, cluster):
     scenario = own("Scenario", autoscale=True, expectations={"survives": {"nodes": 1, "zones": 1}})
     _, report = ask("gate s.json", s=scenario, cluster=cluster(zones="ab"))
@@ -183,6 +187,7 @@ def test_sweep_does_not_resume_from_results_with_other_settings(ask, cluster):
     assert ask(line, s=sweep)[0] == 1
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("flags", "sets", "nodes", "is_exact"),
     [("", 12, 3, True), ("--target 5", 8, 2, False), ("--headroom cpu=1", 9, 3, True)],

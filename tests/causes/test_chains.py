@@ -81,7 +81,7 @@ def test_link_leads_to_the_root(name):
     assert_follows(name, BY_NAME)
 
 
-@pytest.mark.slow(keep=6)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("name", "command"), cases(c.CHAINS))
 def test_other_commands_find_the_same_root(name, command):
     assert_follows(name, command)
@@ -126,6 +126,7 @@ def test_terminal_states_the_root_once(name, command, monkeypatch):
     assert max(map(len, text.splitlines())) <= 80
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "simulate", "gate", "plan", "preempt", "capacity"])
 def test_terminal_names_a_root_that_the_question_is_not_about(command):
     question = (command, s.deployment("root", 0), [m.deployment("web", 1, c.beside("root"))])
@@ -134,6 +135,7 @@ def test_terminal_names_a_root_that_the_question_is_not_about(command):
     assert " ".join(run(*question, output=None).stdout.split()).count(fact) == 1
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", BY_NAME, "simulate"])
 def test_terminal_states_the_outage_of_an_autoscaler_once(command):
     objects = c.CHAINS["autoscaler"][1]

@@ -28,7 +28,7 @@ def half_drained(**rule):
     return [cordoned("a"), cordoned("b"), *database, m.pdb("db", **rule)]
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(
     ("cluster", "is_deadlock"),

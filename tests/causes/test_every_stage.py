@@ -103,7 +103,7 @@ def entry_for(question, fault):
     return next(iter(report["blocked"]), None)
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("cause", FAULTS)
 def test_every_command_names_the_same_settings(cause):
     fault = FAULTS[cause]

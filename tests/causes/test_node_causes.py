@@ -92,7 +92,7 @@ def test_too_few_values_of_a_topology_key(command):
     assert "all 2 eligible nodes are general" in cause["text"]
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("has_progress", [False, True])
 def test_drivers_that_hold_the_capacity_of_their_executors(command, has_progress):
     running = m.pod_spec(1300, nodeName="a1", restartPolicy="Never")

@@ -67,7 +67,7 @@ def snapshot(objects, **header):
     return {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "ClusterSnapshot", "items": objects, **header}
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", COMMANDS)
 def test_lost_label_is_named_and_restored(command):
     report = ask(f"{command} --save-fix fix.yaml", HEALTHY, UNLABELED)
@@ -76,6 +76,7 @@ def test_lost_label_is_named_and_restored(command):
     cli.run(*command.split(), "-c", "c.json", "--changes", "fix.yaml", exit_codes=[0])
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", COMMANDS)
 def test_terminal_shows_the_old_value_without_fixes(command):
     write(HEALTHY, UNLABELED)
@@ -83,6 +84,7 @@ def test_terminal_shows_the_old_value_without_fixes(command):
     assert "was ssd in old.json" in " ".join(text.split())
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", COMMANDS)
 def test_terminal_says_that_the_earlier_state_fails_too(command):
     write(UNLABELED, UNLABELED)
@@ -137,6 +139,7 @@ def test_shrunken_pool_is_a_difference():
     assert report["fixes"][0]["changes"][0]["object"]["kind"] == "NewNode"
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("now", "path"),
     [

@@ -83,6 +83,7 @@ def test_running_pods_show_a_label_that_their_node_has_lost(report_for):
     assert [change["object"]["name"] for change in report["fixes"][0]["changes"]] == ["a1"]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("fields", "path"),
     [
@@ -148,6 +149,7 @@ def test_question_about_a_workload_says_how_many_pods_are_ready(report_for):
     assert (report["verdict"], report["surprises"][0]) == ("yes", "1/1 pods are ready now")
 
 
+@pytest.mark.slow
 def test_commands_agree_on_the_causes_in_generated_clusters(in_tmp_path):
     counts = Counter()
     assert [problem for seed in range(4) for problem in same_causes.check(seed, counts)] == []
@@ -228,6 +230,7 @@ def test_two_slips_in_one_release_are_reverted_together(report_for):
     assert sorted(first_paths(report)) == [f"{SPEC}/containers/0/resources/requests/cpu", f"{SPEC}/nodeSelector/pool"]
 
 
+@pytest.mark.slow
 def test_change_is_found_among_many_other_objects(report_for):
     def classes(pool):
         fields = {"handler": "runc", "scheduling": {"nodeSelector": {"pool": pool}}}

@@ -92,6 +92,7 @@ def drain(cluster):
     return f"drain {cluster[-1]['spec']['nodeName']}"
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("change", CHANGES)
 def test_changed_side_is_first_without_any_trial(report_for, change):
     cluster, kind, path, before = CHANGES[change]
@@ -102,7 +103,7 @@ def test_changed_side_is_first_without_any_trial(report_for, change):
     assert report["blocked"][0]["cause"]["settings"][0]["path"] == path
 
 
-@pytest.mark.slow(keep=5)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("change", [name for name, row in CHANGES.items() if row[-1]])
 def test_first_fix_restores_the_changed_side(report_for, change):
     cluster, kind, _, _ = CHANGES[change]
@@ -112,6 +113,7 @@ def test_first_fix_restores_the_changed_side(report_for, change):
     assert (fix["proof"], {entry["object"]["kind"] for entry in fix["changes"]}) == ("passes", {kind})
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "release",
     [

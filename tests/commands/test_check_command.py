@@ -34,6 +34,7 @@ def samples(text):
     return {(sample.name, *sample.labels.values()): sample.value for family in families for sample in family.samples}
 
 
+@pytest.mark.slow
 def test_saved_fix_and_baseline_make_the_check_pass(run, tmp_path):
     cluster = write(tmp_path / "c.json", *BROKEN)
     fix = str(tmp_path / "fix.yaml")

@@ -58,7 +58,7 @@ def test_unknown_shell_exits_2(run):
     assert "csh" in result.err
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "offered"),
     [
@@ -91,12 +91,13 @@ def complete(shell, words):
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=False).stdout
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("words", ["kschedctl explain -o ", "kschedctl preempt -o "])
 def test_output_formats_of_other_commands_are_not_offered(words):
     assert "sarif" not in complete("zsh", words)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words", ["kschedctl explain ", "kschedctl explain -c ", "kschedctl gate ", "kschedctl drain --patch "]
 )
@@ -105,7 +106,7 @@ def test_file_arguments_fall_back_to_shell_completion(words):
     assert complete("fish", words).strip() == ""
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("words", ["kschedctl ", "kschedctl simulate --", "kschedctl snapshot "])
 def test_each_fish_completion_is_one_line_with_description(words):
     lines = complete("fish", words).splitlines()
@@ -114,6 +115,7 @@ def test_each_fish_completion_is_one_line_with_description(words):
     assert all(len(parts) == 2 and all(parts) and " " not in parts[0] for parts in described)
 
 
+@pytest.mark.slow
 def test_commands_are_completed_without_importing_them():
     code = (
         "import sys; from commands.main import run\n"
@@ -158,6 +160,7 @@ def test_missing_shell_argument_lists_choices_on_one_line(run):
     assert "Choose from: bash, zsh, fish, powershell\n" in result.err
 
 
+@pytest.mark.slow
 def test_kubectl_completes_the_plugin():
     if shutil.which("kschedctl", path=BIN) is None:
         pytest.skip("needs an installed kschedctl")

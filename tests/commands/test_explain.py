@@ -40,7 +40,7 @@ def explain_args(fixture, *more):
     return ("explain", f"{folder}/pod.yaml", "-c", f"{folder}/cluster.yaml", *more)
 
 
-@pytest.mark.slow(keep=9)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -142,6 +142,7 @@ def test_json_lists_allocated_and_unavailable_dra_devices(run):
     }
 
 
+@pytest.mark.slow
 def test_json_for_several_pods_is_a_list(run):
     arguments = (*explain_args("quickstart"), "fixtures/quickstart/trainer.yaml", "-o", "json")
     report = json.loads(run(*arguments).out)

@@ -67,6 +67,7 @@ def groups_of(run, *arguments: str):
     return [item["group"] for item in result.get("items", [result])]
 
 
+@pytest.mark.slow
 def test_json_includes_pod_group_for_every_member(run):
     result = groups_of(run, *explain_args("too-big"))
     assert len(result) == 4

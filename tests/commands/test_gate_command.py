@@ -42,7 +42,7 @@ def render(run, reports_by_files, monkeypatch):
     return run
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -166,6 +166,7 @@ def test_sarif_reports_scenario_that_could_not_run(run, tmp_path):
     assert "Deployment none not found" in notification["message"]["text"]
 
 
+@pytest.mark.slow
 def test_output_file_flag_writes_several_formats_at_once(render, tmp_path):
     outputs = {name: tmp_path / name for name in ("junit", "sarif", "github", "json", "markdown", "table")}
     options = [part for name, path in outputs.items() for part in ("--output-file", f"{name}={path}")]
@@ -179,6 +180,7 @@ def test_output_file_flag_writes_several_formats_at_once(render, tmp_path):
     assert outputs["markdown"].read_text().startswith("### ❌")
 
 
+@pytest.mark.slow
 def test_json_output_matches_schema(render):
     report = json.loads(render("gate", PASSING, FAILING, "-o", "json").out)
 
@@ -275,6 +277,7 @@ def test_invalid_arguments_exit_2_with_message(run, arguments, message):
     assert message in result.err
 
 
+@pytest.mark.slow
 def test_unloadable_cluster_is_an_error_for_that_scenario_only(run, tmp_path):
     result = run("gate", scenario(tmp_path, cluster="nothing.yaml"), FAILING)
 

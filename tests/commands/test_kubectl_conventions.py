@@ -81,6 +81,7 @@ def test_invalid_pod_reference_or_selector_exits_2(run, arguments, message):
     assert message in result.err
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "preempt", "explain --kubernetes-version 1.36,1.37"])
 @pytest.mark.parametrize(
     ("arguments", "names"),

@@ -61,6 +61,7 @@ def test_arguments_after_double_dash_are_not_flags(run):
 SHOP = ("-n", "shop", "-c", "fixtures/release-shop/cluster.yaml")
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("verb", ["explain", "preempt", "capacity"])
 @pytest.mark.parametrize("words", [("deploy", "web"), ("Deployments", "web"), ("deployment.apps", "web")])
 def test_kind_and_name_may_be_separate_arguments(run, verb, words):

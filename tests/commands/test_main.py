@@ -90,7 +90,7 @@ def test_help_imports_nothing_heavy(module):
     assert module not in modules_imported_by("--help")
 
 
-@pytest.mark.slow(keep=6)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "module",
     [

@@ -55,6 +55,7 @@ def test_tools_are_read_only_and_have_plain_argument_types(assistant):
         assert all(isinstance(schema["type"], str) for schema in tool.input_schema["properties"].values())
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.all_orders
 @pytest.mark.parametrize(
     ("cluster", "manifest", "command", "arguments"),
@@ -210,6 +211,7 @@ def test_null_and_empty_arguments_count_as_omitted(assistant):
     assert assistant.call("explain", names=None, manifests="", namespace=None) == assistant.call("explain")
 
 
+@pytest.mark.slow
 def test_capacity_without_a_workload_has_the_pools_of_the_command(assistant, run):
     template = {"metadata": {"labels": {"app": "web"}}, "spec": pod("web", cpu="1")["spec"]}
     spec = {"replicas": 2, "selector": {"matchLabels": {"app": "web"}}, "template": template}
@@ -227,6 +229,7 @@ def test_capacity_without_a_workload_has_the_pools_of_the_command(assistant, run
     assert row["growthAfterNodeLoss"]["percent"] is None
 
 
+@pytest.mark.slow
 def test_pools_that_do_not_fit_are_counted(assistant):
     nodes = [node(f"n{index}") for index in range(100)]
     for member in nodes:

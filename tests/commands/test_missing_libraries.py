@@ -36,7 +36,7 @@ def run(*arguments, cwd):
     )
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -59,7 +59,7 @@ def test_commands_work_without_libraries_they_do_not_need(tmp_path, arguments):
     assert result.stderr == ""
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "library"),
     [

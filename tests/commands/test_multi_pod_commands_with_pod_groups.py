@@ -34,6 +34,7 @@ def groups_of(run, *arguments: str):
     return report["groups"], codes
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("name", "told"),
     [
@@ -49,6 +50,7 @@ def test_simulate_json_lists_pod_groups(run, name, told):
     assert "pod-groups-not-evaluated" not in codes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", ["1.36", "1.37"])
 def test_no_preemption_flag_stops_group_from_preempting(run, version):
     gates = ["GenericWorkload"] + (["GangScheduling", "WorkloadAwarePreemption"] if version == "1.36" else [])

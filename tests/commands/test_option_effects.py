@@ -570,7 +570,7 @@ def outcome_of(servers, calls, run, retry_clock, monkeypatch):
     return run_line
 
 
-@pytest.mark.slow(keep=150)
+@pytest.mark.slow(keep=25)
 @pytest.mark.parametrize(("command", "effect"), CASES, ids=[f"{command} {effect.name}" for command, effect in CASES])
 def test_option_changes_the_outcome(outcome_of, command, effect):
     line = command_line(command, effect)

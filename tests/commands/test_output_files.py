@@ -58,6 +58,7 @@ def assert_refused(command):
     assert (result.stdout, "would overwrite the input" in result.stderr, contents()) == ("", True, before)
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("flag", OUTPUT_OPTIONS)
 def test_every_output_spares_an_input_under_any_name(flag):
     os.symlink("cluster.dot", "soft.dot")
@@ -125,6 +126,7 @@ def test_converted_cluster_can_be_updated_in_place(form, name):
     assert cli.run("simulate", "-c", name, "-o", "json").report["cluster"]["nodes"] == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "option", ["--save-fix=release/out.yaml", "--output-file=json=release/out.json", "--output-file=junit=release/out"]
 )
@@ -132,6 +134,7 @@ def test_own_output_in_an_input_directory_can_be_written_again(option):
     assert [cli.run("gate", "-f", "release", "-c", "cluster.dot", option).exit_code for _ in range(2)] == [1, 1]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("text", ["# approved\n- add-node: node.yaml", '[{"add-node": "node.yaml"}]'])
 def test_fix_is_appended_to_the_changes_that_it_needs(text):
     Path("changes.yaml").write_text(text)

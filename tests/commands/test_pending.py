@@ -48,7 +48,7 @@ def items(done):
     return report["items"] if report["kind"] == "List" else [report]
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "name"])
 def test_output_matches_golden_file(asked, golden, verb, output):
@@ -109,7 +109,7 @@ def test_random_tie_break_reports_equivalent_pods_separately(asked):
     assert len({item["selectedNode"] for item in drawn}) > 1
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("quiet", [(), ("-q",)], ids=["whole", "quiet"])
 @pytest.mark.parametrize("output", ["json", "yaml"])
@@ -120,6 +120,7 @@ def test_reports_match_their_schemas(asked, verb, quiet, output):
     jsonschema.Draft202012Validator(schema).validate(yaml.safe_load(result.out))
 
 
+@pytest.mark.slow
 def test_quiet_json_omits_per_node_details(asked):
     whole, brief = (items(asked(MIXED, "explain", "-o", "json", *more)) for more in ((), ("-q",)))
     assert [len(item["nodes"]) for item in whole] == [3, 0, 3, 3]

@@ -154,7 +154,7 @@ def test_plan_handles_rare_or_huge_extended_resources(run, tmp_path, monkeypatch
     assert result.code == 0, result.err
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("option", ["--catalogue", "--instance-types"])
 def test_ec2_instance_types_without_prices_minimize_node_count(run, tmp_path, monkeypatch, option):
     monkeypatch.chdir(tmp_path)

@@ -97,7 +97,7 @@ def test_tables_fit_terminal_width(run, monkeypatch, case, width):
     assert max(map(len, lines)) <= width
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("case", CASES)
 def test_json_output_matches_schema(run, case):
     result = run(*preempt_args(case, "-o", "json"))
@@ -264,6 +264,7 @@ def test_long_node_names_keep_the_table_intact(run, written):
     assert "ip-10-0-12-34…internal-1 1 1 1 highest priority 1 > 0" in rows
 
 
+@pytest.mark.slow
 def test_upstream_sampling_limits_candidate_nodes_to_100(run, written):
     nodes = [node(f"n{i}", "1") for i in range(150)]
     pods = [pod(f"low-{i}", "1", nodeName=f"n{i}") for i in range(150)]

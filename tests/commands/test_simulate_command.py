@@ -284,6 +284,7 @@ def test_gate_reports_caveats_of_its_scenarios(run, tmp_path):
     assert run("gate", str(scenario), "--strict-caveats").code == 2
 
 
+@pytest.mark.slow
 def test_arrivals_csv_is_replayed_through_scheduling_queue(run, tmp_path):
     trace = tmp_path / "trace.csv"
     trace.write_text("at,name,duration,cpu,priority\n0,a,60,3,\n5,b,,3,\n9,big,,999,7\n")

@@ -98,6 +98,7 @@ class TestConvert:
         assert "--names-to requires --redact names" in result.err
         assert not Path("r.json").exists()
 
+    @pytest.mark.slow
     def test_convert_writes_to_stdout_by_default(self):
         words = [sys.executable, "-m", "kschedctl", "snapshot", "convert", str(SHOP)]
         result = subprocess.run(words, capture_output=True, check=True, cwd=ROOT)

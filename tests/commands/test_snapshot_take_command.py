@@ -117,6 +117,7 @@ def test_unauthorized_or_forbidden_take_leaves_no_file(run, context, message):
     assert files() == ["config"]
 
 
+@pytest.mark.slow
 def test_an_interrupt_leaves_no_file(server):
     requested = server.hang("/api/v1/pods")
     words = ["snapshot", "take", "--kubeconfig", "config", "-o", "s.json"]
@@ -129,6 +130,7 @@ def test_an_interrupt_leaves_no_file(server):
     assert files() == ["config"]
 
 
+@pytest.mark.slow
 def test_live_cluster_is_read_when_no_cluster_file_is_given(run, server):
     result = run("explain", "pod/e1", "--kubeconfig", "config", "-o", "json")
     assert result.code in (0, 1)
@@ -243,6 +245,7 @@ class TestStderr:
 
         return run_with
 
+    @pytest.mark.slow
     def test_insecure_skip_tls_verify_prints_no_library_warning(self, explain, server):
         def change(cluster, user):
             cluster.pop("certificate-authority")
@@ -276,6 +279,7 @@ class TestStderr:
         assert result.returncode == 2
         assert "`sh` timed out after 0.1s" in result.stderr
 
+    @pytest.mark.slow
     def test_unreachable_server_reports_connection_refused(self, explain):
         with closed_port() as address:
             result = explain(lambda cluster, user: cluster.update(server=f"https://{address}"))

@@ -65,7 +65,7 @@ def test_broken_pipe_or_closed_stream_keeps_exit_code(arguments, plain):
     assert (closed.returncode, closed.stdout) == (plain.returncode, plain.stdout)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("where", "reason"), [(">&-", "Bad file descriptor"), (">/dev/full", "No space left on device")]
 )

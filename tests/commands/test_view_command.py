@@ -154,6 +154,7 @@ def test_html_report_round_trips_names_with_script_tags(run, tmp_path, monkeypat
     assert run("view", "-", "-o", "json", stdin=page).out == run(*command, "-o", "json").out
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("opens", [True, False])
 @pytest.mark.parametrize("verb", ["view", "drain"])
 def test_open_flag_opens_html_report_in_browser(run, monkeypatch, tmp_path, verb, opens):
@@ -185,7 +186,7 @@ def test_open_flag_requires_html_output(run, command):
     assert "--open requires -o html" in result.err
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("saved_as", ["json", "yaml", "html"])
 @pytest.mark.parametrize("pod_count", [0, 2])
 def test_list_opens_whole(run, in_tmp_path, saved_as, pod_count):

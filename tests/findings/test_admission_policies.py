@@ -27,7 +27,7 @@ def gate(run_on, policies, release=(WEB,)):
     return outcome(run_on, "gate", [*BASE, *policies], release)
 
 
-@pytest.mark.slow(keep=6)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("resource", "expression", "expected"),
     [
@@ -122,6 +122,7 @@ def test_other_kinds(run_on, manifest, expression, expected):
     assert gate(run_on, policy("p", [f"{manifest['kind'].lower()}s"], expression), [WEB, manifest]) == expected
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["drain", "drainable"])
 @pytest.mark.parametrize(
     ("expression", "expected"),

@@ -77,6 +77,7 @@ def labeled(name):
     return node
 
 
+@pytest.mark.slow(keep=5)
 @pytest.mark.parametrize(
     ("arguments", "nodes"),
     [

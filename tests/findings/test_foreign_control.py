@@ -62,6 +62,7 @@ def test_eviction_webhook_has_no_say_without_evictions(run_on):
     assert outcome(run_on, "simulate", cluster, [PROBE], "--remove-node", "a1") == YES
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", [*DRAINS, "survives"])
 def test_pod_of_an_unknown_controller_may_not_be_replaced(run_on, question):
     cluster = [*BASE[:3], *BASE[4:], *live_deployment()]
@@ -101,6 +102,7 @@ profiles: [{schedulerName: default-scheduler}, {schedulerName: convoy}]
 """
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["explain", "simulate", "gate", "capacity"])
 @pytest.mark.parametrize(
     ("scheduler", "label", "expected"),
@@ -121,6 +123,7 @@ API_SERVICE = m.manifest("v1", "Service", "kubernetes", "default")
 GUARD_SERVICE = m.manifest("v1", "Service", "guard", m.NAMESPACE, spec={"selector": {"app": "guard"}})
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("objects", "is_open"),
     [
@@ -151,6 +154,7 @@ def borrowed_template():
     return [replica_set, running(replica_set, "api-a", SPEC)]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("cluster", "release", "is_open"),
     [

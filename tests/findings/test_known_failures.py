@@ -92,6 +92,7 @@ def test_healthy_twin_passes_in_strict_mode(report_of, command, code):
     assert (exit_code, report["verdict"], weights(report, code)) == (0, "yes", set())
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("code", "stage", "workload", "blocker"),
     [
@@ -130,6 +131,7 @@ def test_unknown_never_has_a_check_mark(ask, report_of, command):
     assert ask(command, typo, "--strict-caveats")[0] == 2
 
 
+@pytest.mark.slow(keep=2)
 def test_blocker_outranks_an_unknown_in_strict_mode(ask, command):
     both = Input([], [m.pod("probe", SPEC | {"nodeSelecter": {}, "hostNetwork": True})])
     assert ask(command, both, "--strict-caveats")[0] == 1
@@ -165,6 +167,7 @@ def test_explain_does_not_block_an_update_on_the_volume_of_its_own_old_pod(repor
     assert report_of("simulate", Input(cluster, [update]), "--strict-caveats")[0] == 0
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("expectations", [{"survives": {"nodes": 1}}, {"drainable": "a1"}])
 @pytest.mark.parametrize(("backoff_limit", "expected"), [(0, 1), (6, 0)])
 def test_job_that_a_disruption_would_fail_blocks_the_gate(ask, expectations, backoff_limit, expected):

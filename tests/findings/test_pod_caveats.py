@@ -9,6 +9,7 @@ COMMANDS = ["explain", "preempt", "capacity", "simulate"]
 TYPO = {"containers": [container() | {"resources": {"requests": {"cpu": "1", "memory": "512m"}}}]}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(("name", "fallback", "count"), [("web", 13, 1), ("web", 2, 0), ("other", 13, 0)])
 def test_keda_fallback_above_manifest_replicas_is_a_caveat(ask, command, name, fallback, count):

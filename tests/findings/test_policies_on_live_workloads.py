@@ -65,7 +65,7 @@ def live_workload(kind, spec):
     return [workload, running(workload, "web-0", spec)]
 
 
-@pytest.mark.slow(keep=12)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
 @pytest.mark.parametrize(("spec", "expected"), [(SPEC, {"blocker"}), (PROBED, set())])
@@ -83,6 +83,7 @@ def test_parameter_is_decided(form, prefix, expected):
     assert form == "dump" or "hunter2" not in Path("c.json").read_text()
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("form", ["dump", "snapshot", "redacted"])
 @pytest.mark.parametrize(("spec", "expected"), [(SPEC, {"blocker"}), (PROBED, set())])
 def test_restart_is_decided(form, spec, expected):
@@ -110,6 +111,7 @@ def test_outcome_holds_until_a_change_touches_what_the_policy_reads(form, expect
     assert with_patch("image", "other.example/app:1") == expected
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("resource", ["pods", "deployments"])
 @pytest.mark.parametrize(
     ("form", "spec", "fields", "expected"),

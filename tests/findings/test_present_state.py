@@ -36,6 +36,7 @@ def tainted(name, taint):
     return m.node(name) | {"spec": {"taints": [taint]}}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["gate", "simulate"])
 @pytest.mark.parametrize(
     ("node", "fields", "is_reported"),
@@ -184,6 +185,7 @@ def limits(resources):
     return {"containers": [SPEC["containers"][0] | {"resources": {"limits": resources}}]}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["explain", "simulate"])
 @pytest.mark.parametrize(
     ("fields", "is_refused"),

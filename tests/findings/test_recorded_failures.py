@@ -87,7 +87,7 @@ HEALTHY = {
 }
 
 
-@pytest.mark.slow(keep=24)
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("name", CONTRADICTED)
 def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run_on, command, name):
     objects, manifest, stage, quote = CONTRADICTED[name]
@@ -150,7 +150,7 @@ def launching(reason):
     return claim | {"status": {"conditions": [{"type": "Launched", "status": "Unknown", "reason": reason}]}}
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("autoscaler", "records", "is_unknown"),
     [
@@ -184,7 +184,7 @@ def test_attached_volume_is_recognized_in_any_wording(prefix):
     assert start_failure_of("FailedAttachVolume", message) is start_failure_of("FailedAttachVolume", "Multi-Attach")
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "gate", "explain"])
 @pytest.mark.parametrize(
     ("autoscaler", "records", "is_unknown"),
@@ -208,6 +208,7 @@ def test_pool_that_the_autoscaler_did_not_grow(run_on, command, autoscaler, reco
     assert [finding["code"] for finding in recorded(out)] == ["recorded-scale-up-failure"] * is_unknown
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("autoscaler", "refusal"),
     [

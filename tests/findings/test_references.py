@@ -145,6 +145,7 @@ def test_new_namespace_gets_what_all_others_have(ask, name, expected):
     assert ask([system, *lists, named("ConfigMap", "own")], [m.manifest("v1", "Namespace", "new"), pod]) == expected
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("kind", "late"), [("ServiceAccount", BLOCKED), ("ConfigMap", BLOCKED), ("Secret", UNKNOWN)])
 def test_order_of_the_release(ask, kind, late):
     job = m.workload("Job", "migrate", NEEDS[kind] | {"restartPolicy": "Never"}) | {"apiVersion": "batch/v1"}
@@ -163,6 +164,7 @@ def test_order_of_the_release(ask, kind, late):
     assert ask(LISTS, [annotated(job, {HOOK: "test"}), PROBE]) == PASSES
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("kind", NEEDS)
 @pytest.mark.parametrize(("annotations", "expected"), [({}, BLOCKED), ({"helm.sh/resource-policy": "keep"}, PASSES)])
 def test_pruned_object(ask, cli, kind, annotations, expected):
@@ -173,6 +175,7 @@ def test_pruned_object(ask, cli, kind, annotations, expected):
         assert outcome(*cli("gate", *arguments)) == result
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 @pytest.mark.parametrize("question", [{"drain": "a1"}, {"expectations": {"survives": {"nodes": 1}}}])
 def test_replacement_needs_what_was_deleted(ask, kind, question):

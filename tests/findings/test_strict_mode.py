@@ -13,6 +13,7 @@ ALL = {"schedulable": "all"}
 ENFORCED = "node(s) didn't match scheduler-enforced node affinity"
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("cpu", "verdict"), [("1", 0), ("9", 1)])
 @pytest.mark.parametrize("command", ["explain", "simulate", "capacity", "gate gate.json"])
 def test_allow_caveat_lets_an_unknown_version_pass_strict_mode(ask, command, cpu, verdict):
@@ -59,6 +60,7 @@ def pending(reason, name="stuck", **spec):
     return pod(name, **spec) | {"status": {"phase": "Pending", "conditions": [condition]}}
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("command", ["explain", "simulate", "capacity"])
 @pytest.mark.parametrize(
     ("stuck", "differs"),

@@ -169,12 +169,14 @@ def test_state_that_may_be_intended_is_an_unknown(cli, name):
     assert cli("explain", "-c", path, "--strict-caveats", "--allow-caveat", "workload-waiting")[0] == 0
 
 
+@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize("name", HEALTHY)
 def test_stale_records_and_transient_states_stay_green(cli, name):
     code, out = cli("explain", "-c", cluster_file(HEALTHY[name]), "--strict-caveats")
     assert (code, out[0]) == (0, "✓")
 
 
+@pytest.mark.slow
 def test_work_grows_with_the_number_of_stuck_pods_and_not_with_its_square(cli):
     deployment, replica_set = s.deployment("web", 600)
     pods = [s.pod(f"web-{i}", replica_set, waiting="ImagePullBackOff" if i % 2 else None) for i in range(600)]
@@ -201,6 +203,7 @@ def incident():
     return [*objects, gated, DB, s.pod("db-0", DB, on="", spec=s.with_pvc("data")), s.job("j", conditions=FAILED)]
 
 
+@pytest.mark.slow
 def test_many_workloads_fit_one_screen(cli, golden):
     code, out = cli("explain", "-c", cluster_file(incident()))
     assert code == 1
@@ -217,6 +220,7 @@ def test_other_formats_name_every_workload_and_escape_recorded_text(cli, output)
     assert output == "wide" or "<script>alert" not in out
 
 
+@pytest.mark.slow
 def test_saved_list_can_be_viewed(cli):
     Path("r.json").write_text(cli("explain", "-c", cluster_file(incident()), "-o", "json")[1])
     assert "checkout-11" in cli("view", "r.json", "-o", "markdown")[1]

@@ -96,6 +96,7 @@ def test_only_a_parallel_stateful_set_replaces_its_pending_pod(run_on, policy, c
     assert run_on("simulate", cluster, [database(spec(100, version))])[0] == code
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("kind", "fields"),
     [
@@ -136,6 +137,7 @@ def test_new_template_of_a_cron_job_is_tried(run_on, suspend, expected):
         )[0] == code, result[1]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("tolerates", [True, False])
 def test_pod_that_tolerates_a_failed_node_is_not_replaced(run_on, tolerates):
     pod_spec = spec(100, tolerations=[{"operator": "Exists"}] if tolerates else [])

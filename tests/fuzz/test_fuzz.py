@@ -34,7 +34,7 @@ def test_fuzzed_inputs_cause_no_crash_or_invariant_violation(tmp_path, monkeypat
     assert tally.findings == []
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["typed", "damaged"])
 def test_enough_fuzzed_inputs_pass_validation(tmp_path, monkeypatch, name):
     """What is refused at the door tries little. These inputs are the last ones, which the quick sample omits."""

@@ -64,6 +64,7 @@ def pod_group(size, total):
     return [pod | {"metadata": pod["metadata"] | metadata} for pod in pods]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("release", "scheduled", "held"),
     [
@@ -120,6 +121,7 @@ def test_all_commands_agree_on_why_a_job_is_held(ask, objects, release, code):
     assert ask("plan -c cluster.json -f release.json --catalogue types.json", types=catalogue("a"))[0] == 1
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("workers", "code"), [(15, 0), (16, 1)])
 def test_roles_that_the_quota_admits_must_also_fit_the_nodes_together(ask, workers, code):
     files = {"cluster": cluster(queue=q.cluster_queue(cpu=99)), "release": ray_cluster(workers)}
@@ -219,6 +221,7 @@ def stuck_cluster(*objects, flavor=TAINTED, queue=None, **fields):
     return [*NODES, flavor, queue or q.cluster_queue(), q.local_queue(), q.priority_class(), job, recorded, *objects]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("objects", "fix"),
     [
@@ -387,6 +390,7 @@ def submit(ask, objects):
     ]
 
 
+@pytest.mark.slow
 def test_endless_preemption_is_reported(ask):
     recorded = json.loads(gzip.decompress(Path(__file__).with_name("endless-preemption.json.gz").read_bytes()))
     assert "queue-endless-preemption" in caveats(submit(ask, recorded.get("scenario", recorded)["objects"]))

@@ -56,6 +56,7 @@ def weights(done, code):
     return [caveat["weight"] for caveat in scenario["simulation"]["cluster"]["caveats"] if caveat["code"] == code]
 
 
+@pytest.mark.slow
 def test_requests_do_not_grow_with_the_namespaces(ask, server):
     counts = []
     for namespace_count in (3, 1000):
@@ -92,7 +93,7 @@ def test_new_namespace_does_not_get_the_names_of_the_only_listed_one(ask, server
     assert weights(ask("gate -f release.yaml", *release), "config-missing") == ["blocker"]
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("reply", "weight"),
     [
@@ -147,6 +148,7 @@ def test_lasting_429_on_an_optional_kind_is_a_gap(ask, server, name, timeout, we
     assert "continuing without scaledobjects.keda.sh" in done.err
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("code", [403, 503])
 def test_add_ons_are_tried_if_discovery_fails(admin, server, code):
     server.always("/apis", Reply(code, {}))
@@ -154,6 +156,7 @@ def test_add_ons_are_tried_if_discovery_fails(admin, server, code):
     assert server.paths(SCALED_OBJECTS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("error_seconds", [900, -900])
 def test_snapshot_has_the_time_of_the_server(ask, admin, server, monkeypatch, error_seconds):
     server.always("/version", Reply(200, {"gitVersion": "v1.36.2"}, {"Date": "Sun, 01 Mar 2026 10:00:00 GMT"}))

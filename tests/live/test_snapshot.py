@@ -71,6 +71,7 @@ class TestGoodServer:
         assert header.resource_versions["csinodes.storage.k8s.io"] == "744"
         assert header.notes == ()
 
+    @pytest.mark.slow(keep=1)
     @pytest.mark.parametrize(
         ("emulated", "told"),
         [("37", "v1.37.2"), ("36", "v1.37.2 emulating 1.36"), ("", "v1.37.2")],
@@ -239,7 +240,7 @@ TROUBLE = {
 
 
 class TestServerFaults:
-    @pytest.mark.slow(keep=2)
+    @pytest.mark.slow(keep=1)
     @pytest.mark.parametrize("reply", TROUBLE.values(), ids=TROUBLE)
     def test_transient_server_error_is_retried(self, admin, server, reply):
         server.plan(PODS, reply)
@@ -305,6 +306,7 @@ class TestServerFaults:
         with pytest.raises(ClusterError, match="does not serve nodes"):
             take(admin)
 
+    @pytest.mark.slow(keep=2)
     @pytest.mark.parametrize(
         ("nodes", "told"),
         [

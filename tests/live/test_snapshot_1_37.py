@@ -31,6 +31,7 @@ def recorded(name: str) -> Counter[str]:
     return Counter(kind for kind, _ in seen)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("server", [DEFAULT, GROUPS], indirect=True)
 def test_snapshot_contains_every_object(admin: Connection, request: pytest.FixtureRequest) -> None:
     name = request.node.callspec.params["server"]
@@ -68,7 +69,7 @@ def test_no_feature_gate_is_inferred_without_pod_groups(admin: Connection) -> No
     assert cluster.summary.caveats == []
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("server", [DEFAULT, GROUPS], indirect=True)
 def test_pending_pod_messages_match_real_kube_scheduler(admin: Connection) -> None:
     cluster = Cluster.of(read_cluster(admin, NOW), ())

@@ -14,7 +14,7 @@ def open_codes(result):
     return {caveat["code"] for caveat in result["simulation"]["cluster"]["caveats"] if caveat["weight"] != "note"}
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
 @pytest.mark.parametrize(("edit", "code"), [({"image": "app:2"}, 1), ({"env": {"A": "b"}}, 1), ({}, 0)])
 def test_new_template_must_reach_its_pods(gate, kind, edit, code):
@@ -60,6 +60,7 @@ def test_failure_that_the_cluster_lacks_is_uncertain(gate, running, base, expect
     assert gate(*arguments, expect=expect)[0].code == 0
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("running", "base", "expect"),
     [

@@ -82,6 +82,7 @@ def test_cluster_scoped_hook_belongs_to_the_release(verdict, policy, codes):
     assert verdict(chart(app("web"), hook), chart(BUMPED, hook), running) == (2 * bool(codes), codes)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("release", "web", "codes"),
     [("shop", BUMPED, {"helm-wait-times-out"}), ("blog", BUMPED, set()), ("shop", app("web"), set())],
@@ -93,6 +94,7 @@ def test_helm_waits_for_the_unchanged_workloads_of_a_changed_release(verdict, re
     assert verdict(chart(app("web")) + stuck, chart(web) + stuck, running) == (2 * bool(codes), codes)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("hook_cpu", "new_cpu", "codes"), [(9000, 3000, {"helm-history-unknown"}), (10, 3000, set()), (9000, 100, set())]
 )
@@ -121,6 +123,7 @@ def test_post_hook_can_use_what_a_job_frees(verdict, cpu, expected):
     assert verdict([], chart(*jobs, job("check", m.pod_spec(cpu), **POST_HOOK)), []) == expected
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("base_cpu", "backup_cpu", "codes"), [(9000, 9000, {"helm-history-unknown"}), (20, 9000, set()), (9000, 10, set())]
 )

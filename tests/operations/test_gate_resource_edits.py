@@ -29,6 +29,7 @@ def node_set(**container):
     return [{"name": "data", "count": 3, "podTemplate": {"spec": {"containers": [{"name": "config", **container}]}}}]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("path", "old", "new"),
     [
@@ -159,6 +160,7 @@ def restart(run, workload, owner, *others, is_cordoned=False):
     return run("gate", "-f", head, *flags).code
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("group", "kind", "code"),
     [

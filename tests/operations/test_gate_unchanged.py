@@ -114,7 +114,7 @@ def test_trouble_stops_only_the_change_that_adds_it(check, name):
     assert (done := check(base, [*old, app("web", 9, 3000)])).code == 1, done.out
 
 
-@pytest.mark.slow(keep=10)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("seed", range(int(os.environ.get("GATE_SEEDS", "40"))))
 def test_harmless_change_passes_whatever_the_rest_is(check, seed):
     generator = random.Random(seed)

@@ -76,7 +76,7 @@ def run_bounded(run, *arguments):
     return result
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", WORKLOADS, ids=lambda w: f"{w['kind']} {len(w['spec'])}")
 @pytest.mark.parametrize("change", [(), ("--effects", "immediate"), ("--rollout", "rolling")], ids=str)
 @pytest.mark.usefixtures("fewer_generated_pods")

@@ -59,7 +59,7 @@ def caveats_of(done):
     return [caveat["code"] for caveat in report["cluster"]["caveats"]]
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("candidate", "subject", "pods"),
@@ -109,6 +109,7 @@ def test_cronjob_is_reported_without_replica_count(asked, verb):
     assert "simulate -f pod.yaml" in output
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     "reference", ["deployment/api", "deploy/api", "deployments/api", "deployment.apps/api", "Deployment/api"]
@@ -126,6 +127,7 @@ def test_bare_pod_is_reported_by_name_without_workload(asked, verb):
     assert "default/web" in asked(verb, [pod("web")], (), "-q").out
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("beside", "cluster", "told"),

@@ -53,6 +53,7 @@ def asked(run, tmp_path):
     return ask
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("verb", "arguments", "manifests", "told"),
     [

@@ -93,6 +93,7 @@ def test_an_interrupt_leaves_no_process():
     assert not any(map(is_running, pids))
 
 
+@pytest.mark.slow
 def test_repeated_orders_give_the_same_result_in_forks():
     differing = 0
     for seed in range(28, 36):

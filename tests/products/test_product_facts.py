@@ -50,6 +50,7 @@ def test_every_row_has_a_source():
     assert [platform.name for platform in PLATFORMS.values() if not platform.source] == ["auto", "none"]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["explain", "simulate", "gate", "capacity"])
 def test_gke_needs_a_quota_for_system_priorities(run_on, question):
     release = [m.deployment("agent", 1, SPEC | {"priorityClassName": "system-node-critical"})]
@@ -65,6 +66,7 @@ def with_container(**fields):
     return {"containers": [SPEC["containers"][0] | fields]}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["explain", "gate"])
 @pytest.mark.parametrize(
     ("spec", "code"),

@@ -103,6 +103,7 @@ def test_ignore_pending_is_suggested_only_if_it_helps(report, command):
     assert "default/stale" in ignored.stdout
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "gate", "plan", "shrink", "capacity"])
 def test_a_quota_and_its_fix_precede_every_table(report, command):
     manifests = ["release.json"] if command == "shrink" else []

@@ -85,7 +85,7 @@ def run(in_tmp_path, monkeypatch):
     return run_command
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "causes"),
     [

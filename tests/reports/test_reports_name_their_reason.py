@@ -68,6 +68,7 @@ def test_plan_has_one_cause_and_the_zone_of_its_nodes(run, zones, zone):
     assert run(f"{command} -o table").stdout.count("Cause:") == 1
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("pod", "node_names", "codes"),
     [

@@ -14,7 +14,7 @@ FOLDER = Path(kschedctl.reports.__file__).parent / "schemas"
 REPORTS = tuple(kind.type() for kind in REPORT_KINDS.values())
 
 
-@pytest.mark.slow(keep=6)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("report", REPORTS)
 def test_the_shipped_schema_is_up_to_date(golden, report):
     text = json.dumps(generate_schema(report), indent=2, ensure_ascii=False) + "\n"

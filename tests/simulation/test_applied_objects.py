@@ -16,7 +16,7 @@ PENDING = {"status": {"phase": "Pending"}}
 AVAILABLE = {"status": {"phase": "Available"}}
 
 
-@pytest.mark.slow(keep=20)
+@pytest.mark.slow(keep=5)
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "preempt", "capacity --target 1"])
 @pytest.mark.parametrize(
     ("cluster", "applied", "code"),
@@ -124,7 +124,7 @@ def test_scale_up_reports_an_ordinal_that_is_still_terminating(ask):
     assert "to finish terminating" in str(report)
 
 
-@pytest.mark.slow(keep=8)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("reverse", [False, True])
 @pytest.mark.parametrize(
     ("of_volume", "of_claim", "code"),

@@ -107,6 +107,7 @@ def test_force_with_server_side_apply_depends_on_the_version(ask, force, expecte
     assert caveats(ask(SIMULATE, cluster=CLUSTER, chart=chart)[1]) == expected
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("mark", [annotated, labeled])
 @pytest.mark.parametrize(
     ("option", "value", "expected"), [("reconcile", "disabled", 1), ("ssa", "Ignore", 1), ("ssa", "IfNotPresent", 0)]
@@ -152,6 +153,7 @@ def kustomization(name, *dependencies, **spec):
     return header | {"metadata": {"name": name, "namespace": "flux-system"}, "spec": spec}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("spec", "expected"),
     [

@@ -34,6 +34,7 @@ from tests.support.releases import (
 )
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("form", [dict, as_pod])
 @pytest.mark.parametrize(
     ("events", "expected"),
@@ -43,6 +44,7 @@ def test_presync_hook_must_fit_alongside_the_old_pods(ask, form, events, expecte
     assert ask(SIMULATE, cluster=RUNNING, chart=[web(cpu="100m"), form(argo_hook(events, "3"))])[0] == expected
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("events", ["Skip", "SyncFail", "PostDelete", "PreDelete", "presync"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate -f"])
 def test_hook_that_a_sync_does_not_run_is_ignored(ask, events, command):
@@ -140,7 +142,7 @@ def prune(ask):
     )
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("annotations", "expected"),
     [
@@ -194,6 +196,7 @@ FORCE = {f"{FLUX}force": "enabled"}
 REPLACE = {f"{ARGO}sync-options": "Replace=true,Force=true"}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "annotations", [FORCE, REPLACE, {f"{ARGO}sync-options": "Force=true"}, {f"{ARGO}hook": "Sync"}]
 )
@@ -238,6 +241,7 @@ APPLICATION = ("argoproj.io/v1alpha1", "Application")
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("resource", "other", "is_rendered"),
     [

@@ -54,6 +54,7 @@ def assumed_paths(report):
     return {setting["path"] for note in notes for setting in note["settings"]}
 
 
+@pytest.mark.slow(keep=5)
 @pytest.mark.parametrize("command", HEADLINE_COMMANDS)
 @pytest.mark.parametrize(
     ("cluster", "spec", "verdict", "path"),
@@ -97,6 +98,7 @@ def test_anti_affinity_never_passes_for_lack_of_a_hostname_label(nodes, replicas
     assert ask("simulate --no-fixes", nodes, app("web", replicas, **m.one_per_node("web")))["verdict"] == verdict
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("command", [*HEADLINE_COMMANDS, "gate"])
 @pytest.mark.parametrize(
     ("nodes", "spec", "path"),
@@ -132,6 +134,7 @@ def test_export_without_node_resources_gets_no_answer(running):
     assert cli.run("snapshot", "info", path, "-ojson").passed
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", [*HEADLINE_COMMANDS, "check"])
 @pytest.mark.parametrize(("replicas", "verdict"), [(2, "yes"), (10, "no")])
 def test_workload_in_the_cluster_gets_its_pods(command, replicas, verdict):
@@ -139,6 +142,7 @@ def test_workload_in_the_cluster_gets_its_pods(command, replicas, verdict):
     assert (report["verdict"], "pods-assumed" in codes(report)) == (verdict, True)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "workloads",
     [
@@ -190,6 +194,7 @@ def test_exported_objects_stay_as_they_are():
     assert Cluster.load(path).objects == load([path]).objects
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("form", ["yaml", "json", "list"])
 @pytest.mark.parametrize(
     "fields", [{"spec": {"taint": []}}, {"status": {"capacity": SIZE, "alocatable": SIZE}}, {"labels": {"a": "b"}}]

@@ -7,6 +7,7 @@ from tests.support.own_formats import catalogue, caveats, scenario
 from tests.support.releases import CLUSTER, RUNNING, SIMULATE, as_pod, helm_hook, scheduled, web
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("events", ["test", "test-success", "pre-delete, post-delete", "pre-rollback", "pre-upgrade"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate gate.json -f"])
 def test_hook_that_an_install_does_not_run_is_ignored(ask, events, command):
@@ -18,6 +19,7 @@ def test_hook_that_an_install_does_not_run_is_ignored(ask, events, command):
     assert ask(f"{command} chart.json -c cluster.json --strict-caveats", **files)[0] == 0
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("options", ["", "--effects immediate", "--single-pass", "--detail", "--timeline"])
 @pytest.mark.parametrize("form", [dict, as_pod])
 def test_pre_install_hooks_finish_one_by_one_before_the_release(ask, options, form):
@@ -97,6 +99,7 @@ def test_scale_flags_apply_to_a_release_that_waits_for_a_hook(ask, options, repl
     assert (code, scheduled(report)["web"]) == (0, replicas)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("events", "free", "cost"), [("pre-install", 4, 1), ("post-install", 4, 2), ("pre-install", 1, 2)]
 )

@@ -283,6 +283,7 @@ def test_hook_acts_on_the_members_of_a_pod_group(register, controller, passes, c
     assert (result.passed, "ClusterQueue/team-a" in result.stdout) == (passes, not passes)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("controller", "code"), [(Holds, 1), (Refuses, 1), (Releases, 0)])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "preempt", "capacity --target 1"])
 def test_autoscaler_adds_a_node_only_for_a_released_pod(answer, register, controller, code, command):

@@ -46,7 +46,7 @@ def verdict(cluster, fix, options=DELETE):
     return run_with_fix(f"simulate -o json {options}", cluster, fix).report["verdict"]
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["ReplicaSet", "DaemonSet"])
 @pytest.mark.parametrize(
     ("field", "resources"), [("defaultRequest", cpu("5")), ("default", cpu("5", "requests", "limits"))]
@@ -86,7 +86,7 @@ def test_daemon_set_pod_comes_from_the_new_template(amount, expected):
     assert verdict(cluster, [m.workload("DaemonSet", "web", spec(cpu(amount)), **on_delete)]) == expected
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("is_stuck", [False, True])
 def test_new_pod_races_the_replacement_of_the_old_pod_that_blocks_it(is_stuck):
     def revision(number):
@@ -143,6 +143,7 @@ def defaulted_cluster(template, limit_ranges):
 ELSEWHERE = limit_range("1", "default") | {"metadata": {"name": "defaults", "namespace": "other"}}
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("conversion", [None, [], ["--redact", "names"]], ids=["list", "snapshot", "redacted"])
 @pytest.mark.parametrize(
     ("template", "limit_ranges", "expected"),

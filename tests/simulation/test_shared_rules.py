@@ -10,7 +10,7 @@ RUNNING = [*NODES, replica("w1", "a", cpu="1", labels=WEB), replica("w2", "b", c
 ZEROS = dict.fromkeys(("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods"), 0)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("budget", "blocks"),
     [

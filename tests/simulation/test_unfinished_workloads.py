@@ -45,6 +45,7 @@ def daemon_set(node):
     return web, [web, running(web, "web-a", OLD, "a1", old), running(web, "web-b", NEW, node, new)]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("build", [deployment, stateful_set, partitioned, daemon_set])
 @pytest.mark.parametrize(("cpu", "ready", "placed"), [(2000, True, 0), (4000, True, 1), (4000, False, 0)])
 def test_applying_the_same_template_resumes_a_rollout(ask, build, cpu, ready, placed):
@@ -80,6 +81,7 @@ def test_raised_quota_is_a_caveat_if_the_unblocked_pods_do_not_fit(ask, limit, s
     assert ("workload-unfinished" in caveats(ask(SIMULATE, c=cluster, m=m.quota({"pods": limit}))[1])) == stuck
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("case", WITH_UNREACHABLE_NODE)
 @pytest.mark.parametrize("change", ["", "--fail-domain topology.kubernetes.io/zone=b --fail-mode unreachable"])
 def test_unreachable_node_stalls_a_rollout_depending_on_the_workload(ask, case, change):

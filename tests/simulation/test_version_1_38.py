@@ -113,6 +113,7 @@ def test_kubelet_version_is_simulated_unless_one_is_given(ask, command, kubelet,
     assert [caveat["mayChangeAnswer"] for caveat in caveats] == counts
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("source", ["c.json", "s.json"])
 @pytest.mark.parametrize("command", ["preempt p.json", "capacity p.json", "drain a", "gate g.json", "plan --shrink"])
 def test_every_command_reports_a_kubelet_version_mismatch(ask, command, source):

@@ -331,6 +331,7 @@ def test_invalid_pod_templates_file_is_rejected(run, simulated, own, change, mes
     assert message in result.err
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("release", "message"),
     [

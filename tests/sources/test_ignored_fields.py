@@ -146,7 +146,7 @@ def without_varying_keys(fields):
     return {key: value for key, value in fields.items() if key not in VARYING_KEYS}
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", POD_SPECS)
 def test_ignored_fields_change_no_report(run, name):
     rng = random.Random(name)

@@ -158,7 +158,7 @@ def test_custom_resources_expand_to_expected_pod_counts_and_requests(ask, name):
     }
 
 
-@pytest.mark.slow(keep=6)
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("name", WITH_CLAIMS)
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "gate gate.json -f"])
 def test_generated_pvcs_need_a_storage_class(ask, name, command):
@@ -239,6 +239,7 @@ def test_wrong_field_types_in_custom_resources_are_input_errors(name):
     assert rejected
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("resource", "owner", "label"),
     [

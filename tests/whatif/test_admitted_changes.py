@@ -75,6 +75,7 @@ def error(changes, release=()):
     return " ".join(str(failure.value).split())
 
 
+@pytest.mark.slow(keep=11)
 @pytest.mark.parametrize("release", [(), LIVE[:1]], ids=["live", "manifest"])
 @pytest.mark.parametrize(
     ("change", "words"),
@@ -104,6 +105,7 @@ def test_patch_can_remove_a_misspelled_field_of_a_manifest():
     assert findings(LIVE, [strategic(template(nodeselector=None))], release) == {}
 
 
+@pytest.mark.slow(keep=5)
 @pytest.mark.parametrize("release", [(), LIVE[:1]], ids=["live", "manifest"])
 @pytest.mark.parametrize(
     ("changes", "expected"),
@@ -182,6 +184,7 @@ def test_object_quota_counts_manifests_and_earlier_changes():
     assert findings([*cluster, CLAIM], [{"delete": "shop/pvc/data"}, addition]) == {}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("change", "resource", "verb"),
     [
@@ -209,6 +212,7 @@ AT_MOST_ONE = rule("deployments", "object.spec.replicas < 2", "UPDATE")
 TWO = strategic({"spec": {"replicas": 2}})
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "command",
     [
@@ -282,6 +286,7 @@ BLOCKED = {
 }
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", BLOCKED)
 @pytest.mark.parametrize(("expression", "proofs"), [("true", {"passes"}), ("false", set()), (UNDECIDED, {"assumed"})])
 def test_fix_needs_admission(command, expression, proofs):

@@ -27,6 +27,7 @@ def hpa(utilization=60, container=None, **fields):
     return m.manifest("autoscaling/v2", "HorizontalPodAutoscaler", "web", m.NAMESPACE, spec=spec, status=status)
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("is_applied", [False, True])
 @pytest.mark.parametrize(
     ("autoscaler", "cpu", "replicas"),
@@ -103,6 +104,7 @@ def test_replicas_match_the_real_controller(version):
     assert {name: count for name, count in excess.items() if count} == {"app15": 1}
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("autoscaler", "cpu", "options", "is_unknown"),
     [

@@ -85,7 +85,7 @@ FAULTS = {
 }
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", FAULTS)
 def test_fault_is_one_cause_and_its_twin_is_clean(tmp_path, name):
     faulty, healthy, (event, effect) = FAULTS[name]
@@ -171,6 +171,7 @@ def test_victim_that_depends_on_the_order_still_fails_the_check(tmp_path):
     assert {risk.likelihood for risk in down} == {"likely", "possible"}
 
 
+@pytest.mark.slow
 def test_annotation_accepts_only_its_events(tmp_path):
     deployment, *others = FAULTS["label"][0][4:]
 
@@ -188,6 +189,7 @@ def test_annotation_accepts_only_its_events(tmp_path):
     assert {event for _, event, _ in risks(report("pod-deletion, drain"))} == {"rollout", "node-loss", "zone-loss"}
 
 
+@pytest.mark.slow
 def test_baseline_excuses_only_what_is_no_worse(tmp_path):
     degraded, down = (checked(tmp_path, *FAULTS[name][0]) for name in ("quota", "taint"))
     assert not risks(checked(tmp_path, *FAULTS["taint"][0], baseline=down))
@@ -213,7 +215,7 @@ def test_mutating_webhook_makes_pod_security_uncertain(tmp_path):
     assert [caveat.weight for caveat in report.cluster.caveats if caveat.code == "pod-security"] == ["unknown"]
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(12))
 def test_proofs_agree_with_simulations(tmp_path, monkeypatch, seed):
     rng = random.Random(seed)
@@ -234,6 +236,7 @@ def test_proofs_agree_with_simulations(tmp_path, monkeypatch, seed):
     assert checked(tmp_path, *objects).risks == with_proofs.risks
 
 
+@pytest.mark.slow
 def test_nodes_for_a_lost_zone_also_cover_a_lost_node(tmp_path):
     web = app("web", "a1", "a2", "b1", "b2", cpu=3000)
     first = checked(tmp_path, *nodes(), *web, fixes=True, fail_on="degraded").fixes[0]
@@ -241,6 +244,7 @@ def test_nodes_for_a_lost_zone_also_cover_a_lost_node(tmp_path):
     assert (first.proof, sum(change.entry["add-node"]["count"] for change in first.changes)) == ("passes", 4)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("fail_mode", ["gone", "unreachable"])
 @pytest.mark.parametrize("spec", [{"unschedulable": True}, TAINT, {}])
 def test_cordon_or_taint_on_the_other_zone_is_no_design(tmp_path, spec, fail_mode):
@@ -254,6 +258,7 @@ def test_cordon_or_taint_on_the_other_zone_is_no_design(tmp_path, spec, fail_mod
     assert {name for name, event, _ in risks(report) if event == "zone-loss"} == ({"web"} if spec else set())
 
 
+@pytest.mark.slow
 def test_step_is_verified_only_if_the_whole_check_passes_with_it(tmp_path):
     web = app("web", "a1", "a2", "b1", "b2", cpu=3000)
     report = checked(tmp_path, *nodes(), *web, fixes=True, fail_on="degraded")

@@ -36,6 +36,7 @@ def workloads(build):
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("build", [m.deployment, m.stateful_set])
 def test_owner_changes_no_risk_and_every_name_is_an_argument(build):
     web, cart = workloads(build)
@@ -66,6 +67,7 @@ def scaled_to_zero(pod):
     return [m.deployment("daily", 0, m.pod_spec(100, **pod)), scaler]
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("idle", [lambda pod: [cron_job(pod=pod)], scaled_to_zero], ids=["CronJob", "KEDA"])
 @pytest.mark.parametrize(
     ("pod", "risks"),
@@ -108,6 +110,7 @@ def control_plane(*names):
     ]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("members", "survives", "verdict"),
     [
@@ -197,6 +200,7 @@ def test_plain_upgrade_is_a_firm_yes(flags, verdict):
     assert Case(f"drain general --replace {flags}", cluster).report()["verdict"] == verdict
 
 
+@pytest.mark.slow
 def test_every_cause_has_a_row_and_a_wrong_setting_leads_a_shortage():
     cluster = [
         *nodes(),
@@ -211,6 +215,7 @@ def test_every_cause_has_a_row_and_a_wrong_setting_leads_a_shortage():
     assert rows.index("Deployment/api") < rows.index("Deployment/big")
 
 
+@pytest.mark.slow
 def test_pool_counts_pod_slots_and_only_nodes_that_the_same_pods_can_use():
     tainted = {"taints": [m.POOL_TAINT]}
     small = [patched(node, status={"allocatable": {"pods": "3"}}) for node in nodes(b1=tainted, b2=tainted)]
@@ -222,6 +227,7 @@ def test_pool_counts_pod_slots_and_only_nodes_that_the_same_pods_can_use():
     assert 'kschedctl_pool_headroom_ratio{pool="general",resource="cpu"} 0.5\n' in metrics
 
 
+@pytest.mark.slow
 def test_number_of_processes_changes_no_result():
     web, cart = workloads(m.deployment)
     case = Case("check --no-fixes", [*nodes(), *web, *cart, *app("big", "a1", "a2", "b1", cpu=3000), cron_job()])

@@ -47,13 +47,14 @@ def test_node_stays_only_for_a_restart_that_works_today(objects, is_needed):
     assert holds(plan(*app("dns", "a", cpu=10), *objects)).get("c") == ("restart" if is_needed else None)
 
 
+@pytest.mark.slow
 def test_another_node_goes_instead():
     report = plan(*app("web", "a", "b"), cron_job(pod=ON_C), flags="")
 
     assert [node["name"] for node in report["nodes"]] == ["a", "b"]
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "mount", "has_data"),
     [
@@ -75,6 +76,7 @@ def test_node_stays_for_data_in_a_host_path(source, mount, has_data):
     assert "c" not in holds(plan(*objects, flags="--keep a --allow-caveat host-path-data"))
 
 
+@pytest.mark.slow
 def test_old_risk_of_a_node_loss_hides_no_new_one():
     pinned = [
         obj for name in "ab" for obj in app(f"on-{name}", name, cpu=10, pod={"nodeSelector": {m.HOSTNAME: name}})
@@ -109,6 +111,7 @@ def finished_run(pod):
     return [schedule, *owners, patched(last_pod, status={"phase": "Succeeded"})]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("objects", "hold"),
     [

@@ -135,6 +135,7 @@ def contradictions(objects):
     return Contradictions(Records(typed), session(typed))
 
 
+@pytest.mark.slow(keep=11)
 @pytest.mark.parametrize("name", CASES)
 def test_scopes_of_a_failure(name):
     objects, *expected = CASES[name]

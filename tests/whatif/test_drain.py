@@ -72,6 +72,7 @@ def expected_waves(zone: str) -> dict[str, int]:
     return result
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("zone", ["a", "b", "c"])
 def test_zone_drain_waves_follow_the_pdbs(zone):
     result = drain(

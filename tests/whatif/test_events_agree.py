@@ -25,6 +25,7 @@ def blocked(case):
     return {entry["workload"]["name"] for entry in case.report()["blocked"]}
 
 
+@pytest.mark.slow
 def test_commands_agree_on_lost_and_drained_nodes(sample_size):
     outcomes = Counter()
     for seed in range(sample_size(60, at_least=5)):

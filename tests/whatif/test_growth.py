@@ -63,7 +63,7 @@ def test_bad_growth_is_an_error(argument):
     assert not cli.run("simulate", "-c", "cluster.json", f"--grow={argument}", exit_codes=(2,)).stdout
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "percent", "cause", "resource"),
     [
@@ -91,6 +91,7 @@ def test_overview_reports_the_growth_that_a_gate_passes(cluster, percent, cause,
     assert [(entry["during"], entry["cause"]["type"]) for entry in failed["blocked"]] == [("growth", cause)]
 
 
+@pytest.mark.slow
 def test_attach_limits_run_out():
     drivers = [{"name": m.storage_class()["provisioner"], "nodeID": "id", "allocatable": {"count": 2}}]
     csi_nodes = [m.manifest("storage.k8s.io/v1", "CSINode", name, spec={"drivers": drivers}) for name in "ab"]
@@ -101,6 +102,7 @@ def test_attach_limits_run_out():
     assert (pool["growth"]["percent"], pool["runsOutFirst"]) == (100, [f"attachments:{drivers[0]['name']}"])
 
 
+@pytest.mark.slow
 def test_each_pool_has_its_own_figures():
     data_nodes = [labeled(m.node(name, cpu=cpu), {"pool": "data"}) for name, cpu in (("c", 4000), ("d", 8000))]
     web = app("web", *"aaabb", cpu=1000, pod={"nodeSelector": {"pool": "main"}})
@@ -136,6 +138,7 @@ def test_growth_of_another_scheduler_is_no_firm_yes():
     assert gate({"growth": "10%"}, cluster).report()["verdict"] != "yes"
 
 
+@pytest.mark.slow
 def test_fix_of_a_gate_makes_the_growth_fit():
     case = gate({"growth": "200%"}, [*NODES, *WEB])
 
@@ -156,7 +159,7 @@ def test_since_names_the_workloads_behind_a_change():
     assert changes == [("web", 1000, 4000)]
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("earlier_workloads", "clause"),
     [
@@ -174,6 +177,7 @@ def test_headline_states_the_change_since_a_snapshot(earlier_workloads, clause):
     assert f"is blocked first; {clause}" in " ".join(cli.run(*case.arguments).stdout.split())
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("limits", "percent"), [([], 100), ([m.quota({"pods": "30"})], 50)])
 def test_search_for_large_clusters_finds_the_same_growth(monkeypatch, limits, percent):
     monkeypatch.setattr("kschedctl.whatif.growth.search._CYCLES_FOR_ORDERS", 1)
@@ -183,6 +187,7 @@ def test_search_for_large_clusters_finds_the_same_growth(monkeypatch, limits, pe
     assert percent - 10 <= growth["percent"] <= percent < growth["limit"]["percent"]
 
 
+@pytest.mark.slow
 def test_commands_agree_on_growth(sample_size):
     percentages = set()
     for seed in range(sample_size(30, at_least=4)):

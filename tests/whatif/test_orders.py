@@ -22,6 +22,7 @@ def finding(report, code):
     return match
 
 
+@pytest.mark.slow
 def test_release_that_fits_in_one_order_is_unknown_and_its_fix_holds(ask):
     _, report = ask("simulate -c c.json -f m.json", c=UNEVEN, m=[LARGE, SMALL])
     unknown = finding(report, "order-dependent")
@@ -31,6 +32,7 @@ def test_release_that_fits_in_one_order_is_unknown_and_its_fix_holds(ask):
     assert ask(f"simulate -c c.json -f m.json --add-node like=big {STRICT}")[0] == 0
 
 
+@pytest.mark.slow
 def test_order_of_the_manifests_does_not_change_the_finding(ask):
     _, report = ask("simulate -c c.json -f m.json", c=UNEVEN, m=[SMALL, LARGE])
     assert (report["verdict"], unknown_codes(report)) == ("no", {"order-dependent"})
@@ -78,6 +80,7 @@ def test_displaced_pods_race_in_every_command(ask, command, expectations):
     assert unknown_codes(ask(f"{command} -c c.json", c=[*ROOMY, *displaced])[1]) == set()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["plan --catalogue k.json -f m.json", "sweep w.json --jobs 1 --orders 10"])
 def test_plan_and_sweep_repeat_their_result(ask, command):
     sweep = scenario({"schedulable": "all"}, manifests=["m.json"])
@@ -112,6 +115,7 @@ def database(zones):
     return [m.stateful_set("db", 1, m.pod_spec(100, affinity=affinity), zonal=True)]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("zones", ["ab", "ac", "bc"])
 def test_immediate_volume_is_tried_in_every_zone(ask, zones):
     _, report = ask("simulate -c c.json -f m.json", c=zonal_cluster("Immediate"), m=database(zones))
@@ -136,6 +140,7 @@ def test_volume_that_cannot_end_up_in_the_wrong_zone_passes(ask):
         assert unknown_codes(ask("simulate -c c.json -f m.json", c=cluster, m=database(zones))[1]) == set()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("max_size", "expected"), [(3, {"order-dependent"}), (9, set())])
 def test_cluster_autoscaler_may_draw_any_of_equal_groups(ask, max_size, expected):
     nodes = [m.node(zone, zone) for zone in "ab"]
@@ -159,6 +164,7 @@ def spread_over_zones(**fields):
     return [*(m.node(zone, zone) for zone in "abc"), *on_nodes(web, *"abc")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "chosen"),
     [
@@ -187,6 +193,7 @@ def test_loss_of_a_node_depends_on_the_mode_if_it_is_the_last_of_its_zone(ask, z
     assert unknown_codes(ask("gate s.json -c c.json", **files)[1]) == expected
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["drain old", "gate s.json"])
 @pytest.mark.parametrize(
     ("toleration", "may_return"),

@@ -59,7 +59,7 @@ def follow(session: Session, decision: Decision) -> None:
         assert place_pod(decision) is None
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(8))
 @pytest.mark.parametrize("options", [SchedulingOptions(), SchedulingOptions(every_failure=True)])
 def test_unpickled_session_makes_the_same_decisions(seed, options):
@@ -118,7 +118,7 @@ DOMAINS = [
 ]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("path", DOMAINS, ids=lambda path: str(path.relative_to(BUNDLED_GOLDEN_DIR)))
 def test_volume_dra_and_affinity_decisions_survive_pickling(path):
     for case in read_cases(path):

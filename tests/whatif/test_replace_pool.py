@@ -150,6 +150,7 @@ def test_every_command_gives_the_same_verdict(name, command):
     assert "all-replicas-lost" not in {finding["code"] for finding in report["findings"]}
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "codes"), [(800, set()), (900, {"allocatable-estimated"})])
 def test_expectation_near_an_estimate_is_uncertain(cpu, codes):
     gate = scenario({"survives": {"nodes": 1}})
@@ -163,6 +164,7 @@ def test_expectation_near_an_estimate_is_uncertain(cpu, codes):
     assert open_codes(case.report()) == codes
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("target", "verdict"), [("small:4", "no"), ("small:6", "yes")])
 def test_drainable_covers_the_new_nodes(target, verdict):
     case = move(target, WEB, "gate scenario.json --orders 1", scenario=scenario({"drainable": "*"}))
@@ -184,6 +186,7 @@ def test_transaction_moves_the_pods_when_it_settles(tmp_path):
         assert [answer.node for answer in transaction.settle()] == ["a1", None, None]
 
 
+@pytest.mark.slow
 def test_plan_compares_types_and_saves_the_cheapest():
     objects = app("web", *NODES, cpu=1500, strategy={"rollingUpdate": {"maxUnavailable": 0, "maxSurge": 1}})
     report = planned("", objects, "--save-fix fix.yaml", shapes=[*SHAPES, shape("tiny", 1, 0.01)])
@@ -206,6 +209,7 @@ def test_plan_finds_the_count_for_its_requirements(options, count):
     assert counts(planned("medium", [*WEB, hpa(10)], options)) == [("medium", count)]
 
 
+@pytest.mark.slow
 def test_plan_prefers_a_firm_result_to_a_cheaper_one():
     report = planned(shapes=[shape("m7g.2xlarge", 8, 0.1), SHAPES[2]])
     assert (report["verdict"], counts(report)) == ("yes", [("large", 2), ("m7g.2xlarge", 2)])
@@ -213,6 +217,7 @@ def test_plan_prefers_a_firm_result_to_a_cheaper_one():
     assert (report["verdict"], counts(report)) == ("yes", [("nominal", 4)])
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("options", "limit", "verdict"), [("--max-cost 0.4", 4, "yes"), ("--max-cost 0.3", 4, "no"), ("", 3, "no")]
 )

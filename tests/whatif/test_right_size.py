@@ -36,6 +36,7 @@ def remarks(report):
     return [(finding["code"].removeprefix("right-size-"), finding["weight"]) for finding in findings]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "gate", "gate -f other.json", "check", "plan", SHRINK])
 @pytest.mark.parametrize(("cpu", "verdict"), [(0.5, "yes"), (9, "no")])
 def test_commands_agree(command, cpu, verdict):
@@ -81,6 +82,7 @@ def default_limit(cpu):
     return m.manifest("v1", "LimitRange", "defaults", m.NAMESPACE, spec=spec)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", SHRINK])
 @pytest.mark.parametrize(
     ("limit", "others", "verdict"),
@@ -133,6 +135,7 @@ def test_stale_or_foreign_report_is_no_firm_pass(entry, expected):
     assert remarks(case("simulate", WEB, entry).report()) == expected
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("clusters", "cpu"), [(["dev", "prod"], 4000), (["prod", "dev"], 2000), (["dev"], 8400)])
 def test_context_of_the_snapshot_selects_the_cluster(clusters, cpu):
     scans = (scan("web", 0.5 * step, cluster=name, pods=[{"name": "old"}]) for step, name in enumerate(clusters, 1))
@@ -177,6 +180,7 @@ def test_higher_memory_can_take_the_saving():
     assert (both["nodes"], both["limitingResource"]) == (4, "memory")
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("cpu", [2100, 1000], ids=["this rollout", "the next rollout"])
 def test_requests_that_stop_a_rollout_are_not_offered(cpu):
     web = app("web", *EVERYWHERE, cpu=cpu, strategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}})
@@ -185,6 +189,7 @@ def test_requests_that_stop_a_rollout_are_not_offered(cpu):
     assert (report["verdict"], report["nodes"], report["fixes"], report["rightSizing"]["both"]) == ("no", [], [], None)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "removed"), [(2.5, 3), (9, 0)])
 def test_cron_jobs_must_fit_but_need_not_run_together(cpu, removed):
     jobs = [patched(cron_job(3000), metadata={"name": name}) for name in ("daily", "weekly")]
@@ -193,6 +198,7 @@ def test_cron_jobs_must_fit_but_need_not_run_together(cpu, removed):
     assert len(case(SHRINK, [*jobs, *app("web", "a1")], *scans).report()["nodes"]) == removed
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("resized", "findings"), [("db", ["right-size-placement"]), ("web", [])])
 def test_plan_is_uncertain_if_a_pod_that_cannot_be_evicted_moves(resized, findings):
     objects = [*app("web", "a2"), *app("db", "a1"), m.pdb("db", maxUnavailable=0), vpa(resized, "300m")]

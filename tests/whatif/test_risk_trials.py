@@ -38,6 +38,7 @@ def impacts(event, objects, node_count=2, is_refused=False, mode=FailMode.GONE):
 REFUSED = {"is_refused": True, "node_count": 10}
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("event", "objects", "options", "expected"),
     [

@@ -457,6 +457,7 @@ def loaded(seed: int) -> Session:
     return session([made(data) for data in random_objects(random.Random(seed), 5)], score_single=False)
 
 
+@pytest.mark.slow
 @examples(60)
 @given(seed=st.integers(0, 20), steps=STEPS)
 def test_ending_a_transaction_restores_the_whole_cluster_state(seed: int, steps: list[tuple[str, int]]) -> None:
@@ -466,6 +467,7 @@ def test_ending_a_transaction_restores_the_whole_cluster_state(seed: int, steps:
     assert cluster_state(asked) == before
 
 
+@pytest.mark.slow
 @examples(40)
 @given(seed=st.integers(0, 20), steps=STEPS)
 def test_transaction_decides_like_a_cluster_rebuilt_from_its_objects(seed: int, steps: list[tuple[str, int]]) -> None:

@@ -46,6 +46,7 @@ def steps(report):
     ]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("platform", "flags", "expected"),
     [
@@ -76,6 +77,7 @@ def test_each_node_pool_uses_its_own_upgrade_strategy(ask):
     assert pools == [("db", "eks", 1), ("spot", "generic", 1), ("web", "eks", 2)]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("zone", "abc")
 @pytest.mark.parametrize(("platform", "code", "surge"), [("aks", 1, 3), ("eks", 0, 3), ("gke", 0, 1)])
 def test_zonal_volume_needs_a_surge_node_in_its_zone(ask, zone, platform, code, surge):
@@ -116,6 +118,7 @@ def test_pod_that_moves_twice_is_reported_for_each_move(ask):
     assert [(p["node"], p["placedOn"]) for p in report["pods"]] == [("a1", "a1-new-1"), ("a1-new-1", "a1")]
 
 
+@pytest.mark.slow
 def test_pod_blocked_by_spread_is_scheduled_once_the_node_is_deleted(ask):
     spread = [SPREAD | {"topologyKey": "kubernetes.io/hostname"}]
     pods = [replica(f"w{i}", "a1", labels=WEB, topologySpreadConstraints=spread) for i in range(3)]
@@ -154,7 +157,7 @@ def test_slow_drain_is_a_caveat_in_drain_and_gate(ask, fields):
         assert "upgrade-timeout" in caveats(result)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_gate_agrees_with_drain_and_the_smallest_surge_works(ask, seed):
     flags = f"-c c.json --platform {('eks', 'gke', 'aks', 'none')[seed % 4]}"
@@ -165,6 +168,7 @@ def test_gate_agrees_with_drain_and_the_smallest_surge_works(ask, seed):
     assert ask(f"gate g.json {flags}", g=gate)[0] == (surge is None)
 
 
+@pytest.mark.slow
 def test_blocked_upgrade_is_reported_in_every_format_and_the_api(ask):
     ask(f"{UPGRADE} -o json", c=[*pool("aks"), *with_volume("b1", ZONE, "b")], g=scenario({"upgradable": "*"}))
     for output in ("table", "wide", "markdown", "html"):
@@ -194,6 +198,7 @@ def test_invalid_upgrade_flags_are_rejected(ask, flags, message):
         ask(f"drain a1 {flags} -c c.json", c=pool("gke"))
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("target", ["pool=web", "*"])
 @pytest.mark.parametrize(
     "command",

@@ -198,7 +198,7 @@ def elsewhere(report, made):
     first["node"] = next(name for name in made.nodes if name != first["node"])
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("tamper", "told"),
     [

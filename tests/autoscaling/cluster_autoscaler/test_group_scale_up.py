@@ -82,7 +82,7 @@ def test_group_grows_up_to_its_maximum(deploy):
     assert (result.fits, result.count, result.reasons) == (False, 9, ["limit: max node group size reached"])
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("autoscale", [True, False])
 @pytest.mark.parametrize(("small_cpu", "count", "orders_more"), [("1500m", 12, True), ("3", 18, False)])
 def test_node_count_is_a_range_if_small_pods_fragment_booting_nodes(ask, autoscale, small_cpu, count, orders_more):
@@ -193,6 +193,7 @@ def test_malformed_status_is_a_caveat(deploy, text):
     assert (result.fits, "data.status" in result.caveats) == (False, True)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("source", [status(), status(group("unmatched", 0)), deployment()])
 def test_group_without_a_node_template_gives_an_unknown_verdict(deploy, source):
     assert deploy([member("n1"), source], 5).verdict == "unknown"
@@ -359,6 +360,7 @@ def test_gke_balances_zones_and_flags_an_ambiguous_maximum(deploy):
     assert "would allow only 2 more nodes" in deploy(cluster, 17).caveats
 
 
+@pytest.mark.slow
 def test_random_expander_lists_all_groups_it_could_choose(deploy):
     choices = f"{asg('large')} or {asg('small')}"
     assert deploy([*TWO_POOLS, deployment()], 13).notes == ""

@@ -16,6 +16,7 @@ def application_set(name, generator=(), **spec):
     return resource("argoproj.io/v1alpha1", "ApplicationSet", "all", generators=generators, template=template, **spec)
 
 
+@pytest.mark.slow
 @NEEDS_KUSTOMIZE
 def test_kustomization_wins_over_a_chart():
     files = CHART | {"chart/kustomization.yaml": "resources: [web.yaml]", "chart/web.yaml": [deployment()]}

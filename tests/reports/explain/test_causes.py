@@ -20,6 +20,7 @@ def only_reason(cluster, **spec):
     return reason
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("spec", "cause", "path"),
     [

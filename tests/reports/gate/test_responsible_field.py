@@ -78,7 +78,7 @@ def findings(tmp_path, monkeypatch):
     return of
 
 
-@pytest.mark.slow(keep=9)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "release",
     [

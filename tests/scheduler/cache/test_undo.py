@@ -71,6 +71,7 @@ def apply(cluster, steps):
             cluster.advance_start(pod_id)
 
 
+@pytest.mark.slow
 @examples(150)
 @given(before=STEPS, after=STEPS)
 def test_undo_restores_usage_ports_and_nominations(before, after):

@@ -11,6 +11,7 @@ from kschedctl.operations.scheduler import scheduler_of
 FIXTURES = Path(__file__).parents[3] / "fixtures"
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("pod", "nodes", "note"),
     [

@@ -91,6 +91,7 @@ def test_shrink_keeps_only_the_nodes_with_a_refused_eviction(expression, verdict
     assert (report["verdict"], len(report["nodes"])) == (verdict, removed)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("overhead", "removed"), [("2", 0), ("100m", 1)])
 def test_shrink_counts_what_replacement_pods_request(overhead, removed):
     runtime_class = m.manifest(
@@ -122,6 +123,7 @@ def sharing_a_volume(mode):
     return [claim, m.zonal_volume(claim, "a"), m.storage_class(), *app("web", "n0", "n0", pod={"volumes": volumes})]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", [*DRAINS[:-1], "gate survives.json"])
 @pytest.mark.parametrize("mode", ["ReadWriteOnce", "ReadWriteMany"])
 def test_pods_that_share_a_volume_cannot_be_separated(command, mode):
@@ -131,6 +133,7 @@ def test_pods_that_share_a_volume_cannot_be_separated(command, mode):
     assert ("Multi-Attach" in causes(report)) == (mode == "ReadWriteOnce")
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("mode", "removed"), [("ReadWriteOnce", 0), ("ReadWriteMany", 1)])
 def test_shrink_keeps_the_node_of_a_shared_volume(mode, removed):
     report = ask("plan --shrink --keep n1 --keep n2", *sharing_a_volume(mode), nodes=NODES[:3])

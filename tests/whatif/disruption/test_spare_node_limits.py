@@ -86,6 +86,7 @@ CASES = {
 }
 
 
+@pytest.mark.slow(keep=10)
 @pytest.mark.parametrize("name", CASES)
 def test_trials_that_are_proven(name):
     node_count, objects, expected = CASES[name]

@@ -111,7 +111,7 @@ def random_cluster(rng, count, *, full=0.7):
     return cluster
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("priced", [pytest.param(True, id="prices"), pytest.param(False, id="no prices")])
 @pytest.mark.parametrize("seed", range(3))
 def test_removed_nodes_drain_successfully_and_respect_the_lower_bound(seed, priced):
@@ -128,7 +128,7 @@ def test_removed_nodes_drain_successfully_and_respect_the_lower_bound(seed, pric
             assert not drain(left, OPTIONS, [name]).succeeds
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_walks_that_skip_nodes_leave_none_that_could_be_removed(seed, monkeypatch):
     # These nodes come first in every order, and their pods fit nowhere else.
@@ -282,7 +282,7 @@ def test_node_is_removed_in_waves_if_a_pdb_limits_evictions():
     assert plan.waves == 3
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("survival", "unit"),
     [
@@ -308,6 +308,7 @@ def test_nothing_is_removed_if_the_full_cluster_fails_survival():
     assert (names(result), result.failed.failed) == ([], ("n1",))
 
 
+@pytest.mark.slow
 def test_release_needs_capacity_and_blocks_removal_if_it_does_not_fit():
     cluster = [sized("n1", 4), sized("n2", 4)]
     fits = workload("Deployment", "web", 3, cpu="1")
@@ -364,6 +365,7 @@ def test_node_removable_only_after_others_goes_in_a_later_round():
     after_each_step(cluster, result)
 
 
+@pytest.mark.slow
 def test_baseline_keeps_all_nodes_like_a_plain_simulation():
     cluster = random_cluster(random.Random(3), 6)
     result = shrunk(cluster)
@@ -372,6 +374,7 @@ def test_baseline_keeps_all_nodes_like_a_plain_simulation():
     assert result.simulation.session.cluster.nodes.count == base.cluster.nodes.count == 6
 
 
+@pytest.mark.slow
 def test_the_packing_bound_never_rules_out_pods_that_fit():
     rng = random.Random(0)
     ruled_out = 0
@@ -394,6 +397,7 @@ def test_the_packing_bound_never_rules_out_pods_that_fit():
     assert beyond_totals > 10
 
 
+@pytest.mark.slow
 def test_node_stays_if_its_pods_fit_elsewhere_only_in_some_orders():
     result = shrunk(random_cluster(random.Random(10), 10, full=0.5), shapes=shapes())
 

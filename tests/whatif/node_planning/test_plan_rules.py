@@ -55,6 +55,7 @@ def test_search_that_runs_out_of_trials_raises_instead_of_failing():
         plan_nodes([], [workload("Deployment", "web", 8)], [node_type("std", 4, 1)], max_trials=1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", [ZONE, "rack"])
 def test_anti_affinity_across_node_types_adds_expensive_types_too(key):
     shapes = [node_type(name, 8, price, labels={key: name}) for price, name in enumerate("abc", 1)]

@@ -86,7 +86,7 @@ SEARCHES = {
 }
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SEARCHES)
 def test_mixes_that_are_simulated(name, monkeypatch, golden):
     seed, types, requirements = SEARCHES[name]

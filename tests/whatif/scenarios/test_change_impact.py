@@ -70,6 +70,7 @@ CHANGES = {
 }
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("name", CHANGES)
 def test_impact(name):
     manifest, *expected = CHANGES[name]
@@ -114,6 +115,7 @@ MARGINS = {
 }
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", MARGINS)
 def test_lost_margins(name):
     release, cluster, expectations, kinds = MARGINS[name]

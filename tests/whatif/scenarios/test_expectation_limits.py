@@ -101,7 +101,7 @@ def outcome(case):
     ]
 
 
-@pytest.mark.slow(keep=8)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", LIMITS)
 def test_expectation_passes_at_its_limit_and_fails_past_it(name):
     build, at_limit, past_limit = LIMITS[name]

@@ -65,6 +65,7 @@ def test_unknown_platform_is_an_error(ask):
         ask("simulate -c c.json --platform eksx", c=nodes())
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("labels", "source"),
     [
@@ -95,6 +96,7 @@ def test_gke_and_aks_scheduler_names_are_simulated(ask, labels, name):
     assert ask("capacity m.json -c c.json")[1]["sets"] == 10
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", [BIN_PACKING, FARGATE])
 @pytest.mark.parametrize(
     "command",
