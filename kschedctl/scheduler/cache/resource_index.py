@@ -27,14 +27,15 @@ class ResourceIndex:
 
     Attributes:
         saturates: Whether amounts and their sums stop at the int64 limits instead of wrapping around.
-        may_saturate: Whether, in addition, an extreme amount has been seen. Sums and scores then need exact
-            arithmetic, which is slower.
+        may_overflow: Whether an extreme amount has been seen.
+        may_saturate: Whether both of the above hold. Sums and scores then need exact arithmetic, which is slower.
     """
 
-    __slots__ = ("_column_by_resource", "may_saturate", "names", "saturates")
+    __slots__ = ("_column_by_resource", "may_overflow", "may_saturate", "names", "saturates")
 
     def __init__(self, *, saturates: bool = False) -> None:
         self.saturates = saturates
+        self.may_overflow = False
         self.may_saturate = False
         self.names: list[str] = list(_FIXED_COLUMNS)
         self._column_by_resource: dict[str, int] = {resource_name: i for i, resource_name in enumerate(_FIXED_COLUMNS)}
@@ -62,6 +63,7 @@ class ResourceIndex:
         """Return an amount as it is stored in a column, and note whether it is extreme."""
         if 0 <= amount < _MAX_SAFE_AMOUNT:
             return amount
+        self.may_overflow = True
         self.may_saturate = self.saturates
         return wrap_int64(amount)
 

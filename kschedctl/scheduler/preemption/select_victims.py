@@ -189,7 +189,7 @@ def _evictions_by_resources(
         for plugin in framework.plugins_at(ExtensionPoint.FILTER)
         if plugin.name not in phase.skipped and plugin.spec.reads is not Reads.NODES
     ]
-    if list(map(type, plugins)) != [NodeResourcesFit] or trial_rows.row_states or classes.resources.may_saturate:
+    if list(map(type, plugins)) != [NodeResourcesFit] or trial_rows.row_states or classes.resources.may_overflow:
         return None
     state = framework.filter_state(plugins[0], pod, phase, cluster)
     if (left_over := NodeResourcesFit.free_after_placement(state, trial_rows)) is None:

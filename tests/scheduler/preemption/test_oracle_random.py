@@ -2,6 +2,7 @@
 
 import random
 
+import pytest
 from hypothesis import HealthCheck, assume, given
 from hypothesis import strategies as st
 
@@ -131,3 +132,21 @@ def test_reprieving_by_subtraction_equals_running_the_filters(monkeypatch, sampl
         decision = decide(session(objects), sized_pod("vip", priority=PREEMPTOR_PRIORITY))
         assert decision.outcome is Outcome.SCHEDULED or actual_result(decision) == expected(decision)
     assert {0, 1} <= set(nominated_counts)
+
+
+@pytest.mark.parametrize("resource", ["cpu", "memory"])
+def test_amounts_that_overflow_give_the_same_victims_as_the_filters(monkeypatch, resource):
+    amounts = ("1", "3", "1Ei", "4Ei", "7Ei", "8Ei", "9E")
+    rng = random.Random(0)
+    preemptor = pod("vip", priority=PREEMPTOR_PRIORITY, **{resource: "2"})
+    compared_count = 0
+    for _ in range(60):
+        objects = [node("n1", **{resource: rng.choice(("4", "4", "7Ei"))})]
+        objects += [pod(f"p{index}", "n1", priority=index, **{resource: rng.choice(amounts)}) for index in range(3)]
+        decision = decide(session(objects), preemptor)
+        if decision.outcome is Outcome.UNSCHEDULABLE:
+            with monkeypatch.context() as patch:
+                patch.setattr(select_victims, "_evictions_by_resources", lambda *_: None)
+                assert actual_result(decision) == actual_result(decide(session(objects), preemptor))
+            compared_count += 1
+    assert compared_count > 10
