@@ -28,8 +28,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.sources.custom_workloads import PodTemplates
-from kschedctl.whatif.changes.changes import Cordon, DrainNodes, FailDomain
-from kschedctl.whatif.changes.targets import find_nodes
+from kschedctl.whatif.changes.changes import FailDomain
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.orders import Question
@@ -261,10 +260,7 @@ class Failures(Struct, frozen=True, dict=True):
         result = self.results[0]
         names = {*self.question.closed_nodes, *(result.nodes if type(result) is DrainSimulation else ())}
         names.update(node.name for move in result.api_state.pool_moves for node in move.removed)
-        for change in self.spec.changes:
-            if isinstance(change, DrainNodes) or (isinstance(change, Cordon) and change.cordoned):
-                names.update(node.name for node in find_nodes(result.api_state, change.nodes))
-        return names
+        return names | result.api_state.cordoned_nodes
 
     def emptied(self, group_of: Callable[[Node], str | None]) -> str | None:
         """Return the zone or pool whose nodes are exactly the closed ones, if those are several and others stay."""

@@ -332,10 +332,11 @@ class SettledCluster(Subject, frozen=True):
         extra_scope = self.further
         if self.release is not None:
             yield AppliedRelease(self.cluster, self.release, result.api_state.recreated, spec.pruned)
-        from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, RemoveNode
+        from kschedctl.whatif.changes.changes import DrainNodes, EvictPod, FailDomain, RemoveNode
         from kschedctl.whatif.disruption.drain import DrainSimulation
 
         removes_nodes = any(isinstance(change, DrainNodes | FailDomain | RemoveNode) for change in spec.changes)
+        evicts = any(isinstance(change, DrainNodes | EvictPod) for change in spec.changes)
         moves = result.api_state.pool_moves
         drains_pool = any(move.removed for move in moves)
         removes_nodes |= drains_pool
@@ -346,12 +347,12 @@ class SettledCluster(Subject, frozen=True):
             [task.record for task in result.tasks if task.record is not None],
             Effects(
                 preempts=bool(result.evictions),
-                drains=extra_scope.drains or drains_pool,
+                drains=extra_scope.drains or drains_pool or result.api_state.has_requested_evictions,
                 new_nodes=extra_scope.new_nodes
                 or adds_nodes(spec.changes)
                 or any(move.changes_type for move in moves),
                 changes=extra_scope.changes or bool(spec.manifests or spec.changes),
-                evicts=any(isinstance(change, DrainNodes) for change in spec.changes),
+                evicts=evicts,
                 empties_nodes=not self.is_preparation and (removes_nodes or isinstance(self.result, DrainSimulation)),
             ),
             [task.pod for task in result.tasks if task.outcome is Outcome.INVALID],
@@ -438,7 +439,7 @@ class Disruptions(Subject, frozen=True):
         """The nodes of `drains`."""
         from kschedctl.whatif.changes.targets import find_nodes_to_drain
 
-        return find_nodes_to_drain(self.result.api_state, *(drain.nodes for drain in self.drains))
+        return find_nodes_to_drain(self.result.api_state, *(drain.nodes for drain in self.drains), together=False)
 
     @cached_property
     def displaced(self) -> list[PodRecord]:

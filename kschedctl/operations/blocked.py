@@ -20,7 +20,6 @@ from kschedctl.causes.stages.evictions import blocked_evictions
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import add_causes
@@ -33,14 +32,13 @@ from kschedctl.reports.simulate.pending_inspection import Inspector, cause_of_po
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count, workload_reason
 from kschedctl.whatif.disruption.drain import DrainSimulation
-from kschedctl.whatif.disruption.failure_tolerance import FailureUnit, failure_domains, lose_nodes
+from kschedctl.whatif.risks.disruption import Disruption, pending_first
 from kschedctl.whatif.scenarios.baseline import by_workload
-from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
@@ -179,14 +177,10 @@ def blocked_by_loss(
     cluster: Cluster, settled: SimulationResult, failed: Sequence[str], fail_mode: FailMode
 ) -> list[BlockedWorkload]:
     """Repeat the loss of some nodes or zones, to diagnose the pods while those are gone."""
-    nodes_by_zone = failure_domains(settled.simulator, FailureUnit.ZONES)
-    zones = () if settled.api_state.find(Node, failed[0]) else failed
-    nodes = [node for zone in zones for node in nodes_by_zone.get(zone, ())] or failed
-    with settled.simulator.fork() as fork:
-        fork.reporting = ReportingOptions(Inspector(keep_node_results=False).inspect)
-        pods = lose_nodes(fork, nodes, fail_mode, zones, explain=True)
-        add_causes(SimulationResult(fork, SimulationSpec(ignore_pending=True), settled.session), cluster)
-        return [replace(entry, during="zone-loss" if zones else "node-loss") for entry in blocked_pods(pods)]
+    loss = Disruption.loss_of(failed, settled.api_state, fail_mode)
+    with loss.trial(settled.simulator, Inspector(keep_node_results=False).inspect) as result:
+        add_causes(result, cluster)
+        return [replace(entry, during=loss.event.value) for entry in blocked_pods(pending_first(result.unscheduled))]
 
 
 def as_unschedulable(found: Iterable[BlockedWorkload]) -> Iterator[BlockedWorkload]:

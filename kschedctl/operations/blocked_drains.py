@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from contextlib import AbstractContextManager, ExitStack, nullcontext
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from typing import Final
 
 from msgspec.structs import replace
@@ -21,6 +22,8 @@ from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.pending_until_node_removal import find_pending_until_node_removal
 from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import RiskEvent
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.scenario import UpgradableExpectation
 from kschedctl.whatif.simulate import SimulationResult
@@ -40,9 +43,14 @@ def with_drain_advice(
     violations = check_result.findings
     drain_reports = list[Drain]()
     upgrade = upgrade_expectation if check_result.upgrade else None
+    settled = simulation_result.simulator
     for nodes in dict.fromkeys(violation.drained for violation in violations if violation.drained):
-        with ExitStack() as fork_stack:
-            drain_result = _repeat_drain(simulation_result, nodes, upgrade, fork_stack)
+        drain = Disruption(RiskEvent.DRAIN, nodes)
+        trial = (
+            _failed_upgrade(simulation_result, upgrade) if upgrade else drain.trial(settled, settled.reporting.inspect)
+        )
+        with trial as drain_result:
+            assert isinstance(drain_result, DrainSimulation)
             violations = tuple(
                 _with_explained_pod(violation, drain_result) if violation.drained == nodes else violation
                 for violation in violations
@@ -64,22 +72,19 @@ def with_drain_advice(
     return replace(check_result, findings=violations, next_steps=tuple(next_steps)), list(blocked.values())
 
 
-def _repeat_drain(
-    result: SimulationResult, nodes: tuple[str, ...], upgrade: UpgradableExpectation | None, fork_stack: ExitStack
-) -> DrainSimulation:
-    """Drain or upgrade again. The fork that fails stays open in `fork_stack`, because its causes are read from it."""
+@contextmanager
+def _failed_upgrade(result: SimulationResult, upgrade: UpgradableExpectation) -> Iterator[SimulationResult]:
+    """Upgrade again. Of the layouts that are tried, the one that fails stays open, so that its causes can be read."""
+    with ExitStack() as open_fork:
 
-    def start_fork() -> AbstractContextManager[Simulator]:
-        fork_stack.close()
-        forked_simulator = fork_stack.enter_context(result.simulator.fork())
-        forked_simulator.reporting = ReportingOptions(result.simulator.reporting.inspect)
-        return nullcontext(forked_simulator)
+        def start_fork() -> AbstractContextManager[Simulator]:
+            open_fork.close()
+            fork = open_fork.enter_context(result.simulator.fork())
+            fork.reporting = ReportingOptions(result.simulator.reporting.inspect)
+            return nullcontext(fork)
 
-    if upgrade is None:
-        with start_fork() as forked_simulator:
-            return DrainSimulation(forked_simulator, result.spec, result.session, nodes)
-    upgrade_trials = UpgradeTrials(start_fork, result.spec, result.session, [upgrade.nodes])
-    return upgrade_trials.run(UpgradeSettings(upgrade.max_surge, upgrade.max_unavailable))
+        trials = UpgradeTrials(start_fork, result.spec, result.session, [upgrade.nodes])
+        yield trials.run(UpgradeSettings(upgrade.max_surge, upgrade.max_unavailable))
 
 
 def _with_explained_pod(violation: Violation, drain_result: DrainSimulation) -> Violation:

@@ -42,10 +42,7 @@ from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.changes.right_size import RightSize
-from kschedctl.whatif.disruption.failure_tolerance import (
-    FailureTolerance,
-    FailureUnit,
-)
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_all_nodes
 from kschedctl.whatif.disruption.scale_down.recorded import with_records
 from kschedctl.whatif.node_planning.consolidation import (
@@ -57,9 +54,10 @@ from kschedctl.whatif.node_planning.consolidation import consolidate as shrink
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog, catalog_for_cluster
 from kschedctl.whatif.node_planning.right_sized_shrink import RightSizedPlan, shrink_right_sized
 from kschedctl.whatif.node_planning.unremovable_nodes import SCALE_DOWN_REASONS, KeepReasonCode
+from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.new_risks import gathered_on_one_node, worsened_losses
 from kschedctl.whatif.scenarios.margins import is_too_large
-from kschedctl.whatif.simulate import SimulationSpec, build_api_state, start_simulator
+from kschedctl.whatif.simulate import SimulationSpec, start_simulator
 
 
 class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
@@ -113,10 +111,9 @@ def consolidate(
     spec = prepared.plan()
     catalog = None
     if type_file is not None:
-        catalog = catalog_for_cluster(
-            type_file, build_api_state(cluster.objects, spec, instance_types=type_file).nodes
-        )
-    check_resources(question.headroom, cluster.session.cluster.nodes.objects)
+        catalog = catalog_for_cluster(type_file, prepared.changed.nodes, prepared.removed_nodes)
+    if question.headroom:
+        check_resources(question.headroom, prepared.changed.nodes)
     requirements = _requirements(cluster, question, spec, catalog)
     result, right_sized = _search(prepared, requirements, observer)
     report_header = _checked_header(prepared, result, requirements.survival, ignored_autoscaling)

@@ -29,6 +29,7 @@ from kschedctl.operations.simulate import (
 from kschedctl.parallel import Workers
 from kschedctl.reports.model import Caveat
 from kschedctl.whatif.base_revision import change_alone, new_template_keys, unchanged_keys
+from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import cluster_changes
 from kschedctl.whatif.scenarios.baseline import compare
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult
@@ -39,7 +40,7 @@ from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.release_scope import ReleaseScope, as_upgrade
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.shortfalls import find_shortfalls
-from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.simulate import SimulationResult, applicable_changes
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.release import is_hook
@@ -285,19 +286,25 @@ class Baseline(Struct, frozen=True, dict=True):
         if not (manifests.objects or manifests.restarted or self.question.pruned or self.question.changes):
             return self.cluster.caveats(AppliedRelease(self.cluster.input, manifests))  # only pending pods would run
         with optional_check(self.observer, "the simulation of the change alone"):
-            result = simulate_without_report(self.cluster, self.question, manifests)
+            question = replace(self.question, changes=self._changes_for(manifests))
+            result = simulate_without_report(self.cluster, question, manifests)
             return self.cluster.caveats(SettledCluster(self.cluster.input, result, manifests))
         return None
+
+    def _changes_for(self, manifests: ManifestSet) -> list[Change]:
+        """Leave out what belongs to the release: a patch of its manifests, and a change of what only it has."""
+        changes = cluster_changes(self.release.objects, self.question.changes)
+        question = replace(self.question, pruned=(), changes=changes)
+        return applicable_changes(self.cluster.session, simulation_spec(question, manifests))
 
     @cached_property
     def _context(self) -> CheckContext | None:
         if self.base is None and self.release.raw_input is None and not self.question.changes:
             return None
-        # A patch of the release's manifests is part of the change.
-        changes = () if self.base is None else cluster_changes(self.release.objects, self.question.changes)
-        question = replace(self.question, pruned=(), changes=changes)
         manifests = self.base or ManifestSet()
         with optional_check(self.observer, "the comparison with the state before the change"):
+            changes = () if self.base is None else self._changes_for(manifests)
+            question = replace(self.question, pruned=(), changes=changes)
             result = simulate_without_report(self.cluster, question, manifests)
             inputs = replace(self, question=question).inputs(manifests)
             return CheckContext(

@@ -47,7 +47,7 @@ from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog, catalog_for_cluster
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.orders import Course, Question, can_repeat
-from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, build_api_state, simulate
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 
 
 class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
@@ -126,7 +126,7 @@ def _plan(
     catalog, first_results = _node_types(prepared, spec, type_file, inspector, observer)
     node_templates = [node_type.template for node_type in catalog.shapes if node_type.template is not None]
     warn_without_pod_limit(node_templates, observer)
-    check_resources(question.headroom, [*cluster.session.cluster.nodes.objects, *node_templates])
+    check_resources(question.headroom, [*prepared.changed.nodes, *node_templates])
     requirements = PlanRequirements(
         spec,
         catalog.shapes,
@@ -185,12 +185,9 @@ def _node_types(
 ) -> tuple[NodeTypeCatalog, list[SimulationResult]]:
     """Return the node types to choose from, and any simulation without new nodes that the search can reuse."""
     cluster = prepared.cluster
-    # A node type may copy a node that a change adds.
-    nodes = build_api_state(cluster.objects, spec).nodes
+    nodes = prepared.changed.nodes
     if type_file is not None:
-        names = {node.name for node in nodes}
-        removed = [node for node in cluster.session.cluster.nodes.objects if node.name not in names]
-        return catalog_for_cluster(type_file, nodes, removed), []
+        return catalog_for_cluster(type_file, nodes, prepared.removed_nodes), []
     result = simulate(
         cluster.session, prepared.scheduling, spec, inspector=lambda _: inspector.inspect, observer=observer
     )

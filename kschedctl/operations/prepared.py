@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import NodeAutoscaling, SettledCluster, Subject
+from kschedctl.objects.node import Node
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.manifests import read_manifests
@@ -20,10 +21,11 @@ from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.model import Blocked, ClusterSummary
 from kschedctl.reports.scale_up.build import with_scale_up
 from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.change_text import describe_change
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
-from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, changed_cluster
 from kschedctl.workloads.manifest_set import ManifestSet
 
 
@@ -59,6 +61,16 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
         """The caller's descriptions of the changes, or generated ones."""
         texts = self.options.change_texts
         return [describe_change(change) for change in self.options.changes] if texts is None else texts
+
+    @cached_property
+    def changed(self) -> ApiState:
+        """The cluster after the manifests and changes. Look up the nodes and workloads of a question here."""
+        return changed_cluster(self.cluster.session, self.scheduling, self.plan())
+
+    @property
+    def removed_nodes(self) -> list[Node]:
+        """The nodes of the input that the changes remove. A node type can still copy one."""
+        return [node for node in self.changed.loaded.nodes if self.changed.find(Node, node.name) is None]
 
     @cached_property
     def head(self) -> ReportHeader:

@@ -73,7 +73,7 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
         )
 
     worst = group[0].impacts[0].disruption
-    main = part(replace(worst, target="") if event is RiskEvent.POD_DELETION else worst)
+    main = part(replace(worst, targets=()) if event is RiskEvent.POD_DELETION else worst)
 
     def has_cause(risk: FoundRisk) -> bool:
         """If nodes are gone, the scheduler can have the same reason because of that."""

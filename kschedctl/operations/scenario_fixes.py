@@ -12,7 +12,6 @@ from kschedctl.advice.answers import CommandAnswer, for_all_failures
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.question import FailedPart, Review, TrialInputs
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.objects.node import Node
 from kschedctl.operations.fixes import Advice, review_of_checks
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.prepared import PreparedSimulation
@@ -21,11 +20,11 @@ from kschedctl.reports.model import Caveat
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.disruption.failure_tolerance import FatalFailure, simulate_node_loss
 from kschedctl.whatif.growth.trial import run_growth
 from kschedctl.whatif.orders import Question
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import RiskEvent
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
-from kschedctl.whatif.scenarios.drainable import run_drain
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.upgradable import run_upgrade
@@ -145,18 +144,19 @@ def _trial_parts(
         return
     if outcome.grown is not None and not outcome.grown.succeeds:
         yield FailedPart(Question(partial(run_growth, expectations.growth)))
-    # A node that an autoscaler or an earlier step has added may have another name next time.
-    is_new = {node.name for node in result.api_state.nodes if not result.api_state.loaded.find(Node, node.name)}
-    violations = [v for v in outcome.findings if (v.drained or v.failed) and is_new.isdisjoint(v.drained or v.failed)]
+    # A node that an autoscaler has added may have another name next time.
+    autoscaled = {new_node.node.name for new_node in result.api_state.scale_up.nodes}
+    disrupted = (violation for violation in outcome.findings if violation.drained or violation.failed)
+    violations = [violation for violation in disrupted if autoscaled.isdisjoint(violation.drained or violation.failed)]
     largest_first = sorted(violations, key=lambda violation: -violation.size)
     by_size = taking_turns(largest_first, lambda violation: violation.cause)
     trials = {v.drained or v.failed: v for v in by_size}
     for names, violation in list(trials.items())[:_MAX_TRIALS]:
         if violation.drained:
-            yield FailedPart(Question(partial(run_drain, names)))
+            disruption = Disruption(RiskEvent.DRAIN, names)
         else:
-            failure = FatalFailure(names, (), nodes=names if result.api_state.find(Node, names[0]) else ())
-            yield FailedPart(Question(partial(simulate_node_loss, failure, expectations.fail_mode)))
+            disruption = Disruption.loss_of(names, result.api_state, expectations.fail_mode)
+        yield FailedPart(Question(disruption.after_changes))
 
 
 def _headrooms(failed: Sequence[ExpectationResult], expectations: Expectations) -> list[PoolHeadroom]:

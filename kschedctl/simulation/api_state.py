@@ -21,7 +21,7 @@ from kschedctl.errors import Place
 from kschedctl.objects.dra import DeviceClass, ResourceClaim
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import Condition, TopLevel
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, NodeStatus
 from kschedctl.objects.pod import Pod, PodTemplateSpec
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -154,10 +154,14 @@ class ApiState(Store):
         right_sizings: What each `RightSize` change has patched and skipped.
         dropped_fields: What JSON merge patches removed without naming it.
         maybe_changed_workloads: Applied workloads that were not rolled out, although their template may have changed.
+        has_requested_evictions: Whether a change has evicted a pod, so that PDBs have a say.
         bypassed_pdbs: The PDBs that would have refused an eviction, and whether they would refuse it permanently.
         instance_types: The node types that a change can name, in addition to those that run.
         pool_moves: The replacements of node pools.
         replacement_nodes: The nodes that they add. Forks know these too.
+        cordoned_nodes: The nodes that changes have cordoned or drained. Forks know these too.
+        later_phases: Each applies some more changes, once the cluster has settled.
+        real_node_statuses: The statuses of the nodes from which a plan has subtracted its headroom.
     """
 
     def __init__(self, objects: Iterable[TopLevel], lazy_pods: Callable[[], Iterable[Pod]] | None = None) -> None:
@@ -166,6 +170,7 @@ class ApiState(Store):
         self.autoscaling = AutoscalingSettings(LoadedCluster(()))
         self.order = EventOrder()
         self.replacement_nodes: frozenset[str] = frozenset()
+        self.cordoned_nodes: frozenset[str] = frozenset()
         self.instance_types: InstanceTypeFile | None = None
         self.snapshot_time: float | None = None
         self._gates: FeatureGates | None = None
@@ -237,8 +242,11 @@ class ApiState(Store):
         self.notes: list[str] = []
         self.objections: list[AdmissionResponse] = []
         self.maybe_changed_workloads: list[WorkloadKey] = []
+        self.has_requested_evictions = False
         self.bypassed_pdbs: dict[str, bool] = {}
         self.pool_moves: list[PoolMove] = []
+        self.later_phases: list[Callable[[ApiState], None]] = []
+        self.real_node_statuses: dict[str, NodeStatus] = {}
         self._deletions: dict[Key, Deletion] = {}
         self._waiting_for_name: dict[Key, TrackedPod] = {}
         self._new_pod_count = 0

@@ -163,6 +163,18 @@ class Simulator:
             EndlessError: The cluster does not converge.
         """
         controllers = [*self.controllers, *extra_controllers]
+        self._settle_phase(controllers)
+        while self.api_state.later_phases:
+            for controller in controllers:
+                if isinstance(controller, WorkloadController):
+                    controller.end_rollouts()
+            start_phase = self.api_state.later_phases.pop(0)
+            start_phase(self.api_state)
+            self.session.autoscaling = self.api_state.autoscaling
+            self._autoscaler_updates += autoscaler_updates(self.api_state)
+            self._settle_phase(controllers)
+
+    def _settle_phase(self, controllers: list[Controller]) -> None:
         pool_drainers = self._pool_drainers()
         max_rounds = _MAX_ROUNDS + 2 * len(self.session.cluster.pods)
         for _ in range(max_rounds):

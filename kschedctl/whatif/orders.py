@@ -13,7 +13,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.errors import EndlessError
+from kschedctl.errors import EndlessError, UsageError
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.parallel.forks import forked_map
 from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
@@ -232,7 +232,11 @@ def attempts(
     for order in orders:
         order_options = options_for_order(session, options, order)
         try:
-            result = question.run(session, order_options, replace(spec, order=order))
+            try:
+                result = question.run(session, order_options, replace(spec, order=order))
+            except UsageError:
+                # In this order, a replaced pool lacks a node that the question names. Any other error recurs.
+                result = question.run(session, options, spec)
         except EndlessError as error:
             yield Attempt(order, None, error.message)
         else:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.core import Namespace
@@ -32,8 +34,9 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.content import paused_gc
-from kschedctl.whatif.changes.changes import AddNode, Change
-from kschedctl.whatif.changes.recreation import check_claims_unused, delete_before_apply
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.phases import apply_phase, in_order, in_phases
+from kschedctl.whatif.changes.recreation import check_claims_unused, delete_before_apply, deleted_manifests
 from kschedctl.whatif.changes.replace_pool import merge_replacements
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
@@ -125,7 +128,7 @@ class SimulationResult:
             for simulation_controller in simulator.controllers
             if isinstance(simulation_controller, WorkloadController)
         ]
-        self.rollouts = [rollout.result() for controller in workload_controllers for rollout in controller.rollouts]
+        self.rollouts = [rollout for controller in workload_controllers for rollout in controller.results()]
         self.notes = [
             *api_state.notes,
             *simulator.informer.pod_creation.notes,
@@ -281,6 +284,41 @@ def start_simulator(
     return simulator
 
 
+def changed_cluster(base_session: Session, options: SchedulingOptions, spec: SimulationSpec) -> ApiState:
+    """Return the cluster in which to look up the subject of a question, if the caller has no settled simulation.
+
+    It has the nodes and workloads that the manifests and changes leave, and none that an autoscaler would add. Its
+    pods are not scheduled, unless a change takes time and so has to finish.
+
+    Raises:
+        UsageError: The target of a change was not found.
+    """
+    if not any(change.transition for change in spec.changes):
+        return build_api_state(base_session.objects, spec, runs_in_phases=False, session=base_session)
+    simulator = start_simulator(base_session, options, spec)
+    simulator.settle()
+    for new_node in simulator.api_state.scale_up.nodes:
+        simulator.api_state.drop(new_node.node)
+    return simulator.api_state
+
+
+def applicable_changes(base_session: Session, spec: SimulationSpec) -> list[Change]:
+    """Return the changes whose targets exist. They were written for other manifests than those of `spec`."""
+    if not spec.changes:
+        return []
+    deletions = list(deleted_manifests(spec.manifests, spec.changes))  # these precede the manifests
+    api_state = build_api_state(
+        base_session.objects, replace(spec, changes=()), runs_in_phases=False, session=base_session
+    )
+    applicable = []
+    for change in in_order(merge_replacements(spec.changes)):
+        with suppress(UsageError):
+            if change not in deletions:
+                change.apply(api_state)
+            applicable.append(change)
+    return applicable
+
+
 def build_api_state(
     objects: Sequence[TopLevel],
     spec: SimulationSpec,
@@ -292,7 +330,8 @@ def build_api_state(
 ) -> ApiState:
     """Return the objects after a plan's manifests and changes, before any controller has reconciled them.
 
-    `spec.counts` applies only with a `configuration`. Without `runs_in_phases`, hooks and sync waves start together.
+    Changes that wait for an earlier one are left to `Simulator.settle`. Without `runs_in_phases`, all changes, hooks
+    and sync waves start together. `spec.count_excess_pods` applies only with a `configuration`.
     The `session` supplies the snapshot's time, by which a scale-down ranks pods, and overrides `instance_types`.
     """
     api_state = ApiState(objects)
@@ -301,28 +340,26 @@ def build_api_state(
     if session is not None:
         api_state.configure(session, spec.release)
     later_changes = delete_before_apply(api_state, spec.manifests, merge_replacements(spec.changes))
-    # A replay is not idle until its end, so it cannot wait for hooks.
-    install_release(
-        api_state,
-        spec.manifests,
-        spec.rollout,
-        pruned=spec.pruned,
-        runs_in_phases=runs_in_phases and spec.replay is None,
-    )
-    for change in sorted(later_changes, key=lambda change: not (isinstance(change, AddNode) and change.first)):
-        try:
-            change.apply(api_state)
-        except UsageError as error:
-            error.place = error.place or change.place
-            raise
+    runs_in_phases = runs_in_phases and spec.replay is None  # a replay is not idle until its end, so nothing can wait
+    install_release(api_state, spec.manifests, spec.rollout, pruned=spec.pruned, runs_in_phases=runs_in_phases)
+    first_phase, *later_phases = in_phases(later_changes, api_state) if runs_in_phases else [in_order(later_changes)]
+    retrying_session = session if spec.retries_refused or not spec.ignore_pending else None
+    _start_phase(first_phase, retrying_session, api_state)
     check_claims_unused(api_state)
-    if session is not None and (spec.retries_refused or not spec.ignore_pending):
-        _retry_refused_workloads(api_state, session)
-    has_new_pods = api_state.deployed or api_state.scaled_workloads
+    api_state.later_phases = [partial(_start_phase, phase, retrying_session) for phase in later_phases]
+    # A later phase may add nodes, so that today's pod limits say nothing.
+    has_new_pods = (api_state.deployed or api_state.scaled_workloads) and not later_phases
     if configuration and spec.count_excess_pods and spec.replay is None and has_new_pods:
         limit = None if has_hooked_workload(api_state) else max_pods_to_create(api_state.nodes, configuration)
         api_state.max_equivalent_pods = None if limit is None else max(limit, spec.min_pods_per_workload)
     return api_state
+
+
+def _start_phase(changes: Sequence[Change], session: Session | None, api_state: ApiState) -> None:
+    """Apply the changes. With the cluster's `session`, controllers also retry the pods that were refused in it."""
+    apply_phase(api_state, changes)
+    if session is not None:
+        _retry_refused_workloads(api_state, session)
 
 
 def _retry_refused_workloads(api_state: ApiState, session: Session) -> None:

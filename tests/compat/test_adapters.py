@@ -17,7 +17,7 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.whatif.disruption.failure_tolerance import FailureUnit
+from kschedctl.whatif.risks.disruption import FailureUnit
 from tests.support.builders import old
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")

@@ -5,7 +5,7 @@ from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.observer import SilentObserver
 from kschedctl.parallel import Workers
 from kschedctl.simulation.tracked_pod import PodOrigin
-from kschedctl.whatif.disruption.failure_tolerance import FailureUnit
+from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.simulate import SimulationResult, settled_session
 from tests.support.whatif import Data, controlled, fatal_losses, node, pod, replica, run, workload
 

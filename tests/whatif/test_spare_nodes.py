@@ -9,8 +9,10 @@ from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption import spare_nodes
 from kschedctl.whatif.disruption.drain import DrainSimulation
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, unscheduled_after_node_loss
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import RiskEvent
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator
 from tests.support.builders import node, pod, profile, session
 from tests.support.call_limit import max_calls
@@ -60,7 +62,8 @@ def drains(simulator, names):
 
 
 def survives(simulator, names):
-    return not any(unscheduled_after_node_loss(simulator, names, mode) for mode in FailMode)
+    losses = (Disruption(RiskEvent.NODE_LOSS, tuple(names), fail_mode=mode) for mode in FailMode)
+    return not any(loss.unscheduled_pods(simulator) for loss in losses)
 
 
 def random_cluster(rng):

@@ -149,7 +149,7 @@ def _is_replica(pod: Pod) -> bool:
 @runs_on(Disruptions)
 def control_plane_at_risk(disruptions: Disruptions) -> Iterator[Finding]:
     """Report the first failure that stops the control plane, preferably one that displaces pods."""
-    from kschedctl.whatif.disruption.failure_tolerance import FailureUnit, failure_domains
+    from kschedctl.whatif.risks.disruption import FailureUnit, failure_domains
 
     tolerance = disruptions.survival
     if not tolerance.is_required:

@@ -81,13 +81,11 @@ def simulated_evictions(settled: SettledCluster) -> Iterator[Finding]:
 @runs_on(Disruptions)
 def tried_evictions(disruptions: Disruptions) -> Iterator[Finding]:
     """Check the pods that one of the expected drains or failures would displace."""
-    from kschedctl.whatif.changes.targets import find_nodes_to_drain
-
     api_state = disruptions.result.api_state
     if disruptions.survival.is_required or disruptions.drains:
         yield from _unknown_controllers(record.pod for record in disruptions.displaced)
     if disruptions.drains:
-        nodes = find_nodes_to_drain(api_state, *(drain.nodes for drain in disruptions.drains))
+        nodes = disruptions.drained_nodes
         yield from _eviction_findings(api_state, api_state.pods_on(node.name for node in nodes))
 
 

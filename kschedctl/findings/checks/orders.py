@@ -159,7 +159,8 @@ def may_return_if_drained(disruptions: Disruptions) -> Iterator[Finding]:
     from kschedctl.whatif.changes.targets import find_nodes_to_drain
 
     api_state = disruptions.result.api_state
-    nodes = {node.name for node in find_nodes_to_drain(api_state, disruptions.passed_drains.nodes)}
+    drains = disruptions.passed_drains
+    nodes = {node.name for node in find_nodes_to_drain(api_state, drains.nodes, together=drains.together)}
     pods = (pod for pod in api_state.pods_on(nodes) if is_recreated(pod) and not pod.is_terminating)
     selected = disruptions.restarted
     for finding in _may_return(

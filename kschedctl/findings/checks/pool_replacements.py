@@ -230,7 +230,7 @@ def _autoscaler_settings(move: PoolMove, settled: SettledCluster, before: ApiSta
 
 
 def _estimate_doubt(check: ReplacementCheck, *, tries_failures: bool) -> str:
-    from kschedctl.whatif.disruption.failure_tolerance import FailureUnit
+    from kschedctl.whatif.risks.disruption import FailureUnit
     from kschedctl.whatif.risks.new_risks import worst_losses
 
     if check.problem is not None:

@@ -172,7 +172,7 @@ def separated_volume_users(disruptions: Disruptions) -> Iterator[Finding]:
         if not is_drained and not (survival.is_required and survival.mode is FailMode.GONE):
             continue
         with disruptions.result.simulator.fork() as fork:
-            Disruption(RiskEvent.DRAIN if is_drained else RiskEvent.NODE_LOSS, node).simulate(fork)
+            Disruption(RiskEvent.DRAIN if is_drained else RiskEvent.NODE_LOSS, (node,)).simulate(fork)
             conflicts = waiting_for_volumes(fork.session, (pod for pod in fork.tasks if pod.running_on))
         selected = disruptions.restarted
         for pod, conflict in conflicts.items():

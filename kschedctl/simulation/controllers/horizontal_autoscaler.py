@@ -111,18 +111,20 @@ class HorizontalAutoscaler(Controller):
         replicas = replica_count(workload) or 0
         applied_workload = api_state.deployed.get(key)
         desired_replicas = replica_bounds.clamp(replicas)
+        is_new_count = False
         if replica_mode is not ReplicaMode.CURRENT and replica_bounds.is_active(replicas):
             desired_replicas = replica_bounds.at_load(replicas, is_peak=replica_mode is ReplicaMode.MAX)
         elif key in api_state.scaled_workloads or (applied_workload and applied_workload.scaled):
-            if desired_replicas < replicas:
-                api_state.ignored_scaling.append(
-                    f"{replicas} replicas of {user_facing_key(workload)} were not simulated: "
-                    f"{replica_bounds} allows {desired_replicas}"
-                )
+            is_new_count = True
         elif applied_workload is not None and replica_bounds.is_active(replicas):
+            replicas_before = _replicas_before(api_state, workload, applied_workload)
+            is_new_count = replicas > max(replicas_before, replica_bounds.maximum)
             # Under the same load, the autoscaler returns to the count from before the apply.
-            desired_replicas = replica_bounds.clamp(
-                max(replicas, _replicas_before(api_state, workload, applied_workload))
+            desired_replicas = replica_bounds.clamp(max(replicas, replicas_before))
+        if is_new_count and desired_replicas < replicas:
+            api_state.ignored_scaling.append(
+                f"{replicas} replicas of {user_facing_key(workload)} were not simulated: "
+                f"{replica_bounds} allows {desired_replicas}"
             )
         if replica_mode is ReplicaMode.CURRENT and applied_workload and replica_bounds.is_active(replicas):
             self._awaited_workloads[scale_target_key(replica_bounds.source)] = replica_bounds

@@ -15,7 +15,7 @@ from kschedctl.simulation.apply import pods_left_to_roll
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.daemon_set import DaemonSetRollout, delete_excess_pods
 from kschedctl.simulation.controllers.deployment import DeploymentRollout
-from kschedctl.simulation.controllers.rollout import RecreateRollout, WorkloadRollout
+from kschedctl.simulation.controllers.rollout import RecreateRollout, RolloutResult, WorkloadRollout
 from kschedctl.simulation.controllers.staged_rollout import start_staged_rollout
 from kschedctl.simulation.controllers.stateful_set import StatefulSetRollout
 from kschedctl.simulation.modes import RolloutMode
@@ -41,6 +41,7 @@ class WorkloadController(Controller):
 
     def __init__(self) -> None:
         self.rollouts: list[WorkloadRollout] = []
+        self._ended_rollouts: list[RolloutResult] = []
         self._shrinking_sets: dict[WorkloadKey, None] = {}
         self._round = 0
 
@@ -72,6 +73,15 @@ class WorkloadController(Controller):
             due_rollouts[api_state.order.rank(*rollout.key, self._round) % 2].append(rollout)
         has_advanced = any(sum(rollout.on_idle(api_state) for rollout in rollouts) for rollouts in due_rollouts)
         return has_advanced or len(api_state.removed_pods) > removed_count
+
+    def end_rollouts(self) -> None:
+        """Make the results so far final. The changes that have waited for a rollout can neither help nor harm it."""
+        self._ended_rollouts = self.results()
+        self.rollouts = []
+
+    def results(self) -> list[RolloutResult]:
+        """Return the result of every rollout."""
+        return [*self._ended_rollouts, *(rollout.result() for rollout in self.rollouts)]
 
     def fast_rollouts(self, api_state: ApiState) -> list[WorkloadRollout]:
         """Return the rollouts whose new pods are ready before their old ones are gone. Seed 0 has none."""

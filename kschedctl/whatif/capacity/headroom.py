@@ -16,6 +16,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.quantity import Quantity, QuantityError, parse_quantity
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.whatif.changes.changes import Assumption
 
 _PERCENTAGE = re.compile(r"[0-9]{1,9}(\.[0-9]{1,6})?%")
 
@@ -77,6 +78,25 @@ def _unknown_resource_hint(reservation: Headroom, known_resources: Sequence[str]
     ] or get_close_matches(reservation.resource, known_resources)
     did_you_mean = f"Did you mean {' or '.join(close_matches)}? " if close_matches else ""
     return f"{did_you_mean}The nodes have {', '.join(known_resources)}."
+
+
+class ReserveHeadroom(Assumption):
+    """Subtract headroom from every node's allocatable resources."""
+
+    def __init__(self, headroom: Sequence[Headroom]) -> None:
+        self.headroom = headroom
+
+    def apply(self, world: ApiState) -> None:
+        """See `Change.apply`."""
+        if self.headroom:
+            world.real_node_statuses = {node.name: node.status for node in world.all(Node)}
+            reserve_headroom(world, self.headroom)
+
+    def lift(self, world: ApiState) -> None:
+        """Restore the nodes, or else a copy of one would lose its headroom twice."""
+        for name, status in world.real_node_statuses.items():
+            if (node := world.find(Node, name)) is not None:
+                world.put(replace(node, status=status))
 
 
 def reserve_headroom(api_state: ApiState, headroom: Sequence[Headroom]) -> None:

@@ -8,8 +8,9 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from functools import partial
-from typing import Any, Self
+from typing import Any, ClassVar, Self
 
 from msgspec.structs import replace
 
@@ -32,6 +33,7 @@ from kschedctl.simulation.modes import FailMode, ReplicaMode, RolloutMode
 from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
 from kschedctl.simulation.nodes import add_nodes, evict_intolerant_pods, fail_domain, remove_nodes, shutdown_mode
 from kschedctl.simulation.replicas import scale
+from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.priorities import check_priority, with_priority
 from kschedctl.whatif.changes.targets import (
     DEFAULT_NAMESPACE,
@@ -39,11 +41,19 @@ from kschedctl.whatif.changes.targets import (
     find_nodes,
     find_nodes_to_drain,
     find_object,
+    find_object_or_none,
 )
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.references import ResolvedReference
-from kschedctl.workloads.workload import Workload, WorkloadKey, workload_key
+from kschedctl.workloads.workload import Workload, WorkloadKey, replica_count, workload_key
+
+
+class Transition(Enum):
+    """The work that a change leaves to controllers, and that a later change may have to wait for."""
+
+    POOL_MOVE = auto()
+    ROLLOUTS = auto()
 
 
 class Change(ABC):
@@ -52,6 +62,9 @@ class Change(ABC):
     place: Place | None = None
     """Where a file defines it, for error messages."""
 
+    transition: ClassVar[Transition | None] = None
+    """What it starts, if it takes time."""
+
     @abstractmethod
     def apply(self, world: ApiState) -> None:
         """Apply the change.
@@ -59,6 +72,13 @@ class Change(ABC):
         Raises:
             UsageError: Its target was not found.
         """
+
+    def waits_for(self, transition: Transition, world: Store) -> bool:
+        """Return whether it builds on the result of an earlier change that takes time.
+
+        A change that adds load or takes nodes away does. Any other may be what lets the earlier change finish.
+        """
+        return False
 
     def defined_at(self, place: Place | None) -> Self:
         """Set `place`, unless a file of its own defines it. It is no field, so that equal changes stay equal."""
@@ -71,6 +91,13 @@ class Change(ABC):
         world.put(new)
 
 
+class Assumption(Change):
+    """A condition that a search sets for a whole simulation. It is applied after each phase of the changes."""
+
+    def lift(self, world: ApiState) -> None:
+        """Undo it, so that the changes of the next phase see the real objects."""
+
+
 @dataclass(frozen=True, slots=True)
 class Cordon(Change):
     """Cordon nodes, or uncordon them if `cordoned` is false."""
@@ -80,8 +107,15 @@ class Cordon(Change):
 
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
-        for node in find_nodes(world, self.nodes):
+        nodes = find_nodes(world, self.nodes)
+        for node in nodes:
             self._update(world, node, with_cordon(node, self.cordoned))
+        if self.cordoned:
+            world.cordoned_nodes |= {node.name for node in nodes}
+
+    def waits_for(self, transition: Transition, world: Store) -> bool:
+        """See `Change.waits_for`."""
+        return self.cordoned
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,8 +133,13 @@ class DrainNodes(Change):
         nodes = find_nodes_to_drain(world, self.nodes)
         for node in nodes:
             self._update(world, node, with_cordon(node, True))
+        world.cordoned_nodes |= {node.name for node in nodes}
         pods = world.pods_on([node.name for node in nodes])
         _evict(world, [pod for pod in pods if not is_daemon_set_pod(pod) and not is_static_pod(pod)], self.place)
+
+    def waits_for(self, transition: Transition, world: Store) -> bool:
+        """See `Change.waits_for`."""
+        return True
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +158,7 @@ class EvictPod(Change):
 
 def _evict(world: ApiState, pods: Sequence[Pod], place: Place | None) -> None:
     pods = [pod for pod in pods if not isinstance(world.submit(AdmissionRequest.eviction(pod, place=place)), Refused)]
+    world.has_requested_evictions |= bool(pods)
     disruption_budgets = DisruptionBudgets(world)
     for pod in pods:
         for pdb in (blocking_pdbs := disruption_budgets.request_eviction(pod)):
@@ -139,6 +179,10 @@ class RemoveNode(Change):
         """See `Change.apply`."""
         remove_nodes(world, find_nodes(world, self.nodes), FailMode(self.mode))
 
+    def waits_for(self, transition: Transition, world: Store) -> bool:
+        """See `Change.waits_for`."""
+        return True
+
 
 @dataclass(frozen=True, slots=True)
 class FailDomain(Change):
@@ -154,6 +198,10 @@ class FailDomain(Change):
         nodes_by_name = {node.name: node for node in (*world.loaded.all(Node), *world.all(Node))}  # some may be gone
         nodes = select_nodes([nodes_by_name[name] for name in sorted(nodes_by_name)], f"{self.key}={self.value}")
         fail_domain(world, self.key, self.value, nodes, FailMode(self.mode))
+
+    def waits_for(self, transition: Transition, world: Store) -> bool:
+        """See `Change.waits_for`."""
+        return True
 
 
 @dataclass(frozen=True, slots=True)
@@ -229,6 +277,12 @@ class Scale(Change):
         else:
             scale(world, workload, self.replicas, self.place)
 
+    def waits_for(self, transition: Transition, world: Store) -> bool:
+        """Let a scale-up wait for the new requests. A pool's move may need the replicas to satisfy a PDB."""
+        workload = find_object_or_none(world, self.workload)
+        current_replicas = replica_count(workload) if isinstance(workload, WORKLOAD_TYPES) else None
+        return transition is Transition.ROLLOUTS and self.replicas > (current_replicas or 0)
+
 
 def _owning_deployment(world: ApiState, workload: Workload) -> WorkloadKey | None:
     owner = workload.metadata.controller
@@ -245,6 +299,10 @@ class Autoscale(Change):
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         world.replica_mode = ReplicaMode(self.mode)
+
+    def waits_for(self, transition: Transition, world: Store) -> bool:
+        """See `Change.waits_for`."""
+        return self.mode == ReplicaMode.MAX
 
 
 @dataclass(frozen=True, slots=True)
@@ -302,6 +360,10 @@ class Delete(Change):
             case _:
                 world.drop(target_object)
 
+    def waits_for(self, transition: Transition, world: Store) -> bool:
+        """See `Change.waits_for`."""
+        return isinstance(find_object_or_none(world, self.reference), Node)
+
 
 @dataclass(frozen=True, slots=True)
 class TaintNodes(Change):
@@ -318,6 +380,10 @@ class TaintNodes(Change):
             self._update(world, node, without_taint(node, self.taint) if self.remove else with_taint(node, self.taint))
         if self.taint.effect == "NoExecute" and not self.remove:
             evict_intolerant_pods(world, [node.name for node in nodes], self.taint, ShutdownMode.IMMEDIATE)
+
+    def waits_for(self, transition: Transition, world: Store) -> bool:
+        """See `Change.waits_for`."""
+        return not self.remove
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,9 +22,10 @@ from kschedctl.products.platforms import is_system_component
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
 from kschedctl.simulation.replicas import scale
+from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_parsers import MalformedChangeError, parse_reference
-from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.changes import Change, Transition
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_object
 from kschedctl.workloads.replica_bounds import ReplicaBounds, scale_target_key
 from kschedctl.workloads.workload import (
@@ -105,6 +106,10 @@ class Grow(Change):
                 }
             if workload.exceeds_bounds(self.percent):
                 world.ignored_scaling.append(f"{workload.key} {workload.bounds_text(self.percent)}")
+
+    def waits_for(self, transition: Transition, world: Store) -> bool:
+        """See `Change.waits_for`."""
+        return True
 
     def targets(self, api_state: ApiState) -> list[GrowingWorkload]:
         """Return the workloads to scale, and record those that should grow but cannot be simulated.

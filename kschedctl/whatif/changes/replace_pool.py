@@ -10,7 +10,8 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.node_edits import with_cordon
-from kschedctl.whatif.changes.changes import Change
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.changes import Change, Transition
 
 MAX_POOL_SIZE: Final = 5000
 """The most nodes that Kubernetes supports in a cluster."""
@@ -34,6 +35,8 @@ class ReplacePool(Change):
     node_type: str = ""
     count: int | None = None
     bound: Literal["low", "likely", "high"] = field(default="likely", kw_only=True, repr=False)
+
+    transition = Transition.POOL_MOVE
 
     def __str__(self) -> str:
         target = ":".join(str(part) for part in (self.node_type, self.count) if part not in ("", None))
@@ -65,6 +68,10 @@ class ReplacePool(Change):
             self._update(world, node, with_cordon(node, True))
         world.pool_moves.append(move)
         world.replacement_nodes |= {node.name for node in move.added}
+
+    def waits_for(self, transition: Transition, world: Store) -> bool:
+        """Move the pods once they have their new requests. Several pools move at once."""
+        return transition is Transition.ROLLOUTS
 
     def _validate(self, world: ApiState) -> None:
         if self.count is None and not self.node_type:

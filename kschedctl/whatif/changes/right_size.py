@@ -11,7 +11,7 @@ from kschedctl.errors import UsageError
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.whatif.changes.change_context import ChangeContext
-from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.changes import Change, Transition
 from kschedctl.whatif.changes.object_changes import JsonPatch
 
 if TYPE_CHECKING:
@@ -33,6 +33,8 @@ class RightSize(Change):
     source: str | os.PathLike[str] | Mapping[str, Any] = VPA_SOURCE
     rollout: RolloutMode = RolloutMode.ROLLING
     _scans: tuple[KrrScan, ...] = field(default=(), init=False, repr=False, compare=False)
+
+    transition = Transition.ROLLOUTS
 
     def __post_init__(self) -> None:
         if self.source != VPA_SOURCE:

@@ -10,6 +10,7 @@ from kschedctl.objects.kinds import KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_selection import ALL_NODES, did_you_mean, match_node_name, parse_selector, select_nodes
+from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.store import Store
 from kschedctl.workloads.references import ResolvedReference, match_reference
@@ -32,19 +33,45 @@ DEFAULT_NAMESPACE = "default"
 def find_nodes(world: Store, target: str) -> list[Node]:
     """Return the nodes that match a target of `select_nodes`, sorted by name.
 
+    A selector skips the old nodes of a pool whose move is about to start, unless it matches no others.
+
     Raises:
         UsageError: No node matches.
     """
     if (named_node := world.find(Node, target)) is not None:
         return [named_node]
-    nodes = world.nodes
-    return select_nodes(nodes, target)
+    if not isinstance(world, ApiState):
+        return select_nodes(world.nodes, target)
+    try:
+        nodes = select_nodes(world.nodes, target)
+    except UsageError:
+        _reject_removed_nodes(world, target)
+        raise
+    leaving = {node.name for move in world.pool_moves if not move.has_started for node in move.removed}
+    return [node for node in nodes if node.name not in leaving] or nodes
 
 
-def find_nodes_to_drain(world: ApiState, *names_or_selectors: str) -> list[Node]:
-    """Like `find_nodes`, but a selector skips the nodes that the simulation added, which are meant to take the pods.
+def _reject_removed_nodes(world: ApiState, target: str) -> None:
+    """Raise a more helpful error than "not found" if the target matched nodes before the changes."""
+    removed_nodes = [node for node in world.loaded.nodes if world.find(Node, node.name) is None]
+    try:
+        names = [node.name for node in select_nodes(removed_nodes, target)]
+    except UsageError:
+        return
+    hint = "Changes apply in order. Select a node that is left."
+    for move in world.pool_moves:
+        if move.nodes and any(node.name in names for node in move.removed):
+            hint = f"After its replacement, pool {move.pool} has {format_names([node.name for node in move.nodes])}."
+    if names == [target]:
+        raise UsageError(f"node {target!r} not found, because an earlier change removed it", hint=hint)
+    raise UsageError(f"no node matches {target!r}, because an earlier change removed {format_names(names)}", hint=hint)
 
-    The new nodes of a replaced pool stand for its old ones, so they are not skipped.
+
+def find_nodes_to_drain(world: ApiState, *names_or_selectors: str, together: bool = True) -> list[Node]:
+    """Like `find_nodes`, for several targets.
+
+    If the nodes are drained `together`, a selector skips those that the simulation added, which are meant to take
+    the pods. The new nodes of a replaced pool stand for its old ones, so they are not skipped.
 
     Raises:
         UsageError: A target matches no node, or only added ones.
@@ -52,7 +79,8 @@ def find_nodes_to_drain(world: ApiState, *names_or_selectors: str) -> list[Node]
     selected_nodes: dict[str, Node] = {}
     for name_or_selector in names_or_selectors:
         nodes = matching_nodes = find_nodes(world, name_or_selector)
-        if len(nodes) > 1 or match_node_name([nodes[0].name], name_or_selector) is None:
+        is_selector = len(nodes) > 1 or match_node_name([nodes[0].name], name_or_selector) is None
+        if together and is_selector:
             nodes = [
                 node
                 for node in matching_nodes
@@ -97,11 +125,15 @@ def find_exact_object(world: Store, reference: ResolvedReference) -> TopLevel:
         choices = " or ".join(sorted(str(ResolvedReference.of(obj)) for obj in namesakes))
         kind_hint = f"Add the kind: {choices}." if choices else did_you_mean(reference.kind, known_kinds)
         raise UsageError(f"{reference.kind!r} is not a supported resource type", hint=kind_hint)
-    api_object = world.find(kind.type, reference.name, reference.namespace if kind.namespaced else "")
+    namespace = reference.namespace if kind.namespaced else ""
+    api_object = world.find(kind.type, reference.name, namespace)
     if api_object is None:
         namespace_suffix = f" in namespace {reference.namespace}" if kind.namespaced else ""
         hint = _not_found_hint(reference.name, kind.kind.lower(), world.all(kind.type))
-        raise UsageError(f"{kind.kind} {reference.name} not found{namespace_suffix}", hint=hint)
+        message = f"{kind.kind} {reference.name} not found{namespace_suffix}"
+        if isinstance(world, ApiState) and world.loaded.find(kind.type, reference.name, namespace):
+            raise UsageError(f"{message}, because an earlier change removed it", hint="Changes apply in order.")
+        raise UsageError(message, hint=hint)
     return api_object
 
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
-from enum import StrEnum
-from functools import partial
 from itertools import combinations
 from math import comb, inf
 
@@ -13,39 +11,25 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
-from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import plural
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import IN_PROCESS, Workers, parallel_map
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, remove_nodes, tolerates_forever
+from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, tolerates_forever
 from kschedctl.simulation.scheduler.loop import ReportingOptions
-from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import Course, Question, slack_of, tightest
-from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
+from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains, pending_first
+from kschedctl.whatif.risks.effects import RiskEvent
 from kschedctl.workloads.workload import WorkloadKey
 
 _MAX_TRIALS = 20_000
 _PROGRESS_INTERVAL = 16
-
-
-class FailureUnit(StrEnum):
-    """The unit of a failure."""
-
-    NODES = "nodes"
-    ZONES = "zones"
-
-    @property
-    def singular(self) -> str:
-        """The singular form."""
-        return self.value.removesuffix("s")
 
 
 class FatalFailure(Struct, frozen=True):
@@ -73,6 +57,10 @@ class FatalFailure(Struct, frozen=True):
     def zones(self) -> tuple[str, ...]:
         """The failed zones, if it is a zone failure."""
         return () if self.failed == self.nodes else self.failed
+
+    def disruption(self, fail_mode: FailMode) -> Disruption:
+        """Return the event, to try it."""
+        return Disruption(RiskEvent.ZONE_LOSS if self.zones else RiskEvent.NODE_LOSS, self.failed, fail_mode=fail_mode)
 
 
 class FailureTolerance(Struct, frozen=True):
@@ -115,7 +103,7 @@ class FailureTolerance(Struct, frozen=True):
         """Repeat a failure to record its pods' reasons, which the search skips for speed."""
         if failure.skip_reason or simulator.reporting.inspect is None:
             return failure
-        pending_pods = unscheduled_after_node_loss(simulator, failure.nodes, self.mode, failure.zones, explain=True)
+        pending_pods = failure.disruption(self.mode).unscheduled_pods(simulator, simulator.reporting.inspect)
         return replace(failure, pending=pending_pods or failure.pending)
 
     def tight_trials(self, survived: Iterable[FatalFailure]) -> tuple[Question, ...]:
@@ -123,7 +111,7 @@ class FailureTolerance(Struct, frozen=True):
         trials = []
         for failure in survived:
             title = f"the loss of {' and '.join(failure.failed)}"
-            run = partial(simulate_node_loss, failure, self.mode)
+            run = failure.disruption(self.mode).after_changes
             trials.append((failure.slack, Question(run, title=title, passed=failure.course)))
         return tightest(trials)
 
@@ -161,11 +149,11 @@ class FailureTolerance(Struct, frozen=True):
                 failure = FatalFailure(failed, (), nodes=nodes)
                 with simulator.fork() as fork:
                     fork.reporting = ReportingOptions(simulator.reporting.inspect)
-                    pending = lose_nodes(fork, nodes, FailMode.UNREACHABLE, failure.zones)
+                    pending = pending_first(failure.disruption(FailMode.UNREACHABLE).simulate(fork).unscheduled)
                     pending = tuple(pod for pod in pending if workloads is None or pod.workload in workloads)
                     fork.explain(pending[:1] if workloads is None else pending)
                 if pending and not is_survived:
-                    in_both = unscheduled_after_node_loss(simulator, nodes, FailMode.GONE, failure.zones)
+                    in_both = failure.disruption(FailMode.GONE).unscheduled_pods(simulator)
                     if in_both and workloads is None:
                         return None  # the answer is no in any case
                     pending = tuple(pod for pod in pending if all(pod.workload != other.workload for other in in_both))
@@ -225,62 +213,6 @@ class FailureTolerance(Struct, frozen=True):
         yield from sorted(worker_failures, key=lambda failure: failure.failed)
 
 
-def unscheduled_after_node_loss(
-    simulator: Simulator,
-    nodes: Iterable[str],
-    fail_mode: FailMode,
-    zones: Iterable[str] = (),
-    *,
-    explain: bool = False,
-) -> tuple[TrackedPod, ...]:
-    """Return the pods that have no node after some nodes fail. The simulator is left unchanged.
-
-    Autoscalers add no nodes in the failed `zones`. With `explain`, the pods have their reasons.
-    """
-    with simulator.fork() as forked_simulator:
-        forked_simulator.reporting = ReportingOptions(simulator.reporting.inspect if explain else None)
-        return lose_nodes(forked_simulator, nodes, fail_mode, zones, explain=explain)
-
-
-def simulate_node_loss(
-    failure: FatalFailure, fail_mode: FailMode, session: Session, options: SchedulingOptions, spec: SimulationSpec
-) -> SimulationResult:
-    """Settle a copy of a cluster, then let nodes fail. The result covers only the failure."""
-    simulator = start_simulator(session, options, replace(spec, measures_slack=False))
-    simulator.settle()
-    nodes_by_zone = failure_domains(simulator, FailureUnit.ZONES)
-    nodes = [node for zone in failure.zones for node in nodes_by_zone.get(zone, ())] or failure.nodes
-    with simulator.fork() as forked_simulator:
-        forked_simulator.keep()
-        if spec.measures_slack:
-            forked_simulator.measure_slack()
-        lose_nodes(forked_simulator, nodes, fail_mode, failure.zones, explain=True)
-    return SimulationResult(simulator, replace(spec, ignore_pending=True), session)
-
-
-def lose_nodes(
-    simulator: Simulator, nodes: Iterable[str], fail_mode: FailMode, zones: Iterable[str], *, explain: bool = False
-) -> tuple[TrackedPod, ...]:
-    """Let nodes fail in a fork, settle it, and return the pods that have no node."""
-    api_state = simulator.api_state
-    api_state.fail_domains((zone_label_key, zone) for zone in zones for zone_label_key in ZONE_KEYS)
-    remove_nodes(api_state, [node for node_name in nodes if (node := api_state.find(Node, node_name))], fail_mode)
-    simulator.settle()
-    if explain:
-        simulator.explain(simulator.newly_unscheduled)
-    return tuple(sorted(simulator.newly_unscheduled, key=lambda tracked_pod: not tracked_pod.pending))
-
-
-def failure_domains(simulator: Simulator, failure_unit: FailureUnit) -> dict[str, list[str]]:
-    """Return the nodes of each zone, or each node by itself."""
-    nodes_by_domain: dict[str, list[str]] = {}
-    for node in simulator.api_state.nodes:
-        domain_name = node.name if failure_unit is FailureUnit.NODES else node.metadata.first_label(ZONE_KEYS)
-        if domain_name is not None:
-            nodes_by_domain.setdefault(domain_name, []).append(node.name)
-    return nodes_by_domain
-
-
 def _may_depend_on_mode(simulator: Simulator, pod: PodRecord, lost_domains: Container[str]) -> bool:
     """Return whether a pod that stays terminating, or a node that stays, can keep this pod from being replaced.
 
@@ -311,20 +243,18 @@ def _simulate_failure(
     failed_domains: tuple[str, ...],
 ) -> FatalFailure:
     simulator, spare_nodes, nodes_by_domain, fail_mode, failure_unit, measures_slack = shared_args
-    zones = failed_domains if failure_unit is FailureUnit.ZONES else ()
+    event = RiskEvent.ZONE_LOSS if failure_unit is FailureUnit.ZONES else RiskEvent.NODE_LOSS
     nodes = tuple(node for domain_name in failed_domains for node in nodes_by_domain[domain_name])
     unscheduled_pods: tuple[TrackedPod, ...] = ()
     slack = inf
     course = None
     if not spare_nodes.covers_failure(nodes, fail_mode):
-        with simulator.fork() as forked_simulator:
-            if measures_slack:
-                forked_simulator.measure_slack()
-            unscheduled_pods = lose_nodes(forked_simulator, nodes, fail_mode, zones)
-            if measures_slack and not unscheduled_pods:
-                result = SimulationResult(forked_simulator, SimulationSpec(ignore_pending=True), simulator.session)
-                course = Course.of(result, passes=True) if result.succeeds else None
-        slack = slack_of(forked_simulator)
+        loss = Disruption(event, failed_domains, fail_mode=fail_mode)
+        with loss.trial(simulator, measures_slack=measures_slack) as result:
+            unscheduled_pods = pending_first(result.unscheduled)
+            if measures_slack and result.succeeds:
+                course = Course.of(result, passes=True)
+        slack = slack_of(result.simulator)
     return FatalFailure(
         failed_domains,
         unscheduled_pods,

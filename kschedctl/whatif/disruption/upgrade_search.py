@@ -94,7 +94,9 @@ class UpgradeTrials(Struct, frozen=True):
         with self.start_simulator() as simulator:
             if self.spec.measures_slack:
                 simulator.measure_slack()
-            pools = upgrade_pools(find_nodes_to_drain(simulator.api_state, *self.targets), platform, upgrade_settings)
+            simulator.settle()
+            nodes = find_nodes_to_drain(simulator.api_state, *self.targets, together=False)
+            pools = upgrade_pools(nodes, platform, upgrade_settings)
             if simulator.api_state.all(NodePool):
                 from kschedctl.whatif.disruption.upgrade_karpenter import limit_surge_to_node_pool
 

@@ -350,7 +350,7 @@ class GrowthSearch(Generic[T]):
         is_safe = SpareNodes(trial.simulator).covers_failure
         for node in (node for node in lost_nodes if not (lost_nodes[1:] and is_safe([node], mode=self._fail_mode))):
             with trial.simulator.fork() as fork:
-                result = Disruption(RiskEvent.NODE_LOSS, node, fail_mode=self._fail_mode).simulate(fork)
+                result = Disruption(RiskEvent.NODE_LOSS, (node,), fail_mode=self._fail_mode).simulate(fork)
                 if keys := sorted(result.affected_workloads):
                     return known or GrowthObstacle(percent, keys, self._diagnose(result, keys[0]), node)
         return None

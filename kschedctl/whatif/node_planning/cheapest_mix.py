@@ -27,6 +27,7 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.whatif.capacity.headroom import ReserveHeadroom
 from kschedctl.whatif.changes.changes import Delete, FailDomain, RemoveNode
 from kschedctl.whatif.node_planning import mix_proposals
 from kschedctl.whatif.node_planning.column_generation import pattern_lower_bound
@@ -34,7 +35,7 @@ from kschedctl.whatif.node_planning.evolutionary_search import EvolutionarySearc
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lower_bound, meets_requirements
 from kschedctl.whatif.node_planning.mix_trials import MixSimulator, MixTrial
 from kschedctl.whatif.node_planning.packing_problem import SampleCluster
-from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements, ReserveHeadroom
+from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.release import Release

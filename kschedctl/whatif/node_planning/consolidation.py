@@ -24,7 +24,7 @@ from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.capacity.headroom import Headroom
+from kschedctl.whatif.capacity.headroom import Headroom, ReserveHeadroom
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS, Utilization
 from kschedctl.whatif.disruption.drain import DrainSimulation
@@ -33,13 +33,12 @@ from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.removal_check import RemovalCheck
 from kschedctl.whatif.node_planning.removal_search import RemovalSearch, is_close_to_bound
-from kschedctl.whatif.node_planning.requirements import ReserveHeadroom
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode, find_unremovable_nodes
 from kschedctl.whatif.risks.new_risks import RestartCheck
 from kschedctl.whatif.simulate import (
     SimulationResult,
     SimulationSpec,
-    build_api_state,
+    changed_cluster,
     settled_session,
     simulate,
     start_simulator,
@@ -200,10 +199,9 @@ def consolidate(
     make_inspector = None if decision_inspector is None else lambda _: decision_inspector
     keep_inspector = keep_inspector or decision_inspector
     initial_simulation = simulate(base_session, options, requirements.spec_with_headroom, inspector=make_inspector)
-    type_file = base_session.autoscaling.instance_types
-    api_state = build_api_state(base_session.objects, requirements.spec, instance_types=type_file)
+    api_state = changed_cluster(base_session, options, requirements.spec)
     session = settled_session(initial_simulation)
-    replaced = {node.name for move in api_state.pool_moves for node in move.removed}
+    replaced = {node.name for move in api_state.pool_moves for node in move.removed}  # they stay if a move is stuck
     nodes = {node.name: node for node in api_state.nodes if node.name not in replaced}  # before headroom is subtracted
     matcher = NodeTypeMatcher(requirements.shapes, api_state)
     node_types = {name: matcher.match(node) for name, node in nodes.items()}

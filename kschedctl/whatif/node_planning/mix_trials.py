@@ -14,6 +14,7 @@ from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.phases import with_new_nodes
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.node_planning.packing_problem import NodeTypeInZone
 from kschedctl.whatif.node_planning.requirements import PlanRequirements
@@ -73,7 +74,8 @@ class MixSimulator:
         ]
         if requirements.questions:
             return self._ask_questions(additions)
-        spec = replace(requirements.spec, changes=(*requirements.spec.changes, *additions, *self._headroom_changes))
+        changes = with_new_nodes(requirements.spec.changes, additions)
+        spec = replace(requirements.spec, changes=(*changes, *self._headroom_changes))
         make_inspector = None if decision_inspector is None else lambda _: decision_inspector
         known_results = () if additions else requirements.first_results
         result = next(iter(known_results), None) or simulate(

@@ -17,7 +17,7 @@ from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOpti
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Cordon
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure, unscheduled_after_node_loss
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.consolidation_bound import kept_nodes_lower_bound, replacements_need_less
 from kschedctl.whatif.node_planning.lower_bound import meets_requirements
@@ -332,9 +332,7 @@ class RemovalSearch:
             if (
                 previous_failure
                 and set(previous_failure.failed).isdisjoint(removed_nodes)
-                and unscheduled_after_node_loss(
-                    forked_simulator, previous_failure.failed, self._failure_tolerance.mode
-                )
+                and previous_failure.disruption(self._failure_tolerance.mode).unscheduled_pods(forked_simulator)
             ):
                 return previous_failure
             fatal_failure = next(self._failure_tolerance.fatal_failures(forked_simulator), None)

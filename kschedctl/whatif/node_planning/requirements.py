@@ -6,11 +6,9 @@ from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.capacity.headroom import Headroom, reserve_headroom
-from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.capacity.headroom import Headroom
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.packing_problem import NodeTypeInZone
 from kschedctl.whatif.orders import Question
@@ -92,14 +90,3 @@ class NodePlanResult(Struct, frozen=True):
     def meets_requirements(self) -> bool:
         """Whether the mix meets all requirements."""
         return not self.unscheduled_pods and not self.blocker
-
-
-class ReserveHeadroom(Change):
-    """Subtract headroom from every node's allocatable resources."""
-
-    def __init__(self, headroom: Sequence[Headroom]) -> None:
-        self.headroom = headroom
-
-    def apply(self, world: ApiState) -> None:
-        """See `Change.apply`."""
-        reserve_headroom(world, self.headroom)

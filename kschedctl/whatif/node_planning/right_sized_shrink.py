@@ -14,7 +14,7 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.changes import Assumption
 from kschedctl.whatif.changes.right_size import RightSize
 from kschedctl.whatif.changes.targets import ALL_NODES
 from kschedctl.whatif.node_planning.consolidation import ConsolidationRequirements, ConsolidationResult
@@ -48,7 +48,7 @@ class RightSizedPlan(Struct, frozen=True):
 
 
 @dataclass(frozen=True, slots=True)
-class _SkipNextRuns(Change):
+class _SkipNextRuns(Assumption):
     """Keep resized CronJobs idle, as they are without right-sizing. The restart check tries each next run."""
 
     applied: frozenset[tuple[str, str, str]]

@@ -1,8 +1,10 @@
-"""Let one event happen to a settled cluster."""
+"""Let one event happen to a settled cluster. Every command tries a lost or drained node in this way."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from enum import StrEnum
 from typing import Final
 
 from msgspec import Struct
@@ -17,6 +19,7 @@ from kschedctl.objects.apps import (
     RollingUpdateDaemonSet,
     StatefulSet,
 )
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -24,13 +27,15 @@ from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.apply import apply_object
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.nodes import shutdown_mode
+from kschedctl.simulation.nodes import remove_nodes, shutdown_mode
+from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockReason
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Scale
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.drain import DrainSimulation
-from kschedctl.whatif.disruption.failure_tolerance import FailureUnit, failure_domains, lose_nodes
 from kschedctl.whatif.risks.effects import RiskEvent
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
 from kschedctl.workloads import Workload, WorkloadKey, daemon_set_update, stateful_set_update
@@ -41,22 +46,74 @@ from kschedctl.workloads.workload import is_scaled_to_zero
 _RESTARTED: Final = {"kubectl.kubernetes.io/restartedAt": "1970-01-01T00:00:00Z"}
 
 
+class FailureUnit(StrEnum):
+    """The unit of a failure."""
+
+    NODES = "nodes"
+    ZONES = "zones"
+
+    @property
+    def singular(self) -> str:
+        """The singular form."""
+        return self.value.removesuffix("s")
+
+
+def failure_domains(simulator: Simulator, failure_unit: FailureUnit) -> dict[str, list[str]]:
+    """Return the nodes of each zone, or each node by itself."""
+    nodes_by_domain: dict[str, list[str]] = {}
+    for node in simulator.api_state.nodes:
+        domain_name = node.name if failure_unit is FailureUnit.NODES else node.metadata.first_label(ZONE_KEYS)
+        if domain_name is not None:
+            nodes_by_domain.setdefault(domain_name, []).append(node.name)
+    return nodes_by_domain
+
+
 class Disruption(Struct, frozen=True):
     """One event.
 
     Attributes:
         event: Its kind.
-        target: The node, zone or pod. Without a pod, all pods of the workload are deleted at once.
+        targets: The nodes, the zones or a pod. Without a pod, all pods of the workload are deleted at once.
         workload: The workload that is restarted, or whose pods are deleted. After a loss, its next run starts.
         fail_mode: How nodes fail.
         is_hurried: Whether a DaemonSet is updated on all nodes at once, instead of one after another.
     """
 
     event: RiskEvent
-    target: str = ""
+    targets: tuple[str, ...] = ()
     workload: WorkloadKey | None = None
     fail_mode: FailMode = FailMode.GONE
     is_hurried: bool = False
+
+    @classmethod
+    def loss_of(cls, nodes_or_zones: Sequence[str], cluster: ApiState, fail_mode: FailMode) -> Disruption:
+        """Return the loss of some nodes, or of some zones if the cluster has no such nodes."""
+        event = RiskEvent.NODE_LOSS if cluster.find(Node, nodes_or_zones[0]) else RiskEvent.ZONE_LOSS
+        return cls(event, tuple(nodes_or_zones), fail_mode=fail_mode)
+
+    @property
+    def target(self) -> str:
+        """Its targets in words. Empty if it has none."""
+        return " and ".join(self.targets)
+
+    @contextmanager
+    def trial(
+        self, settled: Simulator, inspect: DecisionInspector | None = None, *, measures_slack: bool = False
+    ) -> Iterator[SimulationResult]:
+        """Yield its result in a fork of a cluster. With `inspect`, the unscheduled pods have their reasons."""
+        with settled.fork() as fork:
+            fork.reporting = ReportingOptions(inspect)
+            if measures_slack:
+                fork.measure_slack()
+            result = self.simulate(fork)
+            if inspect is not None:
+                fork.explain(result.unscheduled)
+            yield result
+
+    def unscheduled_pods(self, settled: Simulator, inspect: DecisionInspector | None = None) -> tuple[TrackedPod, ...]:
+        """Return the pods that a `trial` leaves without a node."""
+        with self.trial(settled, inspect) as result:
+            return pending_first(result.unscheduled)
 
     def simulate(self, simulator: Simulator) -> SimulationResult:
         """Let it happen in a fork, and settle that. Pods that were pending before do not count."""
@@ -64,21 +121,24 @@ class Disruption(Struct, frozen=True):
         api_state = simulator.api_state
         match self.event:
             case RiskEvent.DRAIN:
-                return DrainSimulation(simulator, spec, simulator.session, [self.target])
+                return DrainSimulation(simulator, spec, simulator.session, self.nodes(simulator))
             case RiskEvent.NODE_LOSS | RiskEvent.ZONE_LOSS:
-                zones = [self.target] if self.event is RiskEvent.ZONE_LOSS else []
-                lose_nodes(simulator, self.nodes(simulator), self.fail_mode, zones)
+                self._lose_nodes(simulator)
             case RiskEvent.POD_DELETION:
                 self._delete_pods(api_state)
         if self.workload and self.event is not RiskEvent.POD_DELETION:
+            if self.targets:
+                simulator.settle()
             self._restart(api_state, self.workload)
         simulator.settle()
         return SimulationResult(simulator, spec, simulator.session)
 
     def nodes(self, simulator: Simulator) -> Sequence[str]:
-        """Return the nodes that are lost or drained."""
-        is_zone = self.event is RiskEvent.ZONE_LOSS
-        return failure_domains(simulator, FailureUnit.ZONES).get(self.target, ()) if is_zone else [self.target]
+        """Return the nodes that are lost or drained. With a fix or in another order, a target may not exist."""
+        if self.event is not RiskEvent.ZONE_LOSS:
+            return [name for name in self.targets if simulator.api_state.find(Node, name)]
+        nodes_by_zone = failure_domains(simulator, FailureUnit.ZONES)
+        return [name for zone in self.targets for name in nodes_by_zone.get(zone, ())]
 
     def after_changes(self, session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
         """Settle a copy of a cluster with some changes, and then let it happen. This is a `Question.run`."""
@@ -92,6 +152,13 @@ class Disruption(Struct, frozen=True):
             fork.explain(result.unscheduled)
         result.spec = replace(spec, ignore_pending=result.spec.ignore_pending)
         return result
+
+    def _lose_nodes(self, simulator: Simulator) -> None:
+        api_state = simulator.api_state
+        if self.event is RiskEvent.ZONE_LOSS:
+            api_state.fail_domains((label_key, zone) for zone in self.targets for label_key in ZONE_KEYS)
+        nodes = [node for name in self.nodes(simulator) if (node := api_state.find(Node, name))]
+        remove_nodes(api_state, nodes, self.fail_mode)
 
     def _restart(self, api_state: ApiState, key: WorkloadKey) -> None:
         if (workload := api_state.ownership.workload(key)) is None:
@@ -107,7 +174,7 @@ class Disruption(Struct, frozen=True):
         assert self.workload is not None
         pods = [pod for pod in api_state.descendant_pods(self.workload) if api_state.is_available(pod)]
         # A fix that changes the template replaces the named pod.
-        if named := [pod for pod in pods if pod.name == self.target]:
+        if named := [pod for pod in pods if pod.name in self.targets]:
             api_state.evict_pod(named[0], shutdown_mode(api_state, named[0]))
         for pod in () if named else pods:
             api_state.evict_pod(pod, ShutdownMode.IMMEDIATE)
@@ -122,6 +189,11 @@ class Disruption(Struct, frozen=True):
             strategy = DaemonSetUpdateStrategy(rolling_update=rolling)
             workload = replace(workload, spec=replace(workload.spec, update_strategy=strategy))
         return with_changed_template(workload) if isinstance(workload, ROLLOUT_KINDS) else workload
+
+
+def pending_first(unscheduled: Sequence[TrackedPod]) -> tuple[TrackedPod, ...]:
+    """Put the pods that exist before those that only wait for them."""
+    return tuple(sorted(unscheduled, key=lambda pod: not pod.pending))
 
 
 def restart_request(workload: Workload | None) -> AdmissionRequest | None:

@@ -26,12 +26,13 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockReason
-from kschedctl.whatif.disruption.failure_tolerance import FailureUnit, failure_domains
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import ENOUGH_SLACK, is_worth_repeating
 from kschedctl.whatif.risks.disruption import (
     Disruption,
+    FailureUnit,
     Refusals,
+    failure_domains,
     has_rollouts,
     refused_restarts,
     rollout_requests,
@@ -157,7 +158,7 @@ class RiskSearch(Generic[T]):
             yield from self._shared(f"{event} trials", partial(self.restart, event), keys, observer)
         else:
             domains = self._domains(event)
-            disruptions = [Disruption(event, name, fail_mode=self._fail_mode) for name in domains]
+            disruptions = [Disruption(event, (name,), fail_mode=self._fail_mode) for name in domains]
             yield from self._shared(
                 f"{event} trials",
                 lambda loss: list(self._node_event(loss, domains[loss.target])),
@@ -291,7 +292,7 @@ class RiskSearch(Generic[T]):
         )
         if is_safe or not pods or pods[0].metadata.controller is None or not (together := self._trial(all_pods)):
             return []
-        deletions = [replace(all_pods, target=pod.name) for pod in pods]
+        deletions = [replace(all_pods, targets=(pod.name,)) for pod in pods]
         down = next((impact for impact in together if impact.workload == key and not impact.running), None)
         # A StatefulSet's pods may only be waiting for the first one.
         if down is not None and (key.kind != "StatefulSet" or not pods[1:]):

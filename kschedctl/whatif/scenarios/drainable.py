@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import partial
 from typing import Any, Final
 
 from msgspec import Struct, field
@@ -11,23 +10,22 @@ from msgspec.structs import replace
 
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.targets import ALL_NODES, find_nodes_to_drain
-from kschedctl.whatif.disruption.drain import BlockingPdb, DrainSimulation, drain, return_setting
+from kschedctl.whatif.disruption.drain import BlockingPdb, DrainSimulation, return_setting
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import Question, slack_of, tightest
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import RiskEvent
 from kschedctl.whatif.scenarios.baseline import cause_key, displaced_amounts
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult, Violation, limited
 from kschedctl.whatif.scenarios.registry import ExpectationType, object_schema
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import DrainableExpectation
-from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey, workload_key
 
 _MAX_NAMES = 4
@@ -82,7 +80,8 @@ def check_drainable(
     Raises:
         UsageError: No node matches.
     """
-    nodes = [node.name for node in find_nodes_to_drain(simulation_result.api_state, expectation.nodes)]
+    selected = find_nodes_to_drain(simulation_result.api_state, expectation.nodes, together=expectation.together)
+    nodes = [node.name for node in selected]
     node_batches = [nodes] if expectation.together else [[name] for name in nodes]
     simulation_result.api_state.commit_claims()  # once, not in every fork
     pdbs = {pdb.full_name: pdb for pdb in simulation_result.api_state.all(PodDisruptionBudget)}
@@ -93,14 +92,13 @@ def check_drainable(
         observer.progress("drains", done_count, len(node_batches))
         if spare_nodes.covers_drain(node_batch):
             continue
-        with simulation_result.simulator.fork() as fork:
-            if simulation_result.spec.measures_slack:
-                fork.measure_slack()
-            drain_result = DrainSimulation(fork, simulation_result.spec, simulation_result.session, node_batch)
-        # A node that an autoscaler has added may have another name in another order.
-        if all(simulation_result.api_state.loaded.find(Node, name) for name in node_batch):
-            title = f"the drain of {format_names(node_batch, _MAX_NAMES)}"
-            trials.append((slack_of(fork), Question(partial(run_drain, node_batch), title=title)))
+        drain = Disruption(RiskEvent.DRAIN, tuple(node_batch))
+        with drain.trial(
+            simulation_result.simulator, measures_slack=simulation_result.spec.measures_slack
+        ) as drain_result:
+            assert isinstance(drain_result, DrainSimulation)
+        title = f"the drain of {format_names(node_batch, _MAX_NAMES)}"
+        trials.append((slack_of(drain_result.simulator), Question(drain.after_changes, title=title)))
         for blocker in _blockers(drain_result, pdbs):
             existing_blocker = blockers_by_reason.setdefault(blocker.message, blocker)
             existing_blocker.drains.append(node_batch)
@@ -110,13 +108,6 @@ def check_drainable(
     return ExpectationResult(
         ExpectationRule.DRAINABLE, title, ("drainable",), violations, tight_trials=tightest(trials)
     )
-
-
-def run_drain(
-    nodes: Sequence[str], session: Session, options: SchedulingOptions, spec: SimulationSpec
-) -> DrainSimulation:
-    """Drain nodes. With `nodes` bound, a `Question` can run it."""
-    return drain(session, options, nodes, spec=spec)
 
 
 def drain_findings(drain_result: DrainSimulation, nodes: list[str]) -> list[Violation]:

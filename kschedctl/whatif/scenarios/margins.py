@@ -15,7 +15,8 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.drain import DrainSimulation
-from kschedctl.whatif.disruption.failure_tolerance import FailureUnit, failure_domains
+from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains
+from kschedctl.whatif.risks.effects import RiskEvent
 from kschedctl.whatif.risks.new_risks import lost_pods
 from kschedctl.whatif.scenarios.baseline import cause_of
 from kschedctl.whatif.scenarios.impact import Impact
@@ -62,8 +63,9 @@ def _blocked_evictions(result: SimulationResult) -> dict[WorkloadKey, str]:
     reasons: dict[WorkloadKey, str] = {}
     guarded_nodes = dict(_guarded_nodes(result.api_state))
     for node in dict.fromkeys(guarded_nodes.values()):
-        with result.simulator.fork() as fork:
-            blocking = DrainSimulation(fork, result.spec, result.session, [node]).blocking_pdbs
+        with Disruption(RiskEvent.DRAIN, (node,)).trial(result.simulator) as drain_result:
+            assert isinstance(drain_result, DrainSimulation)
+            blocking = drain_result.blocking_pdbs
         for pdb in (pdb for pdb in blocking if pdb.pdb_name in guarded_nodes):
             names = format_names([other.pdb_name for other in blocking if set(other.pods) & set(pdb.pods)])
             overlap = f"the Eviction API rejects pods that several PDBs select ({names})"

@@ -16,6 +16,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.capacity.node_count import fewest_nodes
 from kschedctl.whatif.changes.change_text import parse_change
 from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.whatif.changes.phases import with_new_nodes
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.node_type_catalog import load_catalog
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
@@ -59,7 +60,7 @@ def check_nodes_needed(
     def pods_gained_with(count: int) -> int:
         nonlocal trial_simulation, trial_count
         observer.progress("clusters filled", trial_count, None)
-        changes = (*scenario_inputs.spec.changes, dataclasses.replace(node_type, count=count))
+        changes = with_new_nodes(scenario_inputs.spec.changes, [dataclasses.replace(node_type, count=count)])
         spec = replace(scenario_inputs.spec, changes=changes)
         trial_simulation = simulate(scenario_inputs.base_session, scenario_inputs.options, spec)
         trial_count += 1

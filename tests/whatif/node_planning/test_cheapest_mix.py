@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from kschedctl.whatif.disruption.failure_tolerance import FailureUnit
 from kschedctl.whatif.orders import Question
+from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.simulate import settled_session
 from tests.support.builders import node as a_node
 from tests.support.builders import profile
