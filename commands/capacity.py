@@ -130,25 +130,28 @@ def capacity(
     """
     from kschedctl.operations.capacity import CapacityQuestion
     from kschedctl.operations.capacity import capacity as run_request
+    from kschedctl.sources.paths import rereadable
     from kschedctl.whatif.capacity.headroom import parse_headroom
-    from kschedctl.whatif.evaluation.references import resolve_reference
+    from kschedctl.whatif.manifests import has_pods
 
-    from .inputs import load_cluster, split_arguments
+    from .inputs import check_stdin, load_cluster, read_pod_templates
     from .output import exit_code, print_report
+    from .pod_arguments import split_arguments
     from .progress import progress_observer
     from .timings import collect_timings
 
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     manifest_paths, references = split_arguments(pods or [])
     manifest_paths = candidates.paths(manifest_paths)
+    check_stdin(cluster, scheduler, manifest_paths)
+    manifest_paths = [rereadable(path, sys.stdin.buffer) for path in manifest_paths]
     change_args = changes.ordered_values(option_order(context))
-    is_overview = not (manifest_paths or references)
+    is_overview = not (references or has_pods(manifest_paths, candidates.namespace, read_pod_templates(cluster)))
     counting_flags = {
         "--target": target_options.target is not None,
         "--proportions": proportions,
         "--headroom": headroom,
         "--limit": limit != DEFAULT_MAX_SETS,
-        "--save-fix": save_fix,
     }
     if is_overview and (flags := [flag for flag, value in counting_flags.items() if value]):
         raise UsageError(f"{flags[0]} requires a pod or workload to count", hint="Pass a file with one, or KIND/NAME.")
@@ -169,7 +172,7 @@ def capacity(
             from kschedctl.operations.overview import OverviewQuestion, capacity_overview
 
             question = OverviewQuestion(
-                **changes.simulation(change_args, (), candidates.namespace),
+                **changes.simulation(change_args, manifest_paths, candidates.namespace),
                 growing_namespace=explicit_namespace(candidates.namespace),
                 fail_mode=changes.fail_mode or FailMode.GONE,
             )
@@ -177,7 +180,7 @@ def capacity(
         else:
             request = CapacityQuestion(
                 **changes.change_set(change_args, manifest_paths, candidates.namespace),
-                references=[str(resolve_reference(loaded.objects, text, candidates.namespace)) for text in references],
+                references=references,
                 proportions=[] if proportions == _REPLICAS else _parse_proportions(proportions),
                 by_replicas=proportions == _REPLICAS,
                 limit=limit,

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from io import BytesIO
 from typing import TYPE_CHECKING, Annotated, Any, TypedDict
 
 import typer
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from kschedctl.operations.cluster import Cluster
     from kschedctl.whatif.changes.change_context import ChangeContext
     from kschedctl.whatif.changes.changes import Change
+    from kschedctl.workloads.manifest_set import ManifestSet
 
 Texts = list[str] | None
 
@@ -103,11 +104,6 @@ class ChangeOptions(Struct, frozen=True):
     ] = RolloutMode.ROLLING
 
     @property
-    def may_edit_manifests(self) -> bool:
-        """Whether a change may be a patch that edits a manifest."""
-        return bool(self.change_files or self.strategic_patch)
-
-    @property
     def has_changes(self) -> bool:
         """Whether any change is given."""
         names = (name for name in self.__struct_fields__ if _change_kind(name) in CHANGE_SYNTAXES)
@@ -180,31 +176,49 @@ class PreparedChanges(Struct, frozen=True):
 
     options: ChangeOptions
     texts: Sequence[tuple[str, str]]
+    _groups_by_namespace: dict[str | None, list[tuple[Sequence[Change], Sequence[str]]]] = {}
 
     @classmethod
     def from_options(cls, options: ChangeOptions, flag_order: Sequence[str]) -> PreparedChanges:
         """Collect the changes in command-line order."""
         return cls(options, options.ordered_values(flag_order))
 
-    def apply_to(
-        self, cluster: Cluster, namespace: str | None, manifest_paths: Sequence[str] = (), stdin: bytes = b""
-    ) -> Cluster:
+    def apply_to(self, cluster: Cluster, namespace: str | None, manifest_paths: Sequence[str] = ()) -> Cluster:
         """Return the cluster with the changes applied.
 
-        A change may name an object in `manifest_paths`, which are read later. `stdin` is the content of `-`.
+        A change may name an object in `manifest_paths`, which are read again later.
 
         Raises:
             UsageError: A value is malformed or names an object that does not exist.
             InputError: A file that a change names is invalid.
         """
-        if not (self.texts or self.options.change_files):
+        if self.options.rollout is not cluster.rollout:
+            cluster = replace(cluster, rollout=self.options.rollout)
+        if not self.options.has_changes:
             return cluster
         from kschedctl.operations.apply_changes import with_change_groups_applied
         from kschedctl.whatif.manifests import load_manifests
 
-        groups = list(self.options.parse_groups(self.texts, namespace))
-        paths = manifest_paths if self.options.may_edit_manifests else ()
-        release = load_manifests(paths, namespace=namespace, pod_templates=cluster.pod_templates, stdin=BytesIO(stdin))
+        groups = self._groups(namespace)
+        release = load_manifests(manifest_paths, namespace=namespace, pod_templates=cluster.pod_templates)
         return with_change_groups_applied(
             cluster, groups, may_target_manifests=bool(manifest_paths), manifests=release.objects
         )
+
+    def apply_after(self, release: ManifestSet, cluster: Cluster, namespace: str | None) -> Cluster:
+        """Like `apply_to`, but first apply the manifests other than pods and workloads, which are evaluated alone."""
+        from kschedctl.operations.apply_changes import with_change_groups_applied
+
+        return with_change_groups_applied(
+            cluster,
+            self._groups(namespace),
+            may_target_manifests=bool(release.pods_and_workloads),
+            manifests=release.pods_and_workloads,
+            release=release,
+        )
+
+    def _groups(self, namespace: str | None) -> list[tuple[Sequence[Change], Sequence[str]]]:
+        """Parse the changes only once, since one may read stdin."""
+        if namespace not in self._groups_by_namespace:
+            self._groups_by_namespace[namespace] = list(self.options.parse_groups(self.texts, namespace))
+        return self._groups_by_namespace[namespace]

@@ -123,7 +123,6 @@ def check(
         fail_mode=changes.fail_mode or FailMode.GONE,
         is_fail_mode_assumed=changes.fail_mode is None,
     )
-    prepared_changes = PreparedChanges.from_options(changes, option_order(context))
 
     def run(options: SchedulerOptions, observer: Observer) -> Check:
         loaded = load_cluster(
@@ -136,6 +135,7 @@ def check(
             jobs=1 if listen else jobs,  # a process with a server thread must not fork
             scope=QuestionScope(namespace, has_changes=changes.has_changes, is_cluster_wide=not question.namespace),
         )
+        prepared_changes = PreparedChanges.from_options(changes, option_order(context))
         return run_request(prepared_changes.apply_to(loaded, namespace), question, observer=observer)
 
     if listen is not None:

@@ -15,7 +15,6 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.settings import read_instance_types, read_node_groups
 from kschedctl.errors import ClusterError, KschedError, UsageError, printable_path
-from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import Observer
@@ -30,6 +29,7 @@ from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.sources.load import LoadedObjects, concat_loaded, load
 from kschedctl.sources.namespacing import explicit_namespace
 
+from .asked_options import with_asked_options
 from .messages import print_stderr
 from .options import CLUSTER_VARIABLE, ClusterOptions, SchedulerOptions
 
@@ -43,9 +43,7 @@ if TYPE_CHECKING:
     _LoadedCluster = tuple[LoadedObjects, Sequence[str], Connection | None]
     """The objects, the names of their sources, and the connection for dry runs if they are requested."""
 
-_REFERENCE = re.compile(r"([A-Za-z0-9][A-Za-z0-9.-]*/){0,2}[a-z0-9]([-.a-z0-9]*[a-z0-9])?")
 _DURATION_OR_DATE = re.compile(r"(\d+[smhdw])+|yesterday|\d{4}-\d\d-\d\d(T[\d:]+Z?)?")
-_FILE_SUFFIXES = (".yaml", ".yml", ".json", ".gz")
 
 
 def load_cluster(
@@ -138,9 +136,11 @@ def load_clusters(
         clusters = [item.with_server_dry_run(connection, cluster.timeout) for item in clusters]
     if earlier is not None:
         clusters = [item.since(earlier) for item in clusters]
-    templates = _read_pod_templates(cluster)
+    templates = read_pod_templates(cluster)
     return [
-        replace(item, pod_templates=templates, transport=extender_transport(scheduler, item.scheduler))
+        replace(
+            with_asked_options(item), pod_templates=templates, transport=extender_transport(scheduler, item.scheduler)
+        )
         for item in clusters
     ]
 
@@ -151,7 +151,7 @@ def cluster_loader(
     """Return a caching cluster loader for sweeps. Given no paths, it loads the cluster in the options."""
     options = scheduling_options(scheduler)
     with_autoscaling = _autoscaling_setup(scheduler)
-    templates = _read_pod_templates(cluster)
+    templates = read_pod_templates(cluster)
     loaded_by_paths: dict[tuple[str, ...], _LoadedCluster] = {}
     transport_cache: dict[bool, Transport | None] = {False: None}
 
@@ -182,7 +182,8 @@ def _load_earlier(path: Path | None, scheduler: WrittenScheduler, observer: Obse
     return Cluster.load(str(path), scheduler=scheduler, stdin=sys.stdin.buffer, observer=observer)
 
 
-def _read_pod_templates(cluster: ClusterOptions) -> PodTemplates | None:
+def read_pod_templates(cluster: ClusterOptions) -> PodTemplates | None:
+    """Read the file of `--pod-templates`, if there is one."""
     if cluster.pod_templates is None:
         return None
     from kschedctl.sources.custom_workloads import load_pod_templates
@@ -331,24 +332,3 @@ def extender_transport(options: SchedulerOptions, configuration: SchedulerConfig
     http_transport = HttpTransport()
     atexit.register(http_transport.close)
     return http_transport if recording_path is None else RecordingTransport(http_transport, recording_path)
-
-
-def split_arguments(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
-    """Split arguments into paths and object references. An existing file wins over an object of the same name.
-
-    kubectl's `TYPE NAME...` form becomes one `[NAMESPACE/]TYPE/NAME` reference per name.
-    """
-    names_only = not any(map(os.path.isfile, arguments))
-    if len(arguments) > 1 and names_only and find_kind(arguments[0]) and not os.path.exists(arguments[0]):
-        kind, *object_names = arguments
-        split_names = (name.rpartition("/") for name in object_names)
-        return [], [f"{namespace}{slash}{kind}/{name}" for namespace, slash, name in split_names]
-    object_references = [argument for argument in arguments if _is_object_reference(argument)]
-    return [argument for argument in arguments if argument not in object_references], object_references
-
-
-def _is_object_reference(argument: str) -> bool:
-    # A mistyped file name must be reported as a missing file, not as a missing pod.
-    if os.path.exists(argument) or (argument.endswith(_FILE_SUFFIXES) and not argument.startswith("pod/")):
-        return False
-    return _REFERENCE.fullmatch(argument) is not None

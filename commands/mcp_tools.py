@@ -13,11 +13,11 @@ from kschedctl.reports.report_list import ReportList
 from kschedctl.sources.content import Input, RenderedManifests
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.sources.paths import ResolvedInputs, ResolvedPath
-from kschedctl.whatif.evaluation.references import resolve_reference
+from kschedctl.whatif.manifests import has_pods
 from kschedctl.whatif.risks.effects import RiskEffect
 
 from .change_options import ChangeOptions, PreparedChanges
-from .pod_selection import select_in_cluster
+from .pod_selection import select_after_changes
 from .question_scope import QuestionScope
 
 
@@ -37,10 +37,10 @@ def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.
     paths = [_manifests_file(call["manifests"])] if "manifests" in call else []
     files = [_changes_file(key, call[key]) for key in ("changes", "laterChanges") if call.get(key)]
     changes = ChangeOptions(change_files=files)
-    if tool in ("explain", "check"):
-        cluster = PreparedChanges(changes, ()).apply_to(cluster, namespace, paths)
     if tool == "explain":
-        pods = select_in_cluster(cluster, paths, names, namespace, observer, with_shortfalls=True)
+        pods = select_after_changes(
+            cluster, PreparedChanges(changes, ()), paths, names, namespace, observer, with_shortfalls=True
+        )
         if pods.hint:
             observer.warning(pods.hint)
         limits = default_limits_for(len(pods.requests), cluster.session.cluster.nodes.count)
@@ -50,7 +50,8 @@ def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.
         selector = call.get("selector", "")
         fail_on = RiskEffect(call.get("failOn", RiskEffect.DOWN))
         check = api.CheckQuestion(namespace=explicit_namespace(namespace), selector=selector, fail_on=fail_on)
-        return ReportList([api.check(cluster, check, observer=observer)])
+        changed_cluster = PreparedChanges(changes, ()).apply_to(cluster, namespace)
+        return ReportList([api.check(changed_cluster, check, observer=observer)])
     change_set = changes.change_set((), paths, namespace)
     if tool == "simulate":
         simulation = api.SimulationQuestion(**change_set, ignore_pending=call.get("ignorePending", False))
@@ -58,11 +59,10 @@ def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.
     if tool == "drain":
         drain = api.DrainQuestion(**change_set, nodes=call["nodes"], force=call.get("force", False))
         return ReportList([api.drain(cluster, drain, observer=observer)])
-    if not (names or paths or call.get("target")):
+    if not (names or call.get("target") or has_pods(paths, namespace, cluster.pod_templates)):
         overview = api.OverviewQuestion(**change_set, growing_namespace=explicit_namespace(namespace))
         return ReportList([api.capacity_overview(cluster, overview, observer=observer)])
-    references = [str(resolve_reference(cluster.objects, name, namespace)) for name in names]
-    capacity = api.CapacityQuestion(**change_set, references=references, target=call.get("target"))
+    capacity = api.CapacityQuestion(**change_set, references=names, target=call.get("target"))
     return ReportList([api.capacity(cluster, capacity, observer=observer)])
 
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from itertools import islice
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import typer
 
+from .asked_options import recording_options
 from .base_command import KubectlStyleCommand
 
 if TYPE_CHECKING:  # typer carries its own copy of click, and has no public name for these
@@ -27,6 +28,11 @@ class OrderedCommand(KubectlStyleCommand):
         _, _, flag_order = self.make_parser(ctx).parse_args(args=list(args))
         ctx.meta[_ORDER_KEY] = [parameter.name for parameter in flag_order]
         return super().parse_args(ctx, args)
+
+    def invoke(self, ctx: Context) -> Any:
+        """Run the command, and let its reports repeat its options."""
+        with recording_options(ctx, ctx.meta[_ORDER_KEY]):
+            return super().invoke(ctx)
 
 
 def option_order(context: typer.Context) -> list[str]:

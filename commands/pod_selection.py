@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from io import BytesIO
 from itertools import chain
-from typing import TYPE_CHECKING, BinaryIO, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Generic, TypeVar, cast
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -16,9 +15,11 @@ from kschedctl.objects.core import Namespace
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT
+from kschedctl.operations.manifests import read_manifests
 from kschedctl.operations.pod_selection import (
     PodEvaluationRequest,
     caveats_if_none,
+    is_new_in,
     overview_of,
     request_for_reference,
     requests_for_pending_pods,
@@ -34,16 +35,18 @@ from kschedctl.reports.report_list import ReportList
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.tone import Tone
 from kschedctl.sources.namespacing import explicit_namespace
+from kschedctl.sources.paths import rereadable
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 from kschedctl.writers.formats import Format
 from kschedctl.writers.writer_loading import Writer
 
 from .change_options import PreparedChanges
 from .errors import ExitCode
-from .inputs import load_cluster, load_clusters, split_arguments
+from .inputs import load_cluster, load_clusters
 from .one_screen import MAX_REPORTS, one_screen
 from .options import ClusterOptions, ManifestOptions, ReportOptions, SchedulerOptions
 from .output import ReportedAnswers, display_options, emit_chunks
+from .pod_arguments import split_arguments
 from .question_scope import QuestionScope
 from .save_fix import FixFile, save_first_fix
 
@@ -157,42 +160,40 @@ def select_pods(
         allowed=allowed,
         scope=_scope(manifest_options, manifest_paths, object_references, changes, with_victims=with_victims),
     )
-    stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths and changes.options.may_edit_manifests else b""
-    loaded_cluster = changes.apply_to(loaded_cluster, manifest_options.namespace, manifest_paths, stdin_bytes)
-    namespace = None if manifest_options.all_namespaces else manifest_options.namespace
     if selector:
-        return _selection_for_pods(loaded_cluster, _select_by_label(loaded_cluster, selector, manifest_options))
-    stdin = BytesIO(stdin_bytes) if stdin_bytes else sys.stdin.buffer
-    return select_in_cluster(
-        loaded_cluster, manifest_paths, object_references, namespace, observer, stdin, with_shortfalls, with_resizes
+        changed_cluster = changes.apply_to(loaded_cluster, manifest_options.namespace)
+        return _selection_for_pods(changed_cluster, _select_by_label(changed_cluster, selector, manifest_options))
+    manifest_paths = [rereadable(path, sys.stdin.buffer) for path in manifest_paths]
+    namespace = None if manifest_options.all_namespaces else manifest_options.namespace
+    return select_after_changes(
+        loaded_cluster, changes, manifest_paths, object_references, namespace, observer, with_shortfalls, with_resizes
     )
 
 
-def select_in_cluster(
-    loaded_cluster: Cluster,
+def select_after_changes(
+    cluster: Cluster,
+    changes: PreparedChanges,
     manifest_paths: Sequence[str],
     object_references: Sequence[str],
     namespace: str | None,
     observer: Observer,
-    stdin: BinaryIO | None = None,
     with_shortfalls: bool = False,
     with_resizes: bool = False,
 ) -> SelectedPods:
-    """Select pods by manifest or name, or else all pending pods."""
-    if not manifest_paths and not object_references:
-        namespace = explicit_namespace(namespace)
-        stuck = _stuck_workloads(loaded_cluster, namespace) if with_shortfalls else None
-        pending_requests = stuck.pending if stuck else requests_for_pending_pods(loaded_cluster, namespace)
-        resize_requests = requests_for_resizes(loaded_cluster, namespace) if with_resizes else []
-        is_healthy = not (pending_requests or (stuck and stuck.reports) or resize_requests)
-        selection = SelectedPods(pending_requests, True, stuck, resize_requests, namespace)
-        if not is_healthy:
-            return selection
-        loaded_cluster.require_nodes()
-        hint = _other_namespaces_hint(loaded_cluster, namespace)
-        caveats = caveats_if_none(loaded_cluster, namespace)
-        return replace(selection, hint=hint, caveats=caveats)
-    return SelectedPods(_pod_requests(loaded_cluster, manifest_paths, object_references, namespace, stdin, observer))
+    """Change the cluster, and select pods by manifest or name, or else all pending pods."""
+    if manifest_paths or object_references:
+        return SelectedPods(_pod_requests(cluster, changes, manifest_paths, object_references, namespace, observer))
+    cluster = changes.apply_to(cluster, namespace)
+    namespace = explicit_namespace(namespace)
+    stuck = _stuck_workloads(cluster, namespace) if with_shortfalls else None
+    pending_requests = stuck.pending if stuck else requests_for_pending_pods(cluster, namespace)
+    resize_requests = requests_for_resizes(cluster, namespace) if with_resizes else []
+    selection = SelectedPods(pending_requests, True, stuck, resize_requests, namespace)
+    if pending_requests or (stuck and stuck.reports) or resize_requests:
+        return selection
+    cluster.require_nodes()
+    hint = _other_namespaces_hint(cluster, namespace)
+    return replace(selection, hint=hint, caveats=caveats_if_none(cluster, namespace))
 
 
 def _stuck_workloads(cluster: Cluster, namespace: str | None) -> StuckWorkloads:
@@ -231,27 +232,24 @@ def explain_with_versions(
         allowed=allowed,
         scope=_scope(manifest_options, manifest_paths, references, changes),
     )
-    stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths else b""
-    first, second = (
-        changes.apply_to(version_cluster, manifest_options.namespace, manifest_paths, stdin_bytes)
-        for version_cluster in (first, second)
-    )
+    manifest_paths = [rereadable(path, sys.stdin.buffer) for path in manifest_paths]
     namespace = None if manifest_options.all_namespaces else manifest_options.namespace
     if selector:
-        references = [f"{pod.namespace}/pod/{pod.name}" for pod in _select_by_label(first, selector, manifest_options)]
+        pods = _select_by_label(changes.apply_to(first, namespace), selector, manifest_options)
+        references = [f"{pod.namespace}/pod/{pod.name}" for pod in pods]
     if not manifest_paths and not references:
+        first = changes.apply_to(first, namespace)
+        second = changes.apply_to(second, namespace)
         namespace = explicit_namespace(namespace)
         pending_requests = pending_requests_by_version((first, second), namespace)
         if not pending_requests[0] and (hint := _other_namespaces_hint(first, namespace)):
             observer.note(hint)
         return explain_in_versions(pending_requests)
     requests = (
-        _pod_requests(first, manifest_paths, references, namespace, BytesIO(stdin_bytes), observer),
-        _pod_requests(second, manifest_paths, references, namespace, BytesIO(stdin_bytes), SILENT),
+        _pod_requests(first, changes, manifest_paths, references, namespace, observer),
+        _pod_requests(second, changes, manifest_paths, references, namespace, SILENT),
     )
-    api_changes = (
-        manifest_api_changes((first, second), manifest_paths, namespace, stdin_bytes) if manifest_paths else []
-    )
+    api_changes = manifest_api_changes((first, second), manifest_paths, namespace, b"") if manifest_paths else []
     return explain_in_versions(requests, api_changes)
 
 
@@ -279,14 +277,29 @@ def _fallback_namespace(manifest_options: ManifestOptions) -> str:
 
 def _pod_requests(
     cluster: Cluster,
+    changes: PreparedChanges,
     manifest_paths: Sequence[str],
     object_references: Sequence[str],
     namespace: str | None,
-    stdin: BinaryIO | None,
     observer: Observer,
 ) -> list[PodEvaluationRequest]:
-    requests = requests_from_manifests(cluster, manifest_paths, namespace=namespace, stdin=stdin, observer=observer)
-    return requests + [request_for_reference(cluster, text, namespace) for text in object_references]
+    """Select the pods of the manifests, and then the named ones. The manifests' other objects apply to both."""
+
+    def from_manifests() -> list[PodEvaluationRequest]:
+        changed_cluster = changes.apply_to(cluster, namespace, manifest_paths)
+        return requests_from_manifests(changed_cluster, manifest_paths, namespace=namespace, observer=observer)
+
+    if not object_references:
+        return from_manifests()
+    requests = []
+    if manifest_paths:
+        release = read_manifests(cluster, manifest_paths, namespace=namespace, observer=observer)
+        requests = from_manifests() if release.pods_and_workloads else []
+        changed_cluster = changes.apply_after(release, cluster, namespace)
+        object_references = [text for text in object_references if not is_new_in(release, cluster, text, namespace)]
+    else:
+        changed_cluster = changes.apply_to(cluster, namespace)
+    return requests + [request_for_reference(changed_cluster, text, namespace) for text in object_references]
 
 
 def _split_pod_arguments(

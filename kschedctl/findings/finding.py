@@ -68,10 +68,13 @@ class CheckResult(Struct, frozen=True):
         blocks: Iterable[WorkloadKey] = (),
         next_step: str = "",
         settings: Iterable[Setting] = (),
+        command: Iterable[str] = (),
     ) -> Finding:
         """Return a finding of this check."""
         weight = weight or self.weight
-        return Finding(self, weight, message, tuple(objects), place, tuple(blocks), next_step, tuple(settings))
+        return Finding(
+            self, weight, message, tuple(objects), place, tuple(blocks), next_step, tuple(settings), tuple(command)
+        )
 
 
 class Finding(Struct, frozen=True):
@@ -86,6 +89,7 @@ class Finding(Struct, frozen=True):
         blocks: The workloads that get no running pods because of it.
         next_step: What to do, if the evidence allows a more specific step than the check's.
         settings: The fields at fault. One without an object is the pod's.
+        command: The kschedctl command that completes the next step, without the options of the question.
     """
 
     check: CheckResult
@@ -96,6 +100,7 @@ class Finding(Struct, frozen=True):
     blocks: tuple[WorkloadKey, ...] = ()
     next_step: str = ""
     settings: tuple[Setting, ...] = ()
+    command: tuple[str, ...] = ()
 
     @property
     def summary(self) -> str:

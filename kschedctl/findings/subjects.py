@@ -369,6 +369,13 @@ def _refused_pods(tasks: Iterable[TrackedPod]) -> list[tuple[Pod, tuple[RuleViol
     return [(task.pod, task.violations) for task in tasks if task.record is None and task.violations]
 
 
+class ChangesBeforeCount(Subject, frozen=True):
+    """The changes after which `capacity` counts more pods of the `counted` workloads."""
+
+    settled: SettledCluster
+    counted: Collection[WorkloadKey]
+
+
 class DrainedNodes(Subject, frozen=True):
     """The end of a drain or an upgrade, with the `--timeout` and `--skip-wait-for-delete-timeout` of kubectl."""
 

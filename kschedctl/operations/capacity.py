@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
-from typing import BinaryIO
+from typing import BinaryIO, Final
 
 from msgspec.structs import replace
 
@@ -24,24 +24,27 @@ from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import (
     AppliedObjects,
     AppliedRelease,
+    ChangesBeforeCount,
     CreatedPods,
     NodeAutoscaling,
     SettledCluster,
     adds_nodes,
 )
 from kschedctl.findings.unread_kinds import why_inspected
-from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_groups import PodGroup
 from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.answer import SimulatedQuestion, answer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.counted_nodes import node_fixes
 from kschedctl.operations.options import ChangeSet, SimulationOptions
-from kschedctl.operations.prepared import PreparedSimulation, checked_scale_up, has_faulty_setting
+from kschedctl.operations.prepared import PreparedSimulation, checked_scale_up
+from kschedctl.operations.priority_overrides import with_priority_overrides
 from kschedctl.reports.capacity.build import capacity_report, target_report
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
-from kschedctl.reports.compat_keys import with_fixes
 from kschedctl.reports.explain.build import ReportHeader, explanation_and_symptom
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Caveat, ClusterSummary
@@ -59,17 +62,21 @@ from kschedctl.sources.node_templates import warn_without_pod_limit
 from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS, CapacityCounter, FillRequest, in_rotation
 from kschedctl.whatif.capacity.fill_cluster import CapacityResult as Filled
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
-from kschedctl.whatif.changes.changes import AddNode
-from kschedctl.whatif.changes.object_changes import cluster_changes
+from kschedctl.whatif.changes.changes import AddNode, Prioritize, Scale
+from kschedctl.whatif.changes.manifest_edits import manifest_edits, without_manifest_targets
+from kschedctl.whatif.changes.object_changes import cluster_changes, with_patches
 from kschedctl.whatif.changes.replicas import ReplicaSource
 from kschedctl.whatif.changes.targets import find_object
+from kschedctl.whatif.evaluation.references import resolve_reference
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
-from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.release import ignored_hooks
 from kschedctl.workloads.replica_bounds import Autoscaler, scale_target_key
 from kschedctl.workloads.workload import groups_named_by
+
+_MAX_NEW_PODS_FOR_FIXES: Final = 500
 
 
 class CapacityQuestion(ChangeSet, frozen=True, kw_only=True):
@@ -113,7 +120,6 @@ def capacity(
     if target_sets is not None and target_sets < 1:
         raise UsageError(f"the target must be at least 1, got {target_sets}")
     cluster = cluster.for_sizing() if question.shapes else cluster
-    cluster = cluster.with_autoscaler_changes(question.changes)
     prepared = PreparedSimulation.read(cluster, SimulationOptions.of(question), stdin, observer)
     return _count(prepared, question, observer)
 
@@ -121,14 +127,19 @@ def capacity(
 def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: Observer = SILENT) -> Capacity:
     cluster = prepared.cluster
     header = prepared.head
+    requested = prepared
+    prepared = _with_changed_manifests(requested)
     long_running = _without_finished_hooks(prepared.release, cluster)
-    sources = _replica_sources(cluster, long_running, question)
+    sources = _replica_sources(prepared, long_running, question)
     request = _fill_request(prepared, question, sources, long_running)
     change_caveats = list[Caveat]()
     explainer = _NextPodExplainer(header)
 
     def check_changes(result: SimulationResult) -> None:
-        change_caveats.extend(cluster.caveats(SettledCluster(cluster.input, result, is_preparation=True)))
+        settled = SettledCluster(cluster.input, result, is_preparation=True)
+        change_caveats.extend(
+            cluster.caveats(settled, ChangesBeforeCount(settled, [source.key for source in sources]))
+        )
 
     counter = CapacityCounter(cluster.session, prepared.scheduling, lambda session: explainer)
     filled = counter.count_capacity(request, check_changes)
@@ -167,19 +178,52 @@ def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: O
         group=_common_pod_group(sources, list(pod_groups)),
     )
     fixes = node_fixes(additions, (source.key for source in sources), summary.caveats, Store(()))
-    if report.verdict == "no":
-        report = _with_blocked(report, prepared, sources, filled, next_pod)
     report = replace(report, autoscalers=reaches, fixes=fixes)
-    if cluster.options.fixes and not report.fixes and has_faulty_setting(report.blocked_workloads):
-        from kschedctl.operations.sizing_fixes import sizing_fixes, spec_with_sets  # only a failure needs a search
+    simulated = SimulatedQuestion(
+        spec=_spec_with_sets(prepared, sources, filled, target_sets or 1),
+        find_blocked=lambda: _blocked_workloads(report, sources, filled, next_pod),
+        final_session=filled.session,
+        ask_again=lambda changed: _count(changed, question),
+        supplies_nodes=bool(question.shapes),
+        wants_fixes=False if fixes else None,
+    )
+    return answer(requested, simulated, lambda _: report)
 
-        corrections = sizing_fixes(
-            prepared,
-            spec_with_sets(prepared, sources, target_sets or 1),
-            lambda changed: _count(changed, question).verdict != "no",
-        )
-        report = with_fixes(report, corrections)
-    return report
+
+def _with_changed_manifests(prepared: PreparedSimulation) -> PreparedSimulation:
+    """Make the changes in the counted manifests too. Those are never applied, so no change would find them."""
+    cluster = prepared.cluster
+    changes = prepared.options.changes
+    counted = [obj for obj in prepared.release.objects if _is_countable(obj)]
+    if not (counted and changes):
+        return prepared
+    release = with_patches(prepared.release, manifest_edits(changes, counted, cluster.objects), cluster.pod_templates)
+    priorities = tuple(change for change in changes if isinstance(change, Prioritize))
+    release = with_priority_overrides(release, replace(cluster, priorities=priorities))
+    live_changes = without_manifest_targets(changes, counted, cluster.objects)
+    options = replace(prepared.options, changes=live_changes, change_texts=prepared.change_texts)
+    return PreparedSimulation(cluster, options, release)
+
+
+def _is_countable(obj: TopLevel) -> bool:
+    """Return whether an object can have more replicas. A DaemonSet's pods are placed on the nodes first."""
+    return isinstance(obj, (Pod, *WORKLOAD_TYPES)) and not isinstance(obj, DaemonSet)
+
+
+def _spec_with_sets(
+    prepared: PreparedSimulation, sources: Sequence[ReplicaSource], filled: Filled, sets: int
+) -> SimulationSpec:
+    """Return a simulation in which each counted workload has the pods of some more sets."""
+    assert filled.api_state is not None
+    spec = prepared.plan(ignore_pending=True, count_excess_pods=True)
+    scalings = []
+    for source in sources:
+        if isinstance(source.source, Deployment | StatefulSet | ReplicaSet):
+            key = source.key
+            existing_pods = sum(not pod.is_terminating for pod in filled.api_state.descendant_pods(key))
+            new_pods = min(sets * source.pods_per_set, _MAX_NEW_PODS_FOR_FIXES)
+            scalings.append(Scale(f"{key.namespace}/{key.kind}/{key.name}", existing_pods + new_pods))
+    return replace(spec, changes=[*spec.changes, *scalings])
 
 
 def _without_finished_hooks(release: ManifestSet, cluster: Cluster) -> ManifestSet:
@@ -276,13 +320,9 @@ class _NextPodExplainer:
         return explanation
 
 
-def _with_blocked(
-    report: Capacity,
-    prepared: PreparedSimulation,
-    sources: Sequence[ReplicaSource],
-    filled: Filled,
-    next_pod: tuple[PodRecord, BlockCause] | None,
-) -> Capacity:
+def _blocked_workloads(
+    report: Capacity, sources: Sequence[ReplicaSource], filled: Filled, next_pod: tuple[PodRecord, BlockCause] | None
+) -> Iterator[BlockedWorkload]:
     from kschedctl.causes.diagnose import diagnose  # only a failure needs these
     from kschedctl.causes.facts import PodFacts
     from kschedctl.operations import blocked
@@ -307,8 +347,7 @@ def _with_blocked(
             reason = outcome_reason(filled.fill_result.outcome, pod, report.message)
             entry = blocked.blocked_by_reason(reason, source.key, count, pod)
             blocked_workloads.append(replace(entry, general_code=BlockCode.UNSCHEDULABLE))
-    settled = blocked.blocked_cluster(prepared.cluster, filled.session, prepared.release)
-    return blocked.with_blocked(report, settled, blocked.as_unschedulable(blocked_workloads))
+    return blocked.as_unschedulable(blocked_workloads)
 
 
 def _refused_workloads(cluster: Cluster, release: ManifestSet) -> dict[WorkloadKey, AdmissionRejection]:
@@ -321,7 +360,7 @@ def _refused_workloads(cluster: Cluster, release: ManifestSet) -> dict[WorkloadK
 
 
 def _is_autoscaler(reference: str) -> bool:
-    kind = find_kind(reference.split("/")[-2])
+    kind = find_kind(reference.split("/")[-2]) if "/" in reference else None
     return kind is not None and issubclass(kind.type, Autoscaler)
 
 
@@ -344,9 +383,12 @@ def _autoscaler_reaches(replica_sources: Sequence[ReplicaSource], filled: Filled
             )
 
 
-def _replica_sources(cluster: Cluster, manifest_set: ManifestSet, request: CapacityQuestion) -> list[ReplicaSource]:
+def _replica_sources(
+    prepared: PreparedSimulation, manifest_set: ManifestSet, request: CapacityQuestion
+) -> list[ReplicaSource]:
     """Return the pods and workloads to count, from the manifests and the cluster."""
-    counted = _counted_objects(cluster, manifest_set, request)
+    cluster = prepared.cluster
+    counted = _counted_objects(prepared, manifest_set, request)
     if request.by_replicas:
         shares = [1 if isinstance(obj, Pod) else (replica_count(obj) or 0) for obj, _ in counted]
     else:
@@ -364,15 +406,16 @@ def _replica_sources(cluster: Cluster, manifest_set: ManifestSet, request: Capac
 
 
 def _counted_objects(
-    cluster: Cluster, manifest_set: ManifestSet, request: CapacityQuestion
+    prepared: PreparedSimulation, manifest_set: ManifestSet, request: CapacityQuestion
 ) -> list[tuple[Pod | Workload, bool]]:
     """Return each pod or workload to count, and whether it has passed admission already."""
     counted: list[tuple[Pod | Workload, bool]] = [
         (obj, False) for obj in manifest_set.objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))
     ]
-    api_state = ApiState(cluster.objects)
     for reference in request.references:
-        named = _referenced_workload(api_state, reference, request.namespace or "default")
+        named = _referenced_workload(prepared, reference, request.namespace or "default")
+        if any(workload_key(obj) == workload_key(named) for obj in manifest_set.objects):
+            continue  # its manifest is counted
         counted.append((named, isinstance(named, Pod)))
     daemon_sets = [obj for obj, _ in counted if isinstance(obj, DaemonSet)]
     # DaemonSets are not counted. Their pods are placed on the nodes first.
@@ -384,9 +427,14 @@ def _counted_objects(
     return counted
 
 
-def _referenced_workload(api_state: ApiState, reference: str, namespace: str) -> Pod | Workload:
-    """Look up KIND/NAME. An autoscaler stands for its target."""
-    named = find_object(api_state, reference, namespace)
+def _referenced_workload(prepared: PreparedSimulation, reference: str, namespace: str) -> Pod | Workload:
+    """Look up a name in the changed cluster. An autoscaler stands for its target."""
+    api_state = prepared.changed
+    resolved = resolve_reference([*api_state.objects, *_replaced_pods(api_state)], reference, namespace)
+    is_pod = find_kind(resolved.kind) is find_kind("pod")
+    if is_pod and api_state.pod((resolved.namespace, resolved.name)) is None:
+        return _successor(api_state, find_object(api_state.loaded, str(resolved)))
+    named = find_object(api_state, str(resolved))
     if isinstance(named, Autoscaler):
         target = scale_target_key(named)
         if (scaled_workload := scale_target(api_state, target)) is None:
@@ -397,11 +445,20 @@ def _referenced_workload(api_state: ApiState, reference: str, namespace: str) ->
     return named
 
 
+def _replaced_pods(changed: ApiState) -> Iterator[Pod]:
+    return (pod for pod in changed.loaded.pods if changed.pod((pod.namespace, pod.name)) is None)
+
+
+def _successor(changed: ApiState, old_pod: TopLevel) -> Pod | Workload:
+    """Return what to count for a pod that the changes remove: its workload, whose template may have changed."""
+    assert isinstance(old_pod, Pod)
+    return changed.ownership.workload(changed.loaded.workload_of(old_pod)) or old_pod
+
+
 def _daemon_set_error(daemon_set: DaemonSet, request: CapacityQuestion) -> UsageError:
     """Return the error for counting a DaemonSet, whose pod count depends only on the nodes."""
     if request.manifests:
-        filename_flags = " ".join(f"-f {path}" for path in request.manifests)
-        hint = f"Use kschedctl simulate {filename_flags} to see which nodes can run it."
+        hint = "To see which nodes can run it, repeat this command with simulate."
     else:
         hint = "Name another workload. The count already accounts for DaemonSet pods."
     return UsageError(f"cannot count replicas of {workload_key(daemon_set)}: it runs one pod per node", hint=hint)

@@ -128,6 +128,12 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
         raise UsageError("no workloads found", hint=hint)
     rows = _ranked_risks(risks, shortfalls, stuck, question, observer)
     groups = sorted(grouped(rows, lambda row: row[1].group), key=lambda group: _urgency(group[0], question))
+    # The pending pods of other workloads compete for the nodes, but a doubt about them is not part of this question.
+    settled.excused_workloads = {
+        pod.workload
+        for pod in settled.unscheduled
+        if not selects(pod.workload, [pod.pod, *risks.objects_of(pod.workload)])
+    }
     report = _check_report(prepared.checked(prepared.settled(settled)), risks, question, shortfalls, rows, groups)
     failing = _failing_risks(report, rows)
     report = replace(report, blocked_workloads=merged_entries([(blocked_report(risk.blocked) for risk in failing)]))

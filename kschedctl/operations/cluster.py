@@ -23,6 +23,7 @@ from kschedctl.admission.inferred_gates import infer_gates
 from kschedctl.apiserver.state import AdmissionInputs, KnownCluster
 from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster, read_instance_types, read_node_groups
 from kschedctl.errors import InputError, KschedError, Place, UsageError, printable_path
+from kschedctl.findings.finding import Finding
 from kschedctl.findings.registry import check_caveat_id, run_checks
 from kschedctl.findings.subjects import NO_NODES, ClusterInput, Subject
 from kschedctl.findings.unread_kinds import Gaps, gaps_of
@@ -32,7 +33,8 @@ from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.scheduler import WrittenScheduler, kubelet_version, running_version
 from kschedctl.products.platforms import UNDETECTED
-from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary
+from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.model import Arguments, Caveat, ClusterSummary, SchedulerSummary
 from kschedctl.reports.summaries import caveat_of, cluster_summary, scheduler_summary, with_caveats
 from kschedctl.scheduler.cache.mutation.mutator import PodMutator
 from kschedctl.scheduler.cache.mutation.platform_admission import detect_platform, get_platform
@@ -41,6 +43,7 @@ from kschedctl.scheduler.extenders.transport import Transport
 from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.scheduler.framework.configuration.platforms import with_platform_profiles
 from kschedctl.simulation.handwritten import Omissions, complete_cluster
+from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.session import Session, admission_inputs_for
 from kschedctl.sources.completeness import OBJECT_MALFORMED
 from kschedctl.sources.input_time import input_time
@@ -103,7 +106,7 @@ class Cluster(Struct, frozen=True, dict=True):
         allowed_caveats: The ids of the findings that do not affect verdicts; see `with_allowed_caveats`.
         dry_run_client: Sends manifests to the API server; see `with_server_dry_run`.
         deletions: The deletions among `changes`. The API server still has those objects.
-        patches: The JSON Patches among `changes`, which also apply to manifests loaded later.
+        patches: What `changes` do to the manifests that are loaded later.
         omissions: What handwritten objects leave out, and what was filled in.
         release: The manifests that `objects` already include, if single pods of them are evaluated.
         before_release: The cluster without those, and without what controllers create for such pods.
@@ -111,6 +114,8 @@ class Cluster(Struct, frozen=True, dict=True):
         live_pod_dry_runs: Sends the new pods of live workloads through `dry_run_client`.
         earlier: The state to compare with if a question fails; see `since`.
         restorations: The candidate fixes that this comparison has found for one question.
+        rollout: What happens to the running pods of a workload, if single pods of its new manifest are evaluated.
+        arguments: The options that a printed command must repeat, if a command line states the whole question.
     """
 
     objects: Sequence[TopLevel]
@@ -145,6 +150,8 @@ class Cluster(Struct, frozen=True, dict=True):
     live_pod_dry_runs: LivePodDryRuns | None = None
     earlier: RecordedState | None = None
     restorations: Mapping[WorkloadKey, Sequence[Suspect]] = {}
+    rollout: RolloutMode = RolloutMode.ROLLING
+    arguments: Arguments | None = None
 
     @classmethod
     def load(
@@ -511,7 +518,13 @@ class Cluster(Struct, frozen=True, dict=True):
 
     def caveats(self, *subjects: Subject) -> list[Caveat]:
         """Run the checks on what a command did with this cluster."""
-        return [caveat_of(finding, self.allowed_caveats) for finding in run_checks(*subjects)]
+        return [caveat_of(self._with_command(finding), self.allowed_caveats) for finding in run_checks(*subjects)]
+
+    def _with_command(self, finding: Finding) -> Finding:
+        if not finding.command:
+            return finding
+        command = follow_up_command(finding.command, self.summary, has_changes=True)
+        return replace(finding, next_step=f"{finding.next_step or finding.check.next_step}: {command}")
 
     def checked(self, summary: ClusterSummary, *subjects: Subject) -> ClusterSummary:
         """Return a report's cluster section with the findings about the subjects."""
@@ -524,7 +537,7 @@ class Cluster(Struct, frozen=True, dict=True):
             replace(caveat, accepted=caveat.code in self.allowed_caveats) for caveat in self.change_caveats
         ]
         summary = cluster_summary(self.session.cluster, self.source, change_caveats, self.taken_at, self.changes)
-        return self.checked(replace(summary, live_context=self.live_context), self.input)
+        return self.checked(replace(summary, live_context=self.live_context, arguments=self.arguments), self.input)
 
     @cached_property
     def records(self) -> Records:

@@ -22,6 +22,7 @@ from msgspec.structs import replace
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.answer import SimulatedQuestion, answer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
@@ -33,7 +34,6 @@ from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.cycle.schedule_one import Scheduler
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
@@ -74,10 +74,21 @@ def compare(
         UsageError: The target of a change was not found.
         InputError: The manifests or cluster objects are invalid.
     """
-    sides = [
-        _ComparisonSide(cluster, question, changes, stdin, observer)
-        for cluster, changes in ((first, ()), (second, question.changes))
-    ]
+    before = _prepare(first, replace(question, changes=()), stdin, observer)
+    return _compare(before, _prepare(second, question, stdin, observer), question, observer)
+
+
+def _prepare(cluster: Cluster, question: ComparisonQuestion, stdin: bytes, observer: Observer) -> PreparedSimulation:
+    prepared = PreparedSimulation.read(cluster, question, BytesIO(stdin), observer)
+    if not question.anew:
+        return prepared
+    return replace(prepared, cluster=prepared.cluster.with_objects(with_pods_unbound(cluster.objects)))
+
+
+def _compare(
+    before: PreparedSimulation, after: PreparedSimulation, question: ComparisonQuestion, observer: Observer = SILENT
+) -> SideBySide:
+    sides = [_ComparisonSide(before, observer), _ComparisonSide(after, observer)]
     results, pod_counting_spec = _run_with_same_pods(sides)
     if moved := [moved_pod.pod for moved_pod in moved_pods(results[0], results[1])][:_MAX_EXPLAINED]:
         results = [side.run(pod_counting_spec, frozenset(moved)) for side in sides]
@@ -85,11 +96,15 @@ def compare(
     report = comparison_report(
         results[0], results[1], changes=changes, reschedule_running=question.anew, side_labels=question.labels
     )
-    if report.verdict == "no":
-        from kschedctl.operations import blocked  # only a failure needs it
-
-        report = blocked.with_blocked(report, blocked.blocked_cluster(second, release=sides[1].prepared.release))
-    return report
+    # A pod that loses its node is a difference and no failure, but the second side still gets a fix for it.
+    has_regression = any(pod.messages[1] and not pod.messages[0] for pod in report.moved)
+    was_pending_anyway = not results[0].result.succeeds
+    simulated = SimulatedQuestion(
+        spec=replace(results[1].result.spec, ignore_pending=was_pending_anyway),
+        ask_again=lambda changed: _compare(before, changed, question),
+        wants_fixes=True if has_regression else None,
+    )
+    return answer(after, simulated, lambda _: report)
 
 
 def _run_with_same_pods(sides: Sequence[_ComparisonSide]) -> tuple[list[ComparedSide], SimulationSpec]:
@@ -112,18 +127,7 @@ def _run_with_same_pods(sides: Sequence[_ComparisonSide]) -> tuple[list[Compared
 class _ComparisonSide:
     """One side of a comparison. It can be rerun to explain individual pods."""
 
-    def __init__(
-        self,
-        cluster: Cluster,
-        question: ComparisonQuestion,
-        changes: Sequence[Change],
-        stdin: bytes,
-        observer: Observer,
-    ) -> None:
-        cluster = cluster.with_autoscaler_changes(changes)
-        prepared = PreparedSimulation.read(cluster, replace(question, changes=changes), BytesIO(stdin), observer)
-        if question.anew:
-            prepared = replace(prepared, cluster=cluster.with_objects(with_pods_unbound(cluster.objects)))
+    def __init__(self, prepared: PreparedSimulation, observer: Observer) -> None:
         self.prepared = prepared
         self._observer = observer
 

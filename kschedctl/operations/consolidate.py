@@ -18,6 +18,7 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
+from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
 from kschedctl.autoscaling.settings import read_instance_types
 from kschedctl.errors import UnsupportedError
 from kschedctl.findings.checks.cluster_input import missing_pod_findings, uncollected_claims
@@ -26,6 +27,7 @@ from kschedctl.findings.checks.kinds import unevaluated_findings
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import Disruptions, NodeAutoscaling
 from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.answer import SimulatedQuestion, answer, diagnosed_simulation, planned_question
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
@@ -106,8 +108,18 @@ def consolidate(
         ignored_autoscaling.append(NodeAutoscaling(cluster.session, ignored=ignore_reason))
     if any(isinstance(change, ReplacePool) for change in question.changes):
         cluster = cluster.with_autoscaling(False, instance_types=type_file)
-    cluster = cluster.with_autoscaler_changes(question.changes)
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    return _shrink(prepared, question, type_file, ignored_autoscaling, observer)
+
+
+def _shrink(
+    prepared: PreparedSimulation,
+    question: ConsolidationQuestion,
+    type_file: InstanceTypeFile | None,
+    ignored_autoscaling: Sequence[NodeAutoscaling],
+    observer: Observer = SILENT,
+) -> Consolidation:
+    cluster = prepared.cluster
     spec = prepared.plan()
     catalog = None
     if type_file is not None:
@@ -137,19 +149,29 @@ def consolidate(
         from kschedctl.operations.right_sizing import with_right_sizing  # slow to import
 
         report = with_right_sizing(report, right_sized, prepared)
-    if report.verdict == "no":
-        from kschedctl.operations import blocked  # only a failure needs it
-
-        report = blocked.with_blocked(report, blocked.blocked_cluster(cluster, release=prepared.release))
     drainable = None if right_sized else _removable_if_unprotected(prepared, requirements, result)
     today = (right_sized.alone if right_sized else result).simulation.simulator
-    return replace(
+    report = replace(
         report,
         drainable=drainable,
         no_longer_survives=list(_lost_tolerances(result, today, question.fail_mode)),
         failures_compared=not is_too_large(result.simulation),
         on_one_node=_workloads_on_one_node(result),
     )
+    simulated = replace(
+        _before_removals(prepared, result, question.fail_mode),
+        ask_again=lambda changed: _shrink(changed, question, type_file, ignored_autoscaling),
+    )
+    return answer(prepared, simulated, lambda _: report)
+
+
+def _before_removals(prepared: PreparedSimulation, result: ConsolidationResult, mode: FailMode) -> SimulatedQuestion:
+    """Describe the cluster with all its nodes. If that is healthy, no workload is blocked, even if no node can go."""
+    spec = replace(result.simulation.spec, ignore_pending=True)
+    if not (result.unscheduled_pods or result.failed or result.simulation.stuck_rollouts):
+        return SimulatedQuestion(spec=spec, find_blocked=list, final_session=result.simulation.session)
+    failed = result.failed.failed if result.failed else ()
+    return planned_question(prepared, diagnosed_simulation(prepared, spec), failed, mode)
 
 
 def _requirements(

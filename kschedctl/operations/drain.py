@@ -16,13 +16,13 @@ from typing import BinaryIO
 from msgspec.structs import replace
 
 from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.subjects import DrainedNodes, UpgradedPools
+from kschedctl.findings.subjects import DrainedNodes, RepeatedQuestion, UpgradedPools
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.answer import SimulatedQuestion, answer
 from kschedctl.operations.cluster import Cluster, announce_failure
-from kschedctl.operations.inspectors import add_causes, inspector
+from kschedctl.operations.inspectors import inspector
 from kschedctl.operations.options import SimulationOptions
-from kschedctl.operations.orders import order_fixes, repeat_question
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.drain.build import drain_report
 from kschedctl.reports.drain.model import Drain
@@ -83,8 +83,8 @@ def drain(
         UsageError: A node was not found.
         InputError: The manifests are invalid.
     """
-    cluster = cluster.with_autoscaler_changes(question.changes)
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    cluster = prepared.cluster
     header = prepared.head
     options = prepared.scheduling
     spec = prepared.plan(record_events=question.timeline, measures_slack=cluster.options.orders != 1)
@@ -134,56 +134,39 @@ def drain(
         announce_failure(cluster, observer)
     # This comes first, because a trial of a new node discards the scheduler's cached results.
     after_removal = find_pending_until_node_removal(result)
-    add_causes(result, cluster)
-    uses_eviction_api = not question.disable_eviction and any(pod.is_evictable for pod in result.pods)
-    settled_cluster = prepared.settled(result, Effects(drains=uses_eviction_api, changes=True))
-    main = Question(lambda *arguments: run_drain(*arguments, explains=False)[0])
-    repeated = repeat_question(main, cluster.session, options, spec, result)
-    header = prepared.checked(
-        settled_cluster,
-        DrainedNodes(result, question.timeout, question.skip_wait_for_delete_timeout),
-        repeated,
-        *([UpgradedPools(result)] if isinstance(result, UpgradeSimulation) else []),
-    )
-    report = drain_report(
-        result,
-        header,
-        prepared.change_texts,
-        list(settled_cluster.unevaluated),
-        timeline=question.timeline,
-        after_removal=after_removal,
-    )
-    if isinstance(result, UpgradeSimulation):
-        report = with_upgrade(report, result, smallest_surge)
-    else:
+
+    def build_report(repeated: RepeatedQuestion) -> Drain:
+        uses_eviction_api = not question.disable_eviction and any(pod.is_evictable for pod in result.pods)
+        settled_cluster = prepared.settled(result, Effects(drains=uses_eviction_api, changes=True))
+        checked_header = prepared.checked(
+            settled_cluster,
+            DrainedNodes(result, question.timeout, question.skip_wait_for_delete_timeout),
+            repeated,
+            *([UpgradedPools(result)] if isinstance(result, UpgradeSimulation) else []),
+        )
+        report = drain_report(
+            result,
+            checked_header,
+            prepared.change_texts,
+            list(settled_cluster.unevaluated),
+            timeline=question.timeline,
+            after_removal=after_removal,
+        )
+        if isinstance(result, UpgradeSimulation):
+            return with_upgrade(report, result, smallest_surge)
         is_changed = bool(cluster.changes or spec.changes or spec.manifests or spec.pruned)
         checks = check_scale_down(cluster.session, options, spec, result.nodes)
         scale_down = with_records(checks, cluster.session, is_changed=is_changed)
-        report = replace(report, scale_down=scale_down_reports(scale_down))
-    fixes = order_fixes(repeated, result, prepared.release, report.verdict)
-    report = replace(report, fixes=fixes)
-    scale_up = None
-    if result.pending and result.session.has_autoscaler:
-        from kschedctl.operations.autoscaler_preview import with_autoscaler_preview
+        return replace(report, scale_down=scale_down_reports(scale_down))
 
-        report, scale_up = with_autoscaler_preview(report, result, cluster, lambda session: run_drain(session)[0])
-    if report.verdict == "no":
-        from kschedctl.operations import blocked  # only a failure needs it
-
-        settled = blocked.blocked_cluster(cluster, result, prepared.release)
-        report = blocked.with_blocked(report, settled, blocked.blocked_in(result))
-    if report.verdict == "no" and cluster.earlier is not None:
-        from kschedctl.operations.since.search import since_for_simulations
-
-        since = since_for_simulations(cluster, [main], options, spec, report.blocked_workloads)
-        report = replace(report, cluster=since.added_to(report.cluster))
-        prepared = replace(prepared, cluster=since.cluster)
-    # A surge that works fixes the whole upgrade, and other fixes only one step.
-    if result.succeeds or smallest_surge is not None or not options.fixes:
-        return report
-    from kschedctl.operations.fixes import Advice
-    from kschedctl.reports.compat_keys import with_fixes
-
-    advice = Advice(prepared, options, result, main)
-    report = advice.with_workload_fixes(with_fixes(report, advice.for_pdbs(), "pdb_fixes", "suggestions"), scale_up)
-    return with_fixes(report, advice.fixes) if advice.fixes else report
+    main = Question(lambda *arguments: run_drain(*arguments, explains=False)[0])
+    simulated = SimulatedQuestion(
+        spec=spec,
+        main=main,
+        result=result,
+        order_trials=[main],
+        run_inspected=lambda session: run_drain(session)[0],
+        # A surge that works fixes the whole upgrade, and other fixes only one step.
+        wants_fixes=None if result.succeeds else smallest_surge is None,
+    )
+    return answer(prepared, simulated, build_report)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from typing import Final, TypeVar
 
 from msgspec.structs import replace
@@ -16,13 +17,15 @@ from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs,
 from kschedctl.advice.search import FixSearch
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, Trials, trial_options
 from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.errors import UsageError
+from kschedctl.findings.checks.drains import DRAIN_BLOCKED_BY_PDB
 from kschedctl.objects.mismatch import Mismatch
 from kschedctl.operations.blocked_pods import blocked_at_end
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.blocked import key_of_title
 from kschedctl.reports.blocked_by import blocked_by_caveat
-from kschedctl.reports.compat_keys import with_pod_fixes
+from kschedctl.reports.compat_keys import with_fixes, with_pod_fixes
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.model import Simulation
@@ -30,10 +33,15 @@ from kschedctl.reports.simulate.pending_inspection import cause_of_pod
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.changes.changes import DrainNodes
+from kschedctl.whatif.changes.targets import find_nodes_to_drain
 from kschedctl.whatif.orders import Question
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import RiskEvent
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
-from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, changed_cluster
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
@@ -94,9 +102,14 @@ def _mismatches(pod: TrackedPod) -> Sequence[Mismatch]:
     return cause.mismatches if cause else ()
 
 
-def review_of_checks(caveats: Iterable[Caveat], *, is_blocked: bool = False) -> Review:
+def review_of_checks(
+    caveats: Iterable[Caveat], result: SimulationResult | None = None, *, is_blocked: bool = False
+) -> Review:
     """Return the review of a simulation that succeeds, given the findings about it."""
     blockers = [caveat for caveat in caveats if caveat.blocks]
+    has_drain = result is not None and any(isinstance(change, DrainNodes) for change in result.spec.changes)
+    if has_drain and any(blocker.code == DRAIN_BLOCKED_BY_PDB.id for blocker in blockers):
+        return Review([FailedPart(Question(_drain_as_pdbs_allow))])
     refused = {
         key_of_title(title): blocked_by_caveat(blocker).reason
         for blocker in reversed(blockers)
@@ -104,6 +117,19 @@ def review_of_checks(caveats: Iterable[Caveat], *, is_blocked: bool = False) -> 
         for title in blocker.workloads
     }
     return Review(is_blocked=is_blocked or bool(blockers), refused=refused)
+
+
+def _drain_as_pdbs_allow(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
+    """Carry out the `DrainNodes` changes as `drain` does. They bypass PDBs, and so do not show what would help."""
+    targets = [change.nodes for change in spec.changes if isinstance(change, DrainNodes)]
+    changes = [change for change in spec.changes if not isinstance(change, DrainNodes)]
+    spec = replace(spec, changes=changes)
+    cluster = changed_cluster(session, options, spec)
+    nodes: list[str] = []
+    for target in targets:
+        with suppress(UsageError):  # a later change removes these nodes
+            nodes += (node.name for node in find_nodes_to_drain(cluster, target))
+    return Disruption(RiskEvent.DRAIN, tuple(dict.fromkeys(nodes))).after_changes(session, options, spec)
 
 
 class Advice:
@@ -117,6 +143,7 @@ class Advice:
         review: Checks such a result. By default it must succeed, and the checks must find no blocker in it.
         review_cycles: The scheduling cycles that a review takes.
         base: The base revision of the release.
+        later_trials: What the default review also requires to succeed, such as the loss of a node.
     """
 
     def __init__(
@@ -128,7 +155,9 @@ class Advice:
         review: Reviewer | None = None,
         review_cycles: int = 0,
         base: ManifestSet | None = None,
+        later_trials: Sequence[Question] = (),
     ) -> None:
+        self._later_parts = [FailedPart(trial) for trial in later_trials]
         self._prepared = prepared
         self._first = first
         self._part = FailedPart(main)
@@ -145,22 +174,27 @@ class Advice:
     def _review(self, result: SimulationResult, inputs: TrialInputs) -> Review:
         if not result.succeeds:
             return Review([self._part])
+        for part in self._later_parts:
+            if part.problem(part.question.run(inputs.session, self._trials.question.options, inputs.spec)):
+                return Review([part])
         cluster = self._prepared.cluster
         settled = replace(self._prepared, release=inputs.release).settled(result)
-        return review_of_checks([*cluster.summary.caveats, *cluster.caveats(settled)])
+        return review_of_checks([*cluster.summary.caveats, *cluster.caveats(settled)], result)
 
     @best_effort
     def _for_question(self) -> list[Fix]:
         return self._search.for_question(self._trials.review(())) if self._can_ask else []
 
     @best_effort
-    def for_pdbs(self) -> list[Fix]:
+    def _for_pdbs(self) -> list[Fix]:
         """Return the fixes for the PDBs that block the drain."""
         self._trials.allow(MAX_CYCLES if self._can_ask else 0)
         return self._search.for_pdbs(self._part)
 
     def with_workload_fixes(self, report: ReportT, scale_up: ScaleUpOutcome | None) -> ReportT:
         """Add fixes to the first few groups of pending pods. `scale_up` is a preview of what the autoscalers do."""
+        if isinstance(report, Drain):
+            report = with_fixes(report, self._for_pdbs(), "pdb_fixes", "suggestions")
         cycles = _CYCLES_IF_FIXED if self._best and self._best.is_complete else _CYCLES_FOR_WORKLOADS
         self._trials.allow(cycles if self._can_ask else 0)
         first = self._first

@@ -105,6 +105,11 @@ def run_scenario(
     return ScenarioRun(report, [replace(fix, scenario=scenario.name) for fix in diagnosis.fixes], diagnosis.blocked)
 
 
+def diagnose_scenario(scenario: Scenario, baseline: Baseline) -> ScenarioDiagnosis:
+    """Return only the blocked workloads and the fixes of a scenario that has failed, and that has no base revision."""
+    return _diagnose(baseline, _evaluate(scenario, baseline, Revisions(baseline.release), ()))
+
+
 def _evaluate(
     scenario: Scenario, baseline: Baseline, revisions: Revisions, unused_paths: Sequence[str]
 ) -> _Evaluation:

@@ -24,7 +24,8 @@ from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import NodeAutoscaling, SettledCluster
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
-from kschedctl.operations.blocked import blocked_by_reason, blocked_cluster, with_blocked
+from kschedctl.operations.answer import SimulatedQuestion, answer
+from kschedctl.operations.blocked import blocked_by_reason
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
@@ -35,9 +36,11 @@ from kschedctl.reports.overview.model import CapacityOverview, CapacityTrend
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockReason, Stage
+from kschedctl.whatif.changes.growth import Grow
 from kschedctl.whatif.growth.pools import MeasuredPool, pools_of
 from kschedctl.whatif.growth.search import GrowthSearch
-from kschedctl.whatif.growth.trial import GrowthTrial
+from kschedctl.whatif.growth.trial import GrowthTrial, run_growth
+from kschedctl.whatif.orders import Question
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -70,9 +73,14 @@ def capacity_overview(
         UsageError: The target of a change was not found, or no workload of the namespace grows.
         InputError: The input has no Nodes, the earlier state lacks pods, or the manifests are invalid.
     """
+    return _overview(PreparedSimulation.read(cluster, question, stdin, observer), question, observer)
+
+
+def _overview(
+    prepared: PreparedSimulation, question: OverviewQuestion, observer: Observer = SILENT
+) -> CapacityOverview:
+    cluster = prepared.cluster
     cluster.require_nodes()
-    cluster = cluster.with_autoscaler_changes(question.changes)
-    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
     spec = prepared.plan()
     selection = f"namespace/{question.growing_namespace}" if question.growing_namespace else ""
     search = GrowthSearch(
@@ -111,10 +119,16 @@ def capacity_overview(
         other_nodes=[node.name for node in simulator.api_state.nodes if node.name not in counted_nodes],
         since=since,
     )
-    if report.verdict != "no":
-        return report
-    causes = [growth.obstacle.cause] if growth and growth.obstacle and not growth.percent else []
-    return with_blocked(report, blocked_cluster(cluster, simulator.session, prepared.release), causes)
+    obstacle = growth.obstacle if growth and not growth.percent else None
+    failed_growth = [Grow(obstacle.percent, selection)] if obstacle and obstacle.percent else []
+    simulated = SimulatedQuestion(
+        spec=replace(spec, ignore_pending=True),
+        later_trials=[Question(partial(run_growth, failed_growth))] if failed_growth else [],
+        find_blocked=lambda: [obstacle.cause] if obstacle else [],
+        final_session=simulator.session,
+        ask_again=lambda changed: _overview(changed, question),
+    )
+    return answer(prepared, simulated, lambda _: report)
 
 
 def _cpu_share(pools: Sequence[MeasuredPool], keys: Container[WorkloadKey]) -> float:

@@ -11,7 +11,7 @@ The result is a `kschedctl.reports.plan.model.NodePlan`, the model that `-o json
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import replace as replace_change
 from typing import BinaryIO
 
@@ -26,13 +26,11 @@ from kschedctl.findings.subjects import Disruptions, PlannedNodes, RepeatedQuest
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
 from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.answer import answer, planned_question
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.counted_nodes import node_fixes
 from kschedctl.operations.options import SimulationOptions
-from kschedctl.operations.orders import repeat_question
-from kschedctl.operations.prepared import PreparedSimulation, has_faulty_setting
-from kschedctl.reports.compat_keys import with_fixes
-from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.plan.build import plan_report
 from kschedctl.reports.plan.model import NodePlan
@@ -87,7 +85,6 @@ def plan(
             headroom resource, or the trials ran out before any mix worked.
         InputError: The catalogue or the manifests are invalid.
     """
-    cluster = cluster.with_autoscaler_changes(question.changes)
     type_file = read_instance_types(question.catalogue or cluster.session.autoscaling.instance_types, stdin)
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
     if any(isinstance(change, ReplacePool) for change in question.changes):
@@ -143,31 +140,33 @@ def _plan(
         planned.api_state.scale_up.add_assumptions(["--headroom is not kept on the nodes that an autoscaler adds"])
     if not node_plan.meets_requirements:
         _require_all_types(type_file)
-    report_header = _checked_header(prepared, question, node_plan, has_templates=bool(node_templates))
-    if not node_plan.meets_requirements:
-        from kschedctl.operations.inspectors import add_causes  # only a failure needs it
+    tolerance = _failure_tolerance(question)
 
-        add_causes(planned, cluster)
-    report = plan_report(
-        node_plan,
-        requirements,
-        catalog,
-        report_header,
-        catalog_path="" if type_file is None else type_file.path,
-        max_cost=question.max_cost,
-        changes=prepared.change_texts,
-    )
-    if report.verdict == "no":
-        report = _with_blocked(report, prepared, node_plan, question.fail_mode)
-    report = replace(report, fixes=_new_node_fixes(node_plan, catalog, report.cluster.caveats))
-    if cluster.options.fixes and not report.fixes and has_faulty_setting(report.blocked_workloads):
-        from kschedctl.operations.sizing_fixes import sizing_fixes  # only a failure needs a search
-
-        corrections = sizing_fixes(
-            prepared, planned.spec, lambda changed: _plan(changed, question, type_file).verdict != "no"
+    def build_report(repeated: RepeatedQuestion) -> NodePlan:
+        header = prepared.checked(
+            prepared.settled(planned, Effects(new_nodes=bool(node_templates), changes=True)),
+            PlannedNodes(cluster.input, planned),
+            Disruptions(cluster.input, planned, tolerance),
+            repeated,
         )
-        report = with_fixes(report, corrections)
-    return report
+        report = plan_report(
+            node_plan,
+            requirements,
+            catalog,
+            header,
+            catalog_path="" if type_file is None else type_file.path,
+            max_cost=question.max_cost,
+            changes=prepared.change_texts,
+        )
+        return replace(report, fixes=_new_node_fixes(node_plan, catalog, report.cluster.caveats))
+
+    simulated = replace(
+        planned_question(prepared, planned, node_plan.failed, question.fail_mode),
+        order_trials=_order_trials(prepared, planned, tolerance) if node_plan.meets_requirements else (),
+        ask_again=lambda changed: _plan(changed, question, type_file),
+        supplies_nodes=True,
+    )
+    return answer(prepared, simulated, build_report)
 
 
 def _failure_tolerance(question: PlanQuestion) -> FailureTolerance:
@@ -206,34 +205,6 @@ def _require_all_types(type_file: InstanceTypeFile | None) -> None:
         )
 
 
-def _checked_header(
-    prepared: PreparedSimulation, question: PlanQuestion, node_plan: NodePlanResult, *, has_templates: bool
-) -> ReportHeader:
-    """Run the checks on the planned cluster. `has_templates` says that some node types copy no existing node."""
-    cluster = prepared.cluster
-    planned = node_plan.simulation
-    tolerance = _failure_tolerance(question)
-    return prepared.checked(
-        prepared.settled(planned, Effects(new_nodes=has_templates, changes=True)),
-        PlannedNodes(cluster.input, planned),
-        Disruptions(cluster.input, planned, tolerance),
-        *(_repeats(prepared, planned, tolerance) if node_plan.meets_requirements else ()),
-    )
-
-
-def _with_blocked(
-    report: NodePlan, prepared: PreparedSimulation, node_plan: NodePlanResult, fail_mode: FailMode
-) -> NodePlan:
-    from kschedctl.operations import blocked  # only a failure needs it
-
-    planned = node_plan.simulation
-    blocked_workloads = list(blocked.blocked_in(planned))
-    if node_plan.failed:
-        blocked_workloads += blocked.blocked_by_loss(prepared.cluster, planned, node_plan.failed, fail_mode)
-    settled = blocked.blocked_cluster(prepared.cluster, planned, prepared.release)
-    return blocked.with_blocked(report, settled, blocked.as_unschedulable(blocked_workloads))
-
-
 def _new_node_fixes(node_plan: NodePlanResult, catalog: NodeTypeCatalog, caveats: Sequence[Caveat]) -> list[FixReport]:
     """Report the nodes of a successful plan as a fix."""
     if not node_plan.meets_requirements:
@@ -248,18 +219,13 @@ def _new_node_fixes(node_plan: NodePlanResult, catalog: NodeTypeCatalog, caveats
     return node_fixes(additions, helped, caveats, planned.api_state.loaded)
 
 
-def _repeats(
+def _order_trials(
     prepared: PreparedSimulation, planned: SimulationResult, failure_tolerance: FailureTolerance
-) -> Iterator[RepeatedQuestion]:
-    """Try the planned cluster in other orders. The cheapest plan is tight by design."""
-    session = prepared.cluster.session
-    options = prepared.scheduling
-    if not can_repeat(session, options, planned.spec):
-        return
+) -> list[Question]:
+    """Return what to try in other orders. The cheapest plan is tight by design."""
+    if not can_repeat(prepared.cluster.session, prepared.scheduling, planned.spec):
+        return []
     survived: list[FatalFailure] = []
     next(failure_tolerance.fatal_failures(planned.simulator, on_survived=survived.append), None)
     main = Question(passed=Course.of(planned, passes=True) if planned.succeeds else None)
-    for question in (main, *failure_tolerance.tight_trials(survived)):
-        yield (repeats := repeat_question(question, session, options, planned.spec))
-        if repeats.comparison is not None:
-            return
+    return [main, *failure_tolerance.tight_trials(survived)]

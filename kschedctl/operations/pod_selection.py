@@ -39,12 +39,18 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.recorded_message import recorded_scheduler_message
 from kschedctl.simulation.controllers.kueue import KueueController
+from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.pod_groups import waits_for_group
-from kschedctl.whatif.evaluation.candidates import build_candidates, candidates_from_manifests, one_per_daemon_set
+from kschedctl.whatif.evaluation.candidates import (
+    build_candidates,
+    candidates_from_manifests,
+    fits,
+    one_per_daemon_set,
+)
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.evaluation.references import find_candidate, resolve_reference
-from kschedctl.workloads import WORKLOAD_TYPES, workload_key
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
 
 if TYPE_CHECKING:
@@ -212,7 +218,7 @@ def requests_from_release(
     shared_caveats = cluster.caveats(applied_objects)
     has_workload = any(candidate.workload for candidate in pod_candidates.candidates)
     existing_workloads = {workload_key(obj) for obj in objects if has_workload and isinstance(obj, WORKLOAD_TYPES)}
-    return [
+    requests = [
         PodEvaluationRequest(
             updated_cluster,
             candidate.pod,
@@ -232,6 +238,31 @@ def requests_from_release(
         )
         for candidate in pod_candidates.candidates
     ]
+    return [
+        _during_rollout(request, candidate.workload) if request.is_update and candidate.workload else request
+        for request, candidate in zip(requests, pod_candidates.candidates, strict=True)
+    ]
+
+
+def _during_rollout(request: PodEvaluationRequest, workload: Workload) -> PodEvaluationRequest:
+    """Evaluate a pod of a new revision without the old pods that its rollout deletes to make room for it."""
+    cluster = request.cluster
+    pod = request.pod
+    assert isinstance(pod, Pod)
+    is_recreated = cluster.rollout is RolloutMode.RECREATE
+    if cluster.rollout is RolloutMode.ADD or (not is_recreated and fits(cluster.session, pod)):
+        return request
+    from kschedctl.findings.checks.rollouts import old_pods_deleted  # most pods fit beside the old ones
+    from kschedctl.whatif.evaluation.old_pods import pods_deleted_by_rollout, without_pods
+
+    for old_pods in pods_deleted_by_rollout(
+        request.loaded_cluster.session, request.release, workload, cluster.rollout
+    ):
+        emptied = cluster.with_objects(without_pods(cluster.session, old_pods))
+        if is_recreated or fits(emptied.session, pod):
+            note = caveat_of(old_pods_deleted(workload_key(workload), len(old_pods)), cluster.allowed_caveats)
+            return replace(request, cluster=emptied, caveats=(*request.caveats, note))
+    return request
 
 
 def _possible_gang_members(pod: Pod, pods: Sequence[Pod]) -> tuple[Pod, ...]:
@@ -311,6 +342,21 @@ def request_for_reference(cluster: Cluster, reference: str, namespace: str | Non
         if not cluster.changes or (replacement := _replacement(cluster, reference, namespace)) is None:
             raise
         return request_for_existing(cluster, replacement.name, replacement.namespace)
+
+
+def is_new_in(release: ManifestSet, cluster: Cluster, reference: str, namespace: str | None) -> bool:
+    """Return whether a name means a pod or workload that only the manifests have.
+
+    Raises:
+        UsageError: Neither they nor the cluster have it.
+    """
+    from kschedctl.simulation.store import Store  # a single pod needs neither
+    from kschedctl.whatif.changes.targets import object_exists
+
+    resolved = str(resolve_reference([*cluster.objects, *release.pods_and_workloads], reference, namespace))
+    return object_exists(Store(release.pods_and_workloads), resolved) and not object_exists(
+        cluster.records.store, resolved
+    )
 
 
 def _replacement(cluster: Cluster, reference: str, namespace: str | None) -> Pod | None:

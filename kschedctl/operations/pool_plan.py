@@ -16,12 +16,12 @@ from kschedctl.errors import UsageError
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.findings.checks.pool_replacements import ALLOCATABLE_ESTIMATED
 from kschedctl.findings.finding import Finding
-from kschedctl.findings.subjects import Disruptions
+from kschedctl.findings.subjects import Disruptions, RepeatedQuestion
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names
-from kschedctl.observer import Observer
-from kschedctl.operations import blocked
-from kschedctl.operations.inspectors import add_causes, inspector
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.answer import answer, planned_question
+from kschedctl.operations.inspectors import inspector
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.plan.build import bought_nodes, plan_report
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, PoolOption, PoolReplacement
@@ -85,28 +85,34 @@ def plan_replacement(
     best = results[0]
     check = search.check(best.change)
     planned = simulate(cluster.session, prepared.scheduling, check.spec, inspector=inspector(cluster, prepared.head))
-    add_causes(planned, cluster)
-    report = _report(prepared, planned, check, survival, headroom)
-    move = next(move for move in planned.api_state.pool_moves if move.pool == request.pool)
-    pool = _pool_report(search, results, move, planned, is_searched=request.count is None)
-    is_undecided = not report.possible and (best.fits or check.fits_only_if_larger)
-    pool = replace(pool, gives_up=list(_lost_margins(check, survival)), undecided=is_undecided)
-    price = _new_node_price(search, best, move)
-    report = replace(
-        report,
-        replacement=pool,
-        nodes=_added_by_zone(planned, move, best.pool_type.name, price),
-        cost=round(price * len(move.added), 6),
-        priced=best.cost is not None,
-        max_cost=max_cost,
-        possible=report.possible and (max_cost is None or (best.cost or 0) <= max_cost),
-        trials=search.trials,
-        all_tried=search.trials < max_trials or not search.skipped,
+
+    def build_report(_: RepeatedQuestion) -> NodePlan:
+        report = _report(prepared, planned, check, survival, headroom)
+        move = next(move for move in planned.api_state.pool_moves if move.pool == request.pool)
+        pool = _pool_report(search, results, move, planned, is_searched=request.count is None)
+        is_undecided = not report.possible and (best.fits or check.fits_only_if_larger)
+        pool = replace(pool, gives_up=list(_lost_margins(check, survival)), undecided=is_undecided)
+        price = _new_node_price(search, best, move)
+        report = replace(
+            report,
+            replacement=pool,
+            nodes=_added_by_zone(planned, move, best.pool_type.name, price),
+            cost=round(price * len(move.added), 6),
+            priced=best.cost is not None,
+            max_cost=max_cost,
+            possible=report.possible and (max_cost is None or (best.cost or 0) <= max_cost),
+            trials=search.trials,
+            all_tried=search.trials < max_trials or not search.skipped,
+        )
+        is_usable = report.possible and report.verdict != "no"
+        return replace(report, fixes=[_fix(best.change, report, pool, planned)] if is_usable else [])
+
+    simulated = replace(
+        planned_question(prepared, planned, check.problem.failed if check.problem else (), survival.mode),
+        ask_again=lambda changed: plan_replacement(changed, survival, headroom, max_cost, max_trials, SILENT),
+        supplies_nodes=request.count is None,
     )
-    if report.verdict == "no":
-        settled = blocked.blocked_cluster(cluster, planned, prepared.release)
-        return blocked.with_blocked(report, settled, blocked.as_unschedulable(blocked.blocked_in(planned)))
-    return replace(report, fixes=[_fix(best.change, report, pool, planned)] if report.possible else [])
+    return answer(prepared, simulated, build_report)
 
 
 def _affordable_first(results: Sequence[TypeResult], max_cost: float, pool: str) -> list[TypeResult]:

@@ -9,7 +9,6 @@ from typing import Any, BinaryIO
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import NodeAutoscaling, SettledCluster, Subject
 from kschedctl.objects.node import Node
@@ -18,12 +17,14 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.manifests import read_manifests
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.reports.explain.build import ReportHeader
-from kschedctl.reports.model import Blocked, ClusterSummary
+from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.scale_up.build import with_scale_up
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.change_text import describe_change
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.object_changes import with_patches
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, changed_cluster
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -40,12 +41,20 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
     def read(
         cls, cluster: Cluster, options: SimulationOptions, stdin: BinaryIO | None = None, observer: Observer = SILENT
     ) -> PreparedSimulation:
-        """Read the manifests. See `read_manifests` for the errors."""
+        """Read the manifests, and make the changes to autoscaler settings. See `read_manifests` for the errors."""
+        cluster = cluster.with_autoscaler_changes(options.changes)
         paths = options.manifests
         namespace = options.namespace
         changes = options.changes
         release = read_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer, changes=changes)
         return cls(cluster, options, release)
+
+    def for_trial_of(self, fix: Sequence[Change]) -> PreparedSimulation:
+        """Return the same request with the changes of a fix, as `--changes` adds them, and without any search."""
+        cluster = self.cluster.with_restorations({})
+        cluster = cluster.with_options(replace(cluster.options, fixes=False)).with_autoscaler_changes(fix)
+        options = replace(self.options, changes=[*self.options.changes, *fix], change_texts=None)
+        return PreparedSimulation(cluster, options, with_patches(self.release, fix, cluster.pod_templates))
 
     def plan(self, **spec_overrides: Any) -> SimulationSpec:
         """Return what to simulate. `spec_overrides` override those of the `SimulationSpec`."""
@@ -114,8 +123,3 @@ def checked_scale_up(
     if session.has_autoscaler:
         cluster_summary = with_scale_up(cluster_summary, scale_up_outcome, counts_new_nodes=counts_new_nodes)
     return cluster.checked(cluster_summary, NodeAutoscaling(session, scale_up_outcome, counts_new_nodes))
-
-
-def has_faulty_setting(blocked: Sequence[Blocked]) -> bool:
-    """Return whether a workload is blocked by something other than full nodes."""
-    return any(entry.cause.type not in SHORTAGES for entry in blocked)

@@ -80,10 +80,10 @@ def scenario_advice(
         if failed:
             return Review(parts, is_blocked=not parts)
         if result is first:
-            return review_of_checks(blockers)
+            return review_of_checks(blockers, result)
         settled = replace(prepared, release=trial.release).settled(result)
         caveats = (caveat for caveat in cluster.caveats(settled) if caveat.code not in known)
-        return review_of_checks(caveats, is_blocked=stays_blocked)
+        return review_of_checks(caveats, result, is_blocked=stays_blocked)
 
     trial_kinds = (
         expectations.survives_nodes,

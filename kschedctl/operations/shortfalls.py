@@ -411,7 +411,7 @@ class StuckWorkloads:
             if self.cluster.autoscales and (scale_up := self.pending[0].simulate_scale_up()):
                 summary = scale_up.summarize(summary)
                 headline = f"{headline} (with autoscaling)"
-            lead_lines = [f"{headline}. {EVALUATED_ALONE_NOTE}", follow_up_command("simulate", summary)]
+            lead_lines = [f"{headline}. {EVALUATED_ALONE_NOTE}", follow_up_command(["simulate"], summary)]
         if not shortfalls and all(report.scheduled for report in pod_reports):
             document = pending_overview.overview_document(overview, headline, summary)
             caveat_rows = caveat_facts(caveat for caveat in summary.caveats if caveat.may_change_answer)

@@ -24,10 +24,10 @@ from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import RepeatedQuestion
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.answer import Diagnosis, SimulatedQuestion
 from kschedctl.operations.cluster import Cluster, announce_failure
-from kschedctl.operations.inspectors import add_causes, inspector
+from kschedctl.operations.inspectors import inspector
 from kschedctl.operations.options import SimulationOptions
-from kschedctl.operations.orders import order_fixes, repeat_question
 from kschedctl.operations.prepared import PreparedSimulation, head_of
 from kschedctl.operations.rollout_notes import spread_notes
 from kschedctl.reports.blocked import named_workload
@@ -65,6 +65,11 @@ class SimulationQuestion(SimulationOptions, frozen=True, kw_only=True):
     pruned: Sequence[TopLevel] = ()
     retries_refused: bool = False
 
+    def scheduling(self, base: SchedulingOptions) -> SchedulingOptions:
+        """Return the scheduler options, with all filter results and scores if the report includes them."""
+        options = super().scheduling(base)
+        return replace(options, every_failure=self.detail, score_single=self.detail, reuse=not self.detail)
+
 
 _DEFAULT_QUESTION = SimulationQuestion()
 
@@ -82,26 +87,9 @@ def simulate(
         UsageError: The target of a change was not found.
         InputError: The manifests or cluster objects are invalid.
     """
-    cluster = cluster.with_autoscaler_changes(question.changes)
-    prepared_simulation = PreparedSimulation.read(cluster, question, stdin, observer)
-    run = simulate_with_report(cluster, question, prepared_simulation.release, observer, stdin)
-    if run.report.verdict == "no" and cluster.earlier is not None:
-        from kschedctl.operations.since.search import since_for_simulations
-
-        options = scheduling_options(cluster, question)
-        since = since_for_simulations(cluster, [Question()], options, run.result.spec, run.report.blocked_workloads)
-        run = replace(run, report=replace(run.report, cluster=since.added_to(run.report.cluster)))
-        prepared_simulation = replace(prepared_simulation, cluster=since.cluster)
-    if not cluster.options.fixes or (
-        run.result.succeeds and not run.report.pending and not run.report.blocked_workloads
-    ):
-        return run.report
-    from kschedctl.operations.fixes import Advice  # only a failure needs them
-    from kschedctl.reports.compat_keys import with_fixes
-
-    advice = Advice(prepared_simulation, scheduling_options(cluster, question), run.result, Question())
-    report = advice.with_workload_fixes(run.report, run.scale_up)
-    report = with_fixes(report, advice.fixes) if advice.fixes else report
+    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    _, diagnosis = _diagnose(prepared, question, observer, stdin, will_drain=False, repeats=True)
+    report = diagnosis.with_fixes()
     steps = (step for fix in report.fixes_for_question for step in fix.steps)
     return replace(report, next_steps=[step.text for step in steps if step.kind == FixKind.ROLLOUT])
 
@@ -130,13 +118,26 @@ def simulate_with_report(
     it has another idea of success, and so compares the orders of events itself.
     """
     prepared = PreparedSimulation(cluster, question, manifest_set)
-    wants_detail = question.detail
-    options = scheduling_options(cluster, question)
-    spec = simulation_spec(question, manifest_set, stdin)
+    result, diagnosis = _diagnose(prepared, question, observer, stdin, will_drain=will_drain, repeats=repeats)
+    return SimulationRun(result, diagnosis.report, diagnosis.scale_up)
+
+
+def _diagnose(
+    prepared: PreparedSimulation,
+    question: SimulationQuestion,
+    observer: Observer,
+    stdin: BinaryIO | None,
+    *,
+    will_drain: bool,
+    repeats: bool,
+) -> tuple[SimulationResult, Diagnosis[Simulation]]:
+    cluster = prepared.cluster
+    options = prepared.scheduling
+    spec = simulation_spec(question, prepared.release, stdin)
     spec = replace(spec, count_excess_pods=True, measures_slack=cluster.options.orders != 1)
-    make_inspector = inspector(cluster, prepared.head, detail=wants_detail)
+    make_inspector = inspector(cluster, prepared.head, detail=question.detail)
     run = partial(
-        run_plan, cluster.session, options, inspector=make_inspector, inspect_all=wants_detail, observer=observer
+        run_plan, cluster.session, options, inspector=make_inspector, inspect_all=question.detail, observer=observer
     )
     result = run(spec)
     if not (spec.ignore_pending or spec.single_pass or spec.replay) and (keys := unblocked_rollouts(result)):
@@ -144,39 +145,38 @@ def simulate_with_report(
         result = run(spec)
     if repeats and not result.succeeds:
         announce_failure(cluster, observer)
-    add_causes(result, cluster)
-    settled_cluster = prepared.settled(result, Effects(drains=will_drain))
-    repeated = repeat_question(Question(), cluster.session, options, spec, result) if repeats else RepeatedQuestion()
-    report = simulation_report(
-        result,
-        prepared.checked(settled_cluster, repeated),
-        changes=prepared.change_texts,
-        rollout=str(question.rollout),
-        locations=manifest_set.workload_locations,
-        detail=wants_detail,
-        timeline=question.timeline,
-        unevaluated_pods=list(settled_cluster.unevaluated),
-    )
-    fixes = order_fixes(repeated, result, manifest_set, report.verdict)
-    report = replace(report, fixes=fixes)
-    scale_up = None
-    if result.pending and result.session.has_autoscaler:
-        from kschedctl.operations.autoscaler_preview import with_autoscaler_preview
 
-        report, scale_up = with_autoscaler_preview(
-            report, result, cluster, lambda session: run_plan(session, options, spec)
+    def build_report(repeated: RepeatedQuestion) -> Simulation:
+        settled_cluster = prepared.settled(result, Effects(drains=will_drain))
+        report = simulation_report(
+            result,
+            prepared.checked(settled_cluster, repeated),
+            changes=prepared.change_texts,
+            rollout=str(question.rollout),
+            locations=prepared.release.workload_locations,
+            detail=question.detail,
+            timeline=question.timeline,
+            unevaluated_pods=list(settled_cluster.unevaluated),
         )
-    if result.rollouts:
+        if not result.rollouts:
+            return report
         uneven_notes, background_notes = spread_notes(cluster, options, spec, result)
         notes = [*report.notes, *uneven_notes, *background_notes]
-        report = replace(report, notes=notes, background_notes=background_notes)
-    if report.verdict == "no":
-        from kschedctl.operations import blocked  # only a failure needs it
+        return replace(report, notes=notes, background_notes=background_notes)
 
-        settled = blocked.blocked_cluster(cluster, result, manifest_set)
-        report = blocked.with_blocked(report, settled, blocked.blocked_in(result))
-        report = _with_blocked_details(report) if wants_detail else report
-    return SimulationRun(result, report, scale_up)
+    main = Question()
+    simulated = SimulatedQuestion(
+        spec=spec,
+        main=main,
+        result=result,
+        order_trials=[main] if repeats else [],
+        run_inspected=lambda session: run_plan(session, options, spec),
+        wants_fixes=None if result.succeeds else True,
+    )
+    diagnosis = Diagnosis(prepared, simulated, build_report)
+    if question.detail and diagnosis.report.verdict == "no":
+        diagnosis.report = _with_blocked_details(diagnosis.report)
+    return result, diagnosis
 
 
 def _with_blocked_details(report: Simulation) -> Simulation:
@@ -220,8 +220,7 @@ def simulation_spec(
 
 def scheduling_options(cluster: Cluster, question: SimulationQuestion) -> SchedulingOptions:
     """Return the scheduler options for a simulation."""
-    options = question.scheduling(cluster.options)
-    return replace(options, every_failure=question.detail, score_single=question.detail, reuse=not question.detail)
+    return question.scheduling(cluster.options)
 
 
 def _replay_settings(question: SimulationQuestion, stdin: BinaryIO | None) -> ReplaySettings | None:

@@ -14,6 +14,7 @@ from __future__ import annotations
 import sys
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from types import ModuleType
 from typing import BinaryIO, Final, TypeVar, cast
@@ -22,6 +23,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import KschedError, UsageError
+from kschedctl.objects.node import Node
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.gate import allowed_by, with_scenario_autoscaling
@@ -37,6 +39,7 @@ from kschedctl.operations.sweep_trials import (
     TrialKeys,
     error_result,
     extender_request_estimates,
+    prepared_trial,
     run_trial,
 )
 from kschedctl.parallel import IN_PROCESS, Workers, parallel_map
@@ -117,11 +120,12 @@ def sweep(
     sweep_file = load_sweep(file, stdin)
     scheduler_settings = scheduler or read_scheduler_settings()
     base_cluster = cluster_of(sweep_file.base_scenario.cluster, scheduler_settings)
-    axes = sweep_file.expand_axes(base_cluster.objects)
-    _check_heat_map_axes(question.shown, axes)
     base_scenario = replace(
         sweep_file.base_scenario, ignore_pending=question.ignore_pending or sweep_file.base_scenario.ignore_pending
     )
+    changed_nodes = _ChangedNodes(_TrialBuilder(base_scenario, cluster_of, scheduler_settings, SILENT), base_cluster)
+    axes = sweep_file.expand_axes(changed_nodes.in_any_scenario)
+    _check_heat_map_axes(question.shown, axes)
     supplies_nodes = _adds_nodes(axes)
 
     def make_cluster(paths: tuple[str, ...], settings: WrittenScheduler) -> Cluster:
@@ -130,7 +134,7 @@ def sweep(
 
     trial_builder = _TrialBuilder(base_scenario, make_cluster, scheduler_settings, observer)
     allowed_caveats = allowed_by(base_scenario)
-    trials, results_by_index = _build_trials(trial_builder, axes)
+    trials, results_by_index = _build_trials(trial_builder, axes, changed_nodes)
     scenario_count = len(trials) + len(results_by_index)
     inputs = trial_builder.shared_inputs
     with SweepResultsFile(question.results, resume=question.resume) as results_file:
@@ -153,7 +157,7 @@ def sweep(
                 results_by_index[finished.grid_index] = finished.trial
                 observer.progress("scenarios", len(results_by_index), scenario_count)
     allowed_caveats = sorted({*allowed_caveats, *_caveats_allowed_everywhere(trials, results_by_index)})
-    return sweep_report(
+    report = sweep_report(
         sweep_file,
         base_cluster.scheduler_summary(None),
         head_of(base_cluster.with_allowed_caveats(*allowed_caveats)).cluster,
@@ -165,6 +169,11 @@ def sweep(
         heat_map=question.shown,
         allowed_caveats=allowed_caveats,
     )
+    if report.verdict != "no" or not report.failed:
+        return report
+    from kschedctl.operations.sweep_diagnosis import with_diagnosis  # only a failure needs it
+
+    return with_diagnosis(report, base_scenario, inputs, trials)
 
 
 def _adds_nodes(axes: Sequence[Axis]) -> bool:
@@ -173,14 +182,19 @@ def _adds_nodes(axes: Sequence[Axis]) -> bool:
     return any(kind == "add-node" for kind, _ in changes)
 
 
-def _build_trials(trial_builder: _TrialBuilder, axes: Sequence[Axis]) -> tuple[list[Trial], dict[int, SweepTrial]]:
+def _build_trials(
+    trial_builder: _TrialBuilder, axes: Sequence[Axis], changed_nodes: _ChangedNodes
+) -> tuple[list[Trial], dict[int, SweepTrial]]:
     """Return the scenarios that can run, and the errors of the others by their index in the grid."""
     errors_by_index: dict[int, SweepTrial] = {}
     trials: list[Trial] = []
     for grid_index, axis_values in enumerate(combinations(axes)):
         axis_labels = tuple(value.label for value in axis_values)
         try:
-            trials.append(trial_builder.build_trial(grid_index, axis_labels, in_application_order(axes, axis_values)))
+            absent = changed_nodes.absent_failures(axes, axis_values)
+            values = [value for value in in_application_order(axes, axis_values) if value not in absent]
+            trial = trial_builder.build_trial(grid_index, axis_labels, values)
+            trials.append(replace(trial, absent_failures=tuple(value.label for value in absent)))
         except KschedError as error:
             errors_by_index[grid_index] = error_result(axis_labels, error)
     trial_keys = TrialKeys(trial_builder.shared_inputs)
@@ -344,6 +358,35 @@ class _TrialBuilder:
         if isinstance(cached_value, KschedError):
             raise cached_value
         return cast("T", cached_value)
+
+
+class _ChangedNodes:
+    """The nodes that the scenarios have before their failures. Manifests and changes add and remove some."""
+
+    def __init__(self, trial_builder: _TrialBuilder, base_cluster: Cluster) -> None:
+        self._trial_builder = trial_builder
+        self._base_cluster = base_cluster
+        self._names_by_labels: dict[tuple[str, ...], set[str]] = {}
+
+    def in_any_scenario(self, axes: Sequence[Axis]) -> list[Node]:
+        """Return the nodes that exist for any values of the axes, sorted by name."""
+        nodes: dict[str, Node] = {}
+        for values in combinations([axis for axis in axes if axis.kind.may_change_nodes]):
+            with suppress(KschedError):  # each scenario with these values reports the error
+                trial = self._trial_builder.build_trial(0, (), values)
+                own_nodes = prepared_trial(self._trial_builder.shared_inputs, trial).changed.nodes
+                self._names_by_labels[tuple(value.label for value in values)] = {node.name for node in own_nodes}
+                nodes = {node.name: node for node in own_nodes} | nodes
+        if not self._names_by_labels:
+            return self._base_cluster.records.store.nodes
+        return [nodes[name] for name in sorted(nodes)]
+
+    def absent_failures(self, axes: Sequence[Axis], values: Sequence[AxisValue]) -> list[AxisValue]:
+        """Return the failures of a scenario whose nodes exist only in other scenarios."""
+        labels = tuple(value.label for axis, value in zip(axes, values, strict=True) if axis.kind.may_change_nodes)
+        if (names := self._names_by_labels.get(labels)) is None:
+            return []
+        return [value for value in values if value.failed_nodes and value.failed_nodes.isdisjoint(names)]
 
 
 def _extender_costs(shared_inputs: SharedInputs, trials: Sequence[Trial]) -> list[ExtenderCost]:

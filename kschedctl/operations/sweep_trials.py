@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from kschedctl._version import __version__
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.errors import KschedError, problems_of
+from kschedctl.findings.checks.cluster_input import OPTION_WITHOUT_EFFECT
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.objects.meta import TopLevel
@@ -27,6 +28,7 @@ from kschedctl.operations.simulate import (
     simulate_without_report,
     simulation_spec,
 )
+from kschedctl.reports.summaries import caveat_of
 from kschedctl.reports.sweep.model import SweepTrial
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.cycle.options import TieBreak
@@ -58,6 +60,7 @@ class Trial(Struct, frozen=True):
         seed: The seed for random tie-breaking, or None to keep the cluster's tie-breaking.
         key: Identifies identical scenarios across sweeps.
         allowed_caveats: The ids of the caveats that its own scenario file accepts. Its cluster accepts them too.
+        absent_failures: Its values on failure axes that name no node of this scenario, and so are left out.
     """
 
     grid_index: int
@@ -69,6 +72,7 @@ class Trial(Struct, frozen=True):
     seed: int | None = None
     key: str = ""
     allowed_caveats: Sequence[str] = ()
+    absent_failures: tuple[str, ...] = ()
 
 
 class SharedInputs(Struct, frozen=True):
@@ -89,9 +93,7 @@ class TrialResult(Struct, frozen=True):
 def run_trial(shared_inputs: SharedInputs, trial: Trial) -> TrialResult:
     """Run a scenario, and return any error as its result."""
     try:
-        sweep_trial = _run_scenario(
-            shared_inputs.clusters[trial.cluster], shared_inputs.manifest_sets[trial.manifest_set_index], trial
-        )
+        sweep_trial = _run_scenario(prepared_trial(shared_inputs, trial), trial)
     except KschedError as error:
         sweep_trial = error_result(trial.axis_labels, error)
     except Exception as error:  # the other scenarios must still run
@@ -109,26 +111,43 @@ def _error_trial(axis_labels: Sequence[str], message: str) -> SweepTrial:
     return SweepTrial(values=list(axis_labels), passed=False, error=message, load={}, findings=[], caveats=[])
 
 
-def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> SweepTrial:
+def prepared_trial(shared_inputs: SharedInputs, trial: Trial) -> PreparedSimulation:
+    """Return the cluster and the manifests of a scenario.
+
+    Raises:
+        UsageError: A patch of the manifests does not apply, or a node group was not found.
+    """
+    changes = trial.question.changes
+    cluster = shared_inputs.clusters[trial.cluster].with_autoscaler_changes(changes)
+    manifest_set = with_patches(shared_inputs.manifest_sets[trial.manifest_set_index], changes, cluster.pod_templates)
+    return PreparedSimulation(cluster, trial.question, manifest_set)
+
+
+def seeded_cluster(cluster: Cluster, trial: Trial) -> Cluster:
+    """Apply the seed of a scenario, if it has one. A sweep over seeds shows each order of events by itself."""
+    if trial.seed is None:
+        return cluster
+    orders = cluster.options.orders or 1
+    return cluster.with_options(replace(cluster.options, tie_break=TieBreak.RANDOM, seed=trial.seed, orders=orders))
+
+
+def _run_scenario(prepared: PreparedSimulation, trial: Trial) -> SweepTrial:
+    cluster = prepared.cluster
+    manifest_set = prepared.release
     requests_before = _requests_sent(cluster)
-    manifest_set = with_patches(manifest_set, trial.question.changes, cluster.pod_templates)
-    seeded = cluster = cluster.with_autoscaler_changes(trial.question.changes)
-    if trial.seed is not None:
-        # A sweep over seeds shows each course by itself.
-        options = replace(
-            cluster.options, tie_break=TieBreak.RANDOM, seed=trial.seed, orders=cluster.options.orders or 1
-        )
-        seeded = cluster.with_options(options)
+    seeded = seeded_cluster(cluster, trial)
     result = simulate_without_report(seeded, trial.question, manifest_set)
     inputs = ScenarioInputs(
         seeded.session, scheduling_options(seeded, trial.question), simulation_spec(trial.question, manifest_set)
     )
     check_results = check_expectations(trial.expectations, result, manifest_set, inputs)
-    prepared = PreparedSimulation(cluster, trial.question, manifest_set)
     settled_cluster = prepared.settled(result, Effects(drains=trial.expectations.evicts_pods))
     scenario = CheckedScenario(cluster.input, result, trial.expectations, check_results)
     repeats = repeat_scenario(inputs, trial.expectations, manifest_set, result, check_results, is_one_of_many=True)
     caveats = prepared.checked(settled_cluster, scenario, *repeats).cluster.caveats
+    if trial.absent_failures:
+        message = "some scenarios lose nothing, because their lost node or domain exists only in other scenarios"
+        caveats = [*caveats, caveat_of(OPTION_WITHOUT_EFFECT.finding(message))]
     blocking_messages = [caveat.message for caveat in caveats if caveat.blocks]
     violations = [violation for result in check_results for violation in result.findings]
     meets_expectations = all(result.passed for result in check_results)
@@ -248,6 +267,7 @@ class TrialKeys:
             [(type(change).__name__, change) for change in trial.question.changes],
             trial.expectations,
             trial.seed,
+            *trial.absent_failures,
         )
 
 

@@ -48,7 +48,7 @@ def with_fixes(report: _Part, fixes: Sequence[Fix], key: str = "fixes", suggesti
     """
     reports = list(map(fix_report, fixes))
     fields: dict[str, object] = {key: reports}
-    if remedies := remedy_reports(reports):
+    if hasattr(report, "remedies") and (remedies := remedy_reports(reports)):
         fields["remedies"] = remedies
     if suggestions_key:
         pairs = zip(fixes, reports, strict=True)

@@ -1,20 +1,69 @@
-"""Build follow-up commands that can be pasted into a shell."""
+"""Print a kschedctl command that asks about the same input, namespace and changes as the report that shows it."""
 
 from __future__ import annotations
 
-from shlex import quote
+import shlex
+from collections.abc import Sequence
+from typing import Final
 
-from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.model import Arguments, ClusterSummary
+from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
+
+_MANIFEST_FLAGS: Final = frozenset({"-f", "-k", "-R"})
+_CHANGE_FLAGS: Final = frozenset({"--changes", "--fail-mode", "--rollout", *(f"--{kind}" for kind in CHANGE_SYNTAXES)})
 
 
-def follow_up_command(command: str, cluster: ClusterSummary) -> str:
-    """Return a command for the same cluster: `kschedctl simulate -c prod.json.gz`.
+def follow_up_command(
+    words: Sequence[str],
+    cluster: ClusterSummary,
+    *,
+    further_changes: Sequence[str] = (),
+    manifests: Sequence[str] = (),
+    has_changes: bool = False,
+    is_about_input: bool = False,
+) -> str:
+    """Return a command that can be pasted into a shell, such as `kschedctl simulate -f web.yaml -n shop -c prod.json`.
 
-    Adds no option for stdin or the default live cluster.
+    Args:
+        words: The command and its subject. A `--replace-pool POOL` at their end replaces the question's own.
+        cluster: The cluster section of the report.
+        further_changes: Options to put after the changes of the question.
+        manifests: The files of the question, for a report that has no `arguments`.
+        has_changes: Whether the question of such a report may have changes that `cluster` does not list.
+        is_about_input: Leave out the manifests and changes, because the command is about the cluster as it is.
     """
-    cluster_files = cluster.source if cluster.live_context is None else cluster.source[:-1]
-    cluster_flags = [f"-c {quote(cluster_file)}" for cluster_file in cluster_files if cluster_file != "-"]
-    if cluster.live_context:
-        cluster_flags.append(f"--context {quote(cluster.live_context)}")
-    cluster_flags += ["--autoscale"] if cluster.scale_up and cluster.scale_up.counted else []
-    return " ".join(["kschedctl", command, *cluster_flags])
+    options = [["-f", file] for file in manifests] if cluster.arguments is None else cluster.arguments
+    if is_about_input:
+        options = [option for option in options if option[0] not in _MANIFEST_FLAGS | _CHANGE_FLAGS]
+    if "--replace-pool" in words and (reopened := _with_open_pool(options, words[-1])) is not None:
+        words = words[:-2]
+        options = reopened
+    arguments = [*words, *(word for option in options for word in option), *further_changes, *_input_options(cluster)]
+    if cluster.scale_up and cluster.scale_up.counted and ["--autoscale"] not in options:
+        arguments.append("--autoscale")
+    command = shlex.join(["kschedctl", *arguments])
+    is_incomplete = cluster.arguments is None and not is_about_input and (has_changes or cluster.changes)
+    return f"{command} (add the same manifests and changes)" if is_incomplete else command
+
+
+def object_words(kind: str, namespace: str, name: str, cluster: ClusterSummary) -> list[str]:
+    """Name an object in a follow-up command. A new `-n` would change what the other options refer to."""
+    reference = f"{kind.lower()}/{name}"
+    options = cluster.arguments or []
+    if ["-n", namespace] in options and ["-A"] not in options:
+        return [reference]
+    if any(option[0] in {"-n", "-A", *_MANIFEST_FLAGS, *_CHANGE_FLAGS} for option in options):
+        return [f"{namespace}/{reference}"]
+    return [reference, "-n", namespace]
+
+
+def _with_open_pool(options: Arguments, pool: str) -> Arguments | None:
+    """Drop the type and the count from the replacement of a pool, which keeps its place. None if there is none."""
+    own = [option for option in options if option[0] == "--replace-pool" and option[1].partition("=")[0] == pool]
+    return [["--replace-pool", pool] if option in own else option for option in options] if own else None
+
+
+def _input_options(cluster: ClusterSummary) -> list[str]:
+    files = cluster.source if cluster.live_context is None else cluster.source[:-1]
+    options = [word for file in files for word in ("-c", file)]
+    return [*options, "--context", cluster.live_context] if cluster.live_context else options

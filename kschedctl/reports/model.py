@@ -273,6 +273,10 @@ class ScaleUpReport(ReportObject, frozen=True, kw_only=True):
         return sum(len(group.nodes) for group in self.new_nodes)
 
 
+Arguments = list[list[str]]
+"""Command-line options, each as its flag and any value."""
+
+
 class ClusterSummary(ReportObject, frozen=True, kw_only=True):
     """The cluster that was analyzed."""
 
@@ -291,6 +295,9 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
     ] = None
     live_context: Annotated[
         str | None, doc("If the last source is a live cluster: its kubeconfig context, or empty if it has none.")
+    ] = None
+    arguments: Annotated[
+        Arguments | None, doc("The options that printed commands repeat. Null if no command line states the question.")
     ] = None
 
     @property

@@ -3,25 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Sequence
-from shlex import quote
 from typing import Final
 
 from kschedctl.objects.well_known import ZONE
-from kschedctl.reports.model import Caveat
+from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.model import Caveat, ClusterSummary
 
 SHARED_VOLUME_ROLLOUT: Final = (
     "The old pod stays until the new one is ready, so a rollout completes only if both are on the same node"
 )
 
 
-def failure_command(failed_domains: Sequence[str], zones: Container[str | None], fail_mode: str) -> str:
+def failure_command(
+    failed_domains: Sequence[str], zones: Container[str | None], cluster: ClusterSummary, fail_mode: str
+) -> str:
     """Say how to simulate one failure of nodes, or of those names that are `zones`, to get its fixes."""
-    flags = [
-        f"--fail-domain {quote(f'{ZONE}={domain}')}" if domain in zones else f"--remove-node {quote(domain)}"
-        for domain in failed_domains
-    ]
-    flags += [f"--fail-mode {fail_mode}"] if fail_mode != "gone" else []
-    return f"To search for fixes, run kschedctl simulate on the same cluster and manifests with {' '.join(flags)}"
+    options = []
+    for domain in failed_domains:
+        options += ["--fail-domain", f"{ZONE}={domain}"] if domain in zones else ["--remove-node", domain]
+    if fail_mode != "gone" and cluster.arguments is None:
+        options += ["--fail-mode", fail_mode]
+    return f"Search for fixes: {follow_up_command(['simulate'], cluster, further_changes=options, has_changes=True)}"
 
 
 def caveat_steps(caveats: Iterable[Caveat]) -> list[str]:

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
-from shlex import quote
 from types import MappingProxyType
 from typing import Final, Protocol
 
 from kschedctl.objects.phrases import count_of_total, plural, readable_count
 from kschedctl.reports.explain.model import OutcomeName
-from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.follow_up import follow_up_command, object_words
 from kschedctl.reports.model import ClusterSummary, PodSummary, WorkloadSummary
 
 _MAX_NAMES: Final = 4
@@ -83,14 +82,13 @@ def _other_replicas_hint(pod: PodSummary, workload: WorkloadSummary, cluster: Cl
     if workload.kind == "DaemonSet":
         return "Each eligible node was checked. This is the first pod that does not fit, or else the first pod."
     if workload.from_cluster:
-        command = follow_up_command(
-            f"capacity {workload.kind.lower()}/{workload.name} -n {workload.namespace}", cluster
-        )
+        subject = object_words(workload.kind, workload.namespace, workload.name, cluster)
+        command = follow_up_command(["capacity", *subject], cluster)
         return f"One additional replica was evaluated. To see how many fit: {command}"
     if workload.pods is not None and workload.pods <= 1:
         return None
-    manifest_file = quote(pod.source.file) if pod.source and pod.source.file else "FILE"
-    command = follow_up_command(f"simulate -f {manifest_file}", cluster)
+    manifest_file = pod.source.file if pod.source and pod.source.file else "FILE"
+    command = follow_up_command(["simulate"], cluster, manifests=[manifest_file])
     return f"Only one replica was evaluated. To schedule all of them: {command}"
 
 
@@ -99,7 +97,7 @@ def together_lines(pods: Sequence[PodSummary], cluster: ClusterSummary, *, has_g
     files = {pod.source.file: None for pod in pods if pod.source and pod.source.file != ", ".join(cluster.source)}
     return [
         f"Each pod{' or pod group' * has_groups} was evaluated alone. To schedule them together:",
-        follow_up_command(" -f ".join(["simulate", *map(quote, filter(None, files))]), cluster),
+        follow_up_command(["simulate"], cluster, manifests=list(filter(None, files))),
     ]
 
 

@@ -84,6 +84,20 @@ def resolve(path: str, stdin: BinaryIO | None, *, is_cluster: bool) -> ResolvedI
     return ResolvedInputs([source], is_single_file=True)
 
 
+def rereadable(path: str, stdin: BinaryIO | None) -> str:
+    """Return a path of manifests that can be loaded several times. The content of stdin or a pipe is kept in memory.
+
+    Raises:
+        InputError: The stream cannot be read.
+    """
+    is_pipe = os.path.exists(path) and not (os.path.isfile(path) or os.path.isdir(path))
+    if type(path) is not str or not (path == STDIN or is_pipe):
+        return path
+    kept = ResolvedPath(path)
+    kept.inputs = resolve(path, stdin, is_cluster=False)
+    return kept
+
+
 def check_input_path(path: str) -> None:
     """Apply `check_input` to a file, or to the files that are read from a directory, without opening any."""
     check_input(path)

@@ -69,6 +69,14 @@ def load_manifests(
     )
 
 
+def has_pods(paths: Sequence[str], namespace: str | None, pod_templates: PodTemplates | None) -> bool:
+    """Return whether manifests may be meant to supply pods, and not only objects that change the cluster."""
+    if not paths:
+        return False
+    manifests = load_manifests(paths, namespace=namespace, pod_templates=pod_templates)
+    return bool(manifests.pods_and_workloads) or not manifests.objects
+
+
 def with_referenced_templates(manifest_set: ManifestSet, cluster_objects: Sequence[TopLevel]) -> ManifestSet:
     """Give each Rollout with a `workloadRef` the template that it names, from the manifests or the cluster.
 

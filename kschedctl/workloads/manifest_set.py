@@ -95,6 +95,11 @@ class ManifestSet(Struct, frozen=True):
         }
 
     @property
+    def pods_and_workloads(self) -> list[TopLevel]:
+        """The objects that are pods, or that create some."""
+        return [obj for obj in self.objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))]
+
+    @property
     def embedded_templates(self) -> list[TopLevel]:
         """The stand-in objects for the pod templates of custom resources."""
         return [

@@ -50,6 +50,12 @@ _RECORDED: Final = {
     ),
 }
 """The checks whose findings are recorded in a header while the input is read."""
+OPTION_WITHOUT_EFFECT = register(
+    "option-without-effect",
+    Stage.APPLY,
+    Weight.NOTE,
+    "An option says how something happens, but that does not happen in this question.",
+)
 NO_PODS = register(
     "no-pods", Stage.SCHEDULE, Weight.UNKNOWN, "The input has nodes but no pods.", "the input has no pods"
 )

@@ -56,7 +56,7 @@ POOL_BREAKS_RESTART = register(
     "After a pool's replacement, a workload can no longer restart, roll out or start its next run. "
     "Uncertain if that depends on an estimate or an autoscaler, or if it is scaled to zero.",
     "new pods of {} would have no node",
-    "To compare node types and counts, run kschedctl plan --replace-pool POOL",
+    "Compare other node types and counts",
 )
 POOL_AUTOSCALED = register(
     "pool-autoscaled",
@@ -94,7 +94,7 @@ def replaced_pools(settled: SettledCluster) -> Iterator[Finding]:
     if check.is_estimated:
         yield _estimate_finding(api_state, _estimate_doubt(check, tries_failures=settled.is_preparation))
     if check.move_problem is None:
-        yield from _later_failures(check)
+        yield from _later_failures(check.before_outages())
 
 
 @runs_on(CheckedScenario)
@@ -135,7 +135,8 @@ def _blocked_evictions(move: PoolMove, check: ReplacementCheck) -> Iterator[Find
                 keys,
                 settings=[Setting(object=named(pdb), path="/spec") for pdb in refusals[0].pdbs if status],
                 blocks=dict.fromkeys(refusal.workload for refusal in refusals if status),
-                next_step="" if status else POOL_BREAKS_RESTART.next_step.replace("POOL", move.pool),
+                next_step="" if status else POOL_BREAKS_RESTART.next_step,
+                command=() if status else ("plan", "--replace-pool", move.pool),
             )
     if pods := list(map(workload_key, move.bare_pods)):
         yield DRAIN_NEEDS_FLAG.finding(
@@ -254,7 +255,7 @@ def _estimate_finding(api_state: ApiState, doubt: str) -> Finding:
 
 def _later_failures(check: ReplacementCheck) -> Iterator[Finding]:
     moves = check.result.api_state.pool_moves
-    next_step = POOL_BREAKS_RESTART.next_step.replace("POOL", moves[0].pool)
+    command = ("plan", "--replace-pool", moves[0].pool)
     problem = check.problem_in_any_order
     if problem is not None and problem.restart is not None and check.fails_in_every_order:
         may_grow = any(move.changes_type and _is_autoscaled(move, check.before.api_state) for move in moves)
@@ -264,13 +265,15 @@ def _later_failures(check: ReplacementCheck) -> Iterator[Finding]:
             [problem.restart.workload],
             weight=blocker_if(is_proven),
             blocks=[problem.restart.workload] if is_proven else [],
-            next_step=next_step,
+            command=command,
         )
     elif problem is not None:
-        yield ORDER_DEPENDENT.finding(f"in some orders of the move, {problem.text}", next_step=next_step)
+        yield ORDER_DEPENDENT.finding(
+            f"in some orders of the move, {problem.text}", next_step=POOL_BREAKS_RESTART.next_step, command=command
+        )
     elif workloads := check.stranded_at_zero:
         message = f"after the move, a replica of {_titles(workloads)}, now scaled to zero, would have no node"
-        yield POOL_BREAKS_RESTART.finding(message, workloads, weight=Weight.UNKNOWN, next_step=next_step)
+        yield POOL_BREAKS_RESTART.finding(message, workloads, weight=Weight.UNKNOWN, command=command)
     if workloads := check.short_at_maximum:
         message = f"with all HPAs at their maximum, {_titles(workloads)} would now lack pods (see --replicas max)"
         yield POOL_LIMITS_SCALING.finding(message, workloads)

@@ -196,8 +196,8 @@ def _hold_findings(reasons: Mapping[WorkloadKey, BlockReason], *, is_blocker: bo
     if len(reasons) > 1:
         text += f" ({len(reasons) - 1} more wait)"
     if is_blocker:
-        step = f"Run kschedctl explain -n {key.namespace} for the details and the fix"
-        yield QUEUE_STUCK.finding(text, reasons, blocks=reasons, next_step=step)
+        step = "Get the details and the fix"
+        yield QUEUE_STUCK.finding(text, reasons, blocks=reasons, next_step=step, command=["explain"])
     else:
         yield QUEUE_WAITING.finding(text, reasons)
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import CheckedScenario, SettledCluster
+from kschedctl.findings.subjects import ChangesBeforeCount, CheckedScenario, SettledCluster
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.phrases import format_names, plural
@@ -35,6 +35,19 @@ WORKLOAD_UNFINISHED = register(
     Weight.UNKNOWN,
     "A rollout or scale-up that is under way in the input would not complete.",
     "later pods would not fit",
+)
+CHANGE_UNFINISHED = register(
+    "change-unfinished",
+    Stage.SCHEDULE,
+    Weight.BLOCKER,
+    "A rollout or a pool's move that a change starts does not finish, so `capacity` counts in a half-changed cluster.",
+    "the changes leave {} short of pods",
+)
+OLD_PODS_DELETED = register(
+    "old-pods-deleted",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "A pod of a new revision is evaluated without the old pods that its rollout deletes.",
 )
 ROLLOUT_MAY_BE_STUCK = register(
     "rollout-may-be-stuck",
@@ -134,6 +147,31 @@ def unfinished_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
         )
 
 
+def old_pods_deleted(workload: WorkloadKey, count: int) -> Finding:
+    """Return the note for a single pod that is evaluated during its rollout."""
+    message = f"this pod is evaluated after the rollout of {workload} has deleted {plural(count, 'old pod')}"
+    return OLD_PODS_DELETED.finding(message, [workload])
+
+
+@runs_on(ChangesBeforeCount)
+def unfinished_changes(changes: ChangesBeforeCount) -> Iterator[Finding]:
+    """Name the other workloads that the changes leave stuck. For a counted one, the count itself shows that."""
+    result = changes.settled.result
+    problems = {
+        rollout.workload: f"the rollout of {rollout.workload} is stuck: {rollout.stuck}"
+        for rollout in result.stuck_rollouts
+    }
+    replacement = changes.settled.replacement
+    if replacement is not None and not replacement.fits_only_if_larger:
+        old_nodes = {node.name for move in result.api_state.pool_moves for node in move.removed}
+        for pod in result.simulator.newly_unscheduled:
+            if pod.running_on in old_nodes:
+                problems.setdefault(pod.workload, f"a pod of {pod.workload} cannot move to the new nodes: {pod.cause}")
+    for key, problem in problems.items():
+        if key not in changes.counted:
+            yield CHANGE_UNFINISHED.finding(problem, [key], blocks=[key])
+
+
 @runs_on(CheckedScenario)
 def still_refused_workloads(scenario: CheckedScenario) -> Iterator[Finding]:
     """Name the workloads that a change to admission lets retry in vain. They are not the release's own pods."""
@@ -144,9 +182,7 @@ def still_refused_workloads(scenario: CheckedScenario) -> Iterator[Finding]:
     reasons |= {pod.workload: pod.waits_for for pod in result.not_created}
     if keys := sorted(reasons):
         message = f"{format_names(list(map(str, keys)))} would still lack pods after this change: {reasons[keys[0]]}"
-        yield WORKLOAD_UNFINISHED.finding(
-            message, keys, next_step="To get fixes, run kschedctl simulate with the same inputs"
-        )
+        yield WORKLOAD_UNFINISHED.finding(message, keys, next_step="Search for fixes", command=["simulate"])
 
 
 def _workloads_in_rollout(result: SimulationResult, applied_workloads: set[WorkloadKey]) -> Iterator[WorkloadKey]:

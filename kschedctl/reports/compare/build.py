@@ -10,11 +10,12 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.units import format_resource_amount
-from kschedctl.reports.compare.model import Balance, MovedPod, Side, SideBySide, WhyThere
+from kschedctl.reports.compare.model import Balance, InvalidWorkload, MovedPod, Side, SideBySide, WhyThere
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.rejection_reasons import group_reasons
 from kschedctl.reports.summaries import with_caveats
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.bulk.pod_limit import max_pods_to_create
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.changes.utilization import ResourceUsage, Utilization
@@ -64,6 +65,7 @@ def comparison_report(
         sides=[_side_report(side, label) for side, label in zip(sides, side_labels, strict=True)],
         same=not moved_pod_reports,
         moved=moved_pod_reports,
+        invalid=_invalid_on_both_sides(first_side, second_side),
     )
 
 
@@ -195,3 +197,15 @@ def paired_balances(sides: Sequence[Side]) -> Iterator[tuple[Balance | None, Bal
     balances_by_side = [{balance.resource: balance for balance in side.balance} for side in sides]
     for resource_name in dict.fromkeys((*balances_by_side[0], *balances_by_side[1])):
         yield balances_by_side[0].get(resource_name), balances_by_side[1].get(resource_name)
+
+
+def _invalid_on_both_sides(first: ComparedSide, second: ComparedSide) -> list[InvalidWorkload]:
+    first_messages, second_messages = (
+        {pod.workload: pod.message for pod in side.result.tasks if pod.outcome is Outcome.INVALID}
+        for side in (first, second)
+    )
+    return [
+        InvalidWorkload(workload=str(key), message=message)
+        for key, message in second_messages.items()
+        if key in first_messages
+    ]

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kschedctl.objects.phrases import change_phrase, count_of_total, plural
+from kschedctl.objects.phrases import change_phrase, count_of_total, format_names, plural
 from kschedctl.reports.compare.build import ABSENT, paired_balances
 from kschedctl.reports.compare.charts import build_charts
 from kschedctl.reports.compare.model import Balance, MovedPod, SideBySide, WhyThere
@@ -15,6 +15,7 @@ from kschedctl.reports.header import cluster_blocks
 from kschedctl.reports.key_figures import compare_key_figures
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.placeholders import node_placeholder
+from kschedctl.reports.suggest.sentences import question_rows
 from kschedctl.reports.summary import Problem, cause_facts
 from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
@@ -47,7 +48,7 @@ def names(reports: Iterable[SideBySide]) -> Iterator[str]:
 def document(report: SideBySide, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
     has_regression = any(moved_pod.nodes[0] is not None and moved_pod.nodes[1] is None for moved_pod in report.moved)
-    tone = Tone.YES if report.same else Tone.NO if has_regression else Tone.MIXED
+    tone = Tone.NO if has_regression or report.invalid else Tone.YES if report.same else Tone.MIXED
     report_document = ReportDocument(
         Headline(tone, _verdict_text(report)),
         header_line=_header_line(report),
@@ -63,6 +64,9 @@ def document(report: SideBySide, context: DocumentContext) -> ReportDocument:
 
 def _verdict_text(report: SideBySide) -> str:
     first_side, second_side = report.sides
+    if report.invalid:
+        workloads = format_names([entry.workload for entry in report.invalid], 2)
+        return f"{workloads} would be rejected by the API server on both sides"
     if report.same:
         text = f"No difference in the placement of {plural(first_side.wanted, 'pod')}"
         unscheduled_count = first_side.wanted - first_side.placed
@@ -101,6 +105,8 @@ def _header_line(report: SideBySide) -> str:
 
 def _problems(report: SideBySide) -> Iterator[Problem]:
     """Say why differing pods are not scheduled, starting with the second side."""
+    for pod in report.invalid:
+        yield Problem([pod.message], pod.workload)
     pod_count_by_cause = Counter(
         (report.sides[side].label, pod.workload, without_post_filter(pod.messages[side]))
         for side in (1, 0)
@@ -115,6 +121,7 @@ def _problems(report: SideBySide) -> Iterator[Problem]:
 def _blocks(report: SideBySide, registry: Registry) -> Iterator[Block]:
     side_labels = [side.label for side in report.sides]
     yield FactList(cause_facts(_problems(report)))
+    yield FactList.from_pairs(question_rows(report.fixes))
     if report.moved:
         has_reasons = any(pod.why for pod in report.moved)
         side_columns = [Column(side_label, CellKind.NAME_CUT, keep_title_case=True) for side_label in side_labels]

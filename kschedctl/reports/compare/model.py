@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.model import (
+    Caveat,
     ClusterSummary,
     ScaleUpReport,
     SchedulerSummary,
     SimulatedAnswer,
+    failure,
 )
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 
@@ -62,6 +65,13 @@ class MovedPod(ReportObject, frozen=True, kw_only=True):
     why: Annotated[list[WhyThere], doc("Why each side chose its node. Only the first pods are explained.")]
 
 
+class InvalidWorkload(ReportObject, frozen=True, kw_only=True):
+    """A workload whose pods are invalid on both sides, so that there is nothing to compare."""
+
+    workload: Annotated[str, doc("Its kind/name.")]
+    message: Annotated[str, doc("Why the API server rejects its pods.")]
+
+
 class SideBySide(DiagnosedReport, frozen=True, kw_only=True):
     """A comparison of two clusters or schedulers."""
 
@@ -73,7 +83,14 @@ class SideBySide(DiagnosedReport, frozen=True, kw_only=True):
     sides: Annotated[list[Side], doc("The two sides.")]
     same: Annotated[bool, doc("Whether every pod has the same result on both sides.")]
     moved: Annotated[list[MovedPod], doc("Pods whose results differ, in order of arrival.")]
+    invalid: Annotated[list[InvalidWorkload], doc("The workloads whose pods are invalid on both sides.")] = []
 
     def simulated_answer(self) -> SimulatedAnswer:
-        """Return yes: differences are not failures. See `same`."""
-        return "yes"
+        """Return yes unless a pod is invalid: differences are not failures. See `same`."""
+        if not self.invalid:
+            return "yes"
+        return "no" if self.cluster.rejects_manifests else "error"
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        return (failure("invalid", entry.message, "create", workloads=[entry.workload]) for entry in self.invalid)

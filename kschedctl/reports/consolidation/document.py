@@ -160,7 +160,9 @@ def _cause_blocks(report: Consolidation) -> Iterator[Block]:
             yield FactList.from_pairs([("next step", step)])
     if report.failed:
         cause_text = f"The loss of {failure_phrase(report.failed, report.rooms)} leaves pods unscheduled"
-        simulate_command = failure_command(report.failed, {node.zone for node in report.rooms}, report.fail_mode)
+        simulate_command = failure_command(
+            report.failed, {node.zone for node in report.rooms}, report.cluster, report.fail_mode
+        )
         yield FactList.from_pairs([(CAUSE_LABEL, cause_text), ("next step", simulate_command)])
     is_explained = autoscaler_causes or report.possible or report.lacking or report.blocker or report.failed
     if report.stays and not is_explained:

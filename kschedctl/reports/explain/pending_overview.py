@@ -94,7 +94,7 @@ def overview_document(overview: PendingOverview, headline: str, cluster: Cluster
     rows = [Row([reason.text, reason.pods, reason.pods_text]) for reason in reasons]
     report_document = ReportDocument(
         Headline(Tone.NO if reasons else Tone.YES, headline),
-        lead_lines=[EVALUATED_ALONE_NOTE, follow_up_command("simulate", cluster)],
+        lead_lines=[EVALUATED_ALONE_NOTE, follow_up_command(["simulate"], cluster)],
         blocks=[Table(columns, rows, row_noun="reason", limits=SHORT_ROW_LIMITS)] if reasons else [],
         is_summary=True,
     )

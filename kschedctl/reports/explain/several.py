@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from shlex import quote
 from typing import Final
 
 from msgspec.structs import replace
@@ -16,7 +15,7 @@ from kschedctl.reports.document import Block, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.problems import SCHEDULABLE, report_problems, workload_of
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, is_surge
-from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.follow_up import follow_up_command, object_words
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.node_names import NamedNode
@@ -160,11 +159,13 @@ def stuck_document(
     rows = []
     if fixes is not None:
         first = named_workload(by_cause(problems)[0][0].title)
-        command = f"explain {quote(f'{first.kind.lower()}/{first.name}')} -n {quote(first.namespace or '')}"
+        subject = ["-o", "wide"]
+        if first.kind in _EXPLAINED_KINDS:
+            subject = object_words(first.kind, first.namespace or "default", first.name, cluster)
         rows = [
             *step_rows(problems, fixes),
             *since_rows(reports),
-            ("details", follow_up_command(command if first.kind in _EXPLAINED_KINDS else "explain -o wide", cluster)),
+            ("details", follow_up_command(["explain", *subject], cluster)),
             *caveat_facts(caveat for caveat in cluster.caveats if caveat.may_change_answer),
         ]
     document = ReportDocument(

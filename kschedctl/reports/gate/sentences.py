@@ -181,7 +181,7 @@ def scope_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
 def _ignored_pods_text(pods: str, cluster: ClusterSummary) -> str:
     return (
         f"{pods}, which the scenario neither caused nor requires to be scheduled. "
-        f"To see the cause, run: {follow_up_command('explain', cluster)}"
+        f"To see the cause, run: {follow_up_command(['explain'], cluster, is_about_input=True)}"
     )
 
 

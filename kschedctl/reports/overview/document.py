@@ -24,6 +24,7 @@ from kschedctl.reports.document import (
     ReportDocument,
     wide_only,
 )
+from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.grouping import grouped, taking_turns
 from kschedctl.reports.header import cluster_blocks, header_line
 from kschedctl.reports.output_media import UNLIMITED, OutputMedium
@@ -37,6 +38,7 @@ from kschedctl.reports.overview.model import (
     WorkloadTrend,
 )
 from kschedctl.reports.simulate.model import Load
+from kschedctl.reports.suggest.sentences import question_rows
 from kschedctl.reports.table import CellKind, Column, FractionCell, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
@@ -227,15 +229,24 @@ def _limit_facts(report: CapacityOverview) -> Iterator[Fact]:
         yield Fact("blocked", [_limit_text(limit, [pool for _, pool in same])], [(0, line) for line in lines])
 
 
-def _closing_rows(report: CapacityOverview) -> Iterator[tuple[str, str]]:
+def _advice_rows(report: CapacityOverview) -> Iterator[tuple[str, str]]:
+    command = partial(follow_up_command, cluster=report.cluster, has_changes=bool(report.changes))
+    limit = report.growth.limit if report.growth else None
     if not report.changes_fit:
-        yield "next step", "For fixes, run kschedctl simulate with the same changes"
+        yield "next step", f"List the pods that do not fit: {command(['simulate'])}"
+    elif limit and limit.first.cause.type in SHORTAGES:
+        selection = f"namespace/{report.namespace}=" if report.namespace else ""
+        growth = ["--grow", f"{selection}{limit.percent}%"]
+        yield "next step", f"Find the nodes for more growth: {command(['plan'], further_changes=growth)}"
+    elif limit and limit.next_step:
+        yield "next step", limit.next_step
+
+
+def _closing_rows(report: CapacityOverview) -> Iterator[tuple[str, str]]:
+    yield from question_rows(report.fixes) or _advice_rows(report)
+    if not report.changes_fit:
         return
     if report.growth is not None:
-        if (limit := report.growth.limit) and limit.first.cause.type in SHORTAGES:
-            yield "next step", "Find the nodes for more growth with kschedctl plan --grow PERCENT"
-        elif limit and limit.next_step:
-            yield "next step", limit.next_step
         count = plural(report.growing_workloads, "workload")
         yield "growth", f"more replicas of {count} with {report.growing_share:.0%} of the requested cpu"
     yield "" if report.growth else "growth", "single replicas and system components grow only with an HPA"

@@ -10,7 +10,7 @@ from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.check.model import workload_title
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SchedulerSummary, SimulatedAnswer, failure
 from kschedctl.reports.simulate.model import Load
-from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 
 _LOADS = doc("By resource. `pods` are pod slots, and `attachments:DRIVER` is the attach limit of a CSI driver.")
 
@@ -97,7 +97,7 @@ class CapacityOverview(DiagnosedReport, frozen=True, kw_only=True):
     pools: Annotated[list[PoolOverview], doc("The pools, by name.")]
     other_nodes: Annotated[list[str], doc("The cordoned, not ready and control plane nodes, which no pool counts.")]
     since: Annotated[CapacityTrend | None, doc("Null without an earlier snapshot.")] = None
-    fixes: Annotated[list[FixReport], doc("Always empty. `plan --grow` finds the nodes for more growth.")] = []
+    fixes: Annotated[list[FixReport], FIXES_DOC] = []
 
     @property
     def changes_fit(self) -> bool:

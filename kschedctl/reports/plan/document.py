@@ -178,7 +178,7 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
         yield FactList.from_pairs([*_catalog_type_rows(report), *steps])
     if report.failed:
         simulate_command = failure_command(
-            report.failed, {node_capacity.zone for node_capacity in report.rooms}, report.fail_mode
+            report.failed, {node_capacity.zone for node_capacity in report.rooms}, report.cluster, report.fail_mode
         )
         yield FactList.from_pairs([("next step", simulate_command)])
     if report.nodes:

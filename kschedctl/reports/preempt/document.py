@@ -68,9 +68,7 @@ def _unrelated_pods_document(reports: Sequence[Preemption]) -> ReportDocument:
     caveats = list(dict.fromkeys(caveat for report in reports for caveat in report.cluster.caveats))
     fact_rows = caveat_facts(caveat for caveat in caveats if caveat.may_change_answer)
     if failing:
-        fact_rows.insert(
-            0, ("next step", "For fixes that need no preemption, run the same pods through: kschedctl explain")
-        )
+        fact_rows.insert(0, ("next step", "For fixes that need no preemption, repeat this command with explain"))
     document = ReportDocument(
         _summary_headline(reports, preempting, failing),
         lead_lines=together_lines([report.pod for report in reports], reports[0].cluster),

@@ -266,5 +266,5 @@ def _is_or_are(count: int) -> str:
 
 def _next_step(report: Preemption) -> str:
     if not report.fixes:
-        return "For fixes that need no preemption, run the same pod through: kschedctl explain"
-    return f"{report.fixes[0].text} ({proof_text(report.fixes[0])}). For other fixes, run kschedctl explain"
+        return "For fixes that need no preemption, repeat this command with explain"
+    return f"{report.fixes[0].text} ({proof_text(report.fixes[0])}). For other fixes, repeat this command with explain"

@@ -24,6 +24,7 @@ from kschedctl.reports.header import cluster_blocks, header_line
 from kschedctl.reports.key_figures import sweep_key_figures
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.output_media import FULL_MEDIA, OutputMedium
+from kschedctl.reports.suggest.sentences import fix_rows, with_leading_clause
 from kschedctl.reports.sweep.model import SweepAxis, SweepReport, SweepTrial
 from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.tone import Tone
@@ -106,7 +107,9 @@ def _blocks(report: SweepReport) -> Iterator[Block]:
     if max_nodes := max((trial.new_nodes or 0 for trial in report.trials), default=0):
         yield FactList.from_pairs([("new nodes", f"Autoscaling adds up to {plural(max_nodes, 'node')} in a scenario")])
     yield FactList.from_pairs(_cause_rows(report, failed_trials))
-    if failed_trials and failed_trials[0].error is None and not is_only_cause:
+    if rows := list(fix_rows(report.fixes[:1])):
+        yield FactList.from_pairs(with_leading_clause(rows, f"For the worst scenario ({report.fixes[0].scenario})"))
+    elif failed_trials and failed_trials[0].error is None and not is_only_cause:
         values_text = ", ".join(
             f"{axis.name} {value}" for axis, value in zip(report.axes, failed_trials[0].values, strict=True)
         )

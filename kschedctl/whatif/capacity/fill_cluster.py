@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Final
 
 from msgspec import Struct
@@ -32,10 +33,12 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import refusal_reason
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.capacity.autoscaler_growth import ClusterGrowth
-from kschedctl.whatif.capacity.headroom import Headroom, reserve_headroom, without_headroom
+from kschedctl.whatif.capacity.headroom import Headroom, ReserveHeadroom, without_headroom
 from kschedctl.whatif.capacity.node_count import fewest_nodes
 from kschedctl.whatif.capacity.replica_limit import ReplicaLimit
 from kschedctl.whatif.changes.changes import AddNode, Change
+from kschedctl.whatif.changes.phases import apply_phase, in_phases, with_new_nodes
+from kschedctl.whatif.changes.replace_pool import merge_replacements
 from kschedctl.whatif.changes.replicas import ReplicaSource, create_extra_replicas, needs_own_claims
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
@@ -179,7 +182,9 @@ class CapacityCounter:
             last_result = None  # free it first, or two filled clusters would be in memory
             node_additions = in_rotation(node_types, added_node_count)
             last_result = self.count_capacity(
-                replace(fill_request, max_sets=target_sets, changes=(*fill_request.changes, *node_additions))
+                replace(
+                    fill_request, max_sets=target_sets, changes=with_new_nodes(fill_request.changes, node_additions)
+                )
             )
             trial_count += 1
             return last_result.fill_result.sets
@@ -201,10 +206,10 @@ class CapacityCounter:
             # Kueue reads the queue from the owner of a pod.
             if not isinstance(source, Pod) and (is_queued(source) or api_state.has_any(LocalQueue)):
                 api_state.put(source)
-        for change in request.changes:
-            change.apply(api_state)
-        request = replace(request, wanted=[_as_changed(replicas, api_state) for replicas in request.wanted])
-        reserve_headroom(api_state, request.headroom)
+        changes = [*merge_replacements(request.changes), ReserveHeadroom(request.headroom)]
+        first_phase, *later_phases = in_phases(changes, api_state)
+        apply_phase(api_state, first_phase)
+        api_state.later_phases = [partial(apply_phase, changes=phase) for phase in later_phases]
         simulator = Simulator.start(api_state, self._base_session, self._options, pending=request.place_pending)
         session = simulator.session
         ignored_pending = (
@@ -317,11 +322,3 @@ def in_rotation(node_types: Sequence[AddNode], count: int) -> list[AddNode]:
         dataclasses.replace(node_type, count=node_type.count * len(range(index, count, len(node_types))))
         for index, node_type in enumerate(node_types[:count])
     ]
-
-
-def _as_changed(replicas: ReplicaSource, api_state: ApiState) -> ReplicaSource:
-    """Count a workload of the cluster with the template that the changes have given it."""
-    source = replicas.source
-    if isinstance(source, Pod) or api_state.loaded.find(type(source), source.name, source.namespace) is not source:
-        return replicas
-    return replace(replicas, source=api_state.find(type(source), source.name, source.namespace) or source)

@@ -414,15 +414,20 @@ class Patch(Change):
     rollout: RolloutMode = RolloutMode.ROLLING
     namespace: str = DEFAULT_NAMESPACE
 
+    @property
+    def reference(self) -> ResolvedReference:
+        """The object that it patches."""
+        metadata = self.patch.get("metadata") or {}
+        namespace = str(metadata.get("namespace") or self.namespace)
+        return ResolvedReference(namespace, str(self.patch.get("kind")), str(metadata.get("name")))
+
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         from kschedctl.whatif.changes.dropped_fields import record_dropped_fields  # slow to import
         from kschedctl.whatif.changes.patch_formats import with_merge_patch
         from kschedctl.whatif.changes.patching import patch_object
 
-        metadata = self.patch.get("metadata") or {}
-        namespace = str(metadata.get("namespace") or self.namespace)
-        reference = ResolvedReference(namespace, str(self.patch.get("kind")), str(metadata.get("name")))
+        reference = self.reference
         original = find_exact_object(world, reference)
         patcher = partial(with_merge_patch, patch=self.patch)
         patched = patch_object(world, original, patcher, self.rollout, f"cannot patch {reference}", self.place)

@@ -13,6 +13,7 @@ from kschedctl.simulation.modes import RolloutMode
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.changes import Change, Transition
 from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.workloads.right_sizing import RightSizing
 
 if TYPE_CHECKING:
     from kschedctl.sources.krr import KrrScan
@@ -43,11 +44,15 @@ class RightSize(Change):
             source = os.fspath(self.source) if isinstance(self.source, os.PathLike) else self.source
             object.__setattr__(self, "_scans", read_krr(source))
 
-    def apply(self, world: ApiState) -> None:
-        """See `Change.apply`."""
+    def recommendations(self, world: ApiState) -> RightSizing:
+        """Return the patches for the workloads of a cluster, and what is skipped."""
         from kschedctl.whatif.changes.recommendations import from_krr, from_vpas
 
-        right_sizing = from_krr(world, self._scans) if self._scans else from_vpas(world)
+        return from_krr(world, self._scans) if self._scans else from_vpas(world)
+
+    def apply(self, world: ApiState) -> None:
+        """See `Change.apply`."""
+        right_sizing = self.recommendations(world)
         for key, operations in right_sizing.patches.items():
             JsonPatch(str(key), operations, self.rollout).defined_at(self.place).apply(world)
         world.right_sizings = (*world.right_sizings, right_sizing)

@@ -254,12 +254,13 @@ def one_per_daemon_set(pod_candidates: PodCandidates, session: Session) -> PodCa
     for _, workload_candidates in groupby(pod_candidates.candidates, key=lambda candidate: id(candidate.workload)):
         pods = list(workload_candidates)
         if isinstance(pods[0].workload, DaemonSet):
-            pods = [next((pod_candidate for pod_candidate in pods if not _fits(session, pod_candidate.pod)), pods[0])]
+            pods = [next((pod_candidate for pod_candidate in pods if not fits(session, pod_candidate.pod)), pods[0])]
         kept_candidates += pods
     return replace(pod_candidates, candidates=tuple(kept_candidates))
 
 
-def _fits(session: Session, pod: Pod) -> bool:
+def fits(session: Session, pod: Pod) -> bool:
+    """Return whether a new pod is admitted and scheduled without preemption."""
     with evaluate_pod(session, pod) as decision:
         return not isinstance(decision, AdmissionRejection) and decision.outcome is Outcome.SCHEDULED
 

@@ -24,6 +24,7 @@ from kschedctl.simulation.replicas import scale
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, RemoveNode
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.node_planning.unremovable_nodes import local_data_reasons
@@ -102,6 +103,16 @@ class ReplacementCheck:
     def is_estimated(self) -> bool:
         """Whether the size of some new nodes is an estimate."""
         return any(move.estimates and move.added for move in self.result.api_state.pool_moves)
+
+    def before_outages(self) -> ReplacementCheck:
+        """Return the check without the node failures and drains after the last move. The pool is not their cause."""
+        changes = self.spec.changes
+        end = 1 + max(index for index, change in enumerate(changes) if isinstance(change, ReplacePool))
+        later = [change for change in changes[end:] if not isinstance(change, DrainNodes | FailDomain | RemoveNode)]
+        if end + len(later) == len(changes):
+            return self
+        spec = replace(self.spec, changes=[*changes[:end], *later])
+        return ReplacementCheck(self._session, self._options, spec, self._survival)
 
     def at(self, bound: Bound) -> ReplacementCheck:
         """Return the check with all estimates at one end of their range."""

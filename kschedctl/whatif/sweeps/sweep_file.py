@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from enum import StrEnum
 from functools import cache
 from itertools import product
@@ -15,12 +15,11 @@ from msgspec import Struct
 
 from kschedctl.errors import InputError, KschedError, UsageError
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.node_selection import select_nodes
 from kschedctl.objects.phrases import join_with_or
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.sources.document import Document, load_document, raise_all
 from kschedctl.sources.schema_validation import document_kind, packaged_schema, schema_errors
-from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.scenarios.scenario import Scenario, load_scenarios, scenario_from_document, scenario_schema
 
 _HEADER_HINT: Final = "A sweep begins with apiVersion: kschedctl.dev/v1alpha1 and kind: Sweep."
@@ -70,6 +69,11 @@ class AxisKind(StrEnum):
         """Whether the axis fails nodes. Failures are applied after all other changes."""
         return self in (AxisKind.LOSE_NODES, AxisKind.LOSE_DOMAINS)
 
+    @property
+    def may_change_nodes(self) -> bool:
+        """Whether its values can add or remove nodes before any failure."""
+        return self in (AxisKind.ADD_NODES, AxisKind.RELEASES, AxisKind.CHANGES, AxisKind.SCENARIOS)
+
 
 class AxisValue(Struct, frozen=True):
     """One value of an axis, and its effect on the base scenario.
@@ -111,20 +115,25 @@ class SweepFile(Struct, frozen=True):
     base_scenario: Scenario
     document: Document
 
-    def expand_axes(self, objects: Sequence[TopLevel]) -> list[Axis]:
-        """Expand the axes for a cluster, whose nodes and labels supply the values of failure axes.
+    def expand_axes(self, nodes_after: Callable[[Sequence[Axis]], list[Node]]) -> list[Axis]:
+        """Expand the axes. `nodes_after` gets all but the failure axes, and returns the nodes that can fail.
 
         Raises:
             InputError: An axis is invalid, for example because no node has its label.
             InputErrors: There are several such problems.
         """
-        api_state = ApiState(objects)
-        axes: list[Axis] = []
+        axes_by_index: dict[int, Axis] = {}
         input_errors: list[KschedError] = []
-        for axis_index, raw_axis in enumerate(self.document.data["axes"]):
-            axis_kind = next(axis_kind for axis_kind in AxisKind if axis_kind in raw_axis)
+        raw_axes = self.document.data["axes"]
+        kinds = [next(axis_kind for axis_kind in AxisKind if axis_kind in raw_axis) for raw_axis in raw_axes]
+        nodes: list[Node] = []
+        for axis_index, axis_kind in sorted(enumerate(kinds), key=lambda pair: pair[1].is_failure):
+            raw_axis = raw_axes[axis_index]
+            if axis_kind.is_failure and not nodes:
+                other_axes = list(axes_by_index.values())
+                nodes = nodes_after(other_axes if _scenario_count(other_axes) <= _MAX_SCENARIOS else [])
             try:
-                axis_values = list(self._axis_values(axis_kind, raw_axis[axis_kind], api_state))
+                axis_values = list(self._axis_values(axis_kind, raw_axis[axis_kind], nodes))
             except UsageError as error:
                 source_location = self.document.place("axes", axis_index, axis_kind)
                 input_errors.append(InputError(error.message, place=source_location, hint=error.hint))
@@ -132,11 +141,12 @@ class SweepFile(Struct, frozen=True):
             if raw_axis.get("baseline"):
                 axis_values.insert(0, AxisValue(BASELINE))
             axis_name = raw_axis.get("name") or _default_axis_name(axis_kind, raw_axis[axis_kind])
-            axes.append(Axis(axis_name, axis_kind, tuple(axis_values)))
+            axes_by_index[axis_index] = Axis(axis_name, axis_kind, tuple(axis_values))
             count_by_label = Counter(axis_value.label for axis_value in axis_values)
             if duplicate_labels := sorted(label for label, count in count_by_label.items() if count > 1):
                 source_location = self.document.place("axes", axis_index, axis_kind)
                 input_errors.append(InputError(f"duplicate value {duplicate_labels[0]}", place=source_location))
+        axes = [axes_by_index[axis_index] for axis_index in sorted(axes_by_index)]
         axis_names = [axis.name for axis in axes]
         input_errors += [
             InputError(
@@ -147,22 +157,22 @@ class SweepFile(Struct, frozen=True):
             for axis_index, axis_name in enumerate(axis_names)
             if axis_name in axis_names[:axis_index]
         ]
-        count = prod(len(axis.values) for axis in axes)
+        count = _scenario_count(axes)
         if count > _MAX_SCENARIOS:
             error_message = f"the sweep has {count:,} scenarios; the limit is {_MAX_SCENARIOS:,}"
             input_errors.append(InputError(error_message, place=self.document.place("axes")))
         raise_all(input_errors)
         return axes
 
-    def _axis_values(self, axis_kind: AxisKind, axis_spec: Any, api_state: ApiState) -> Iterator[AxisValue]:
+    def _axis_values(self, axis_kind: AxisKind, axis_spec: Any, nodes: list[Node]) -> Iterator[AxisValue]:
         context = self.base_scenario.context
         match axis_kind:
             case AxisKind.LOSE_NODES:
-                for node in find_nodes(api_state, axis_spec):
-                    yield AxisValue(node.name, (("remove-node", node.name),), frozenset([node.name]))
+                for name in dict.fromkeys(node.name for node in select_nodes(nodes, axis_spec)):
+                    yield AxisValue(name, (("remove-node", name),), frozenset([name]))
             case AxisKind.LOSE_DOMAINS:
-                for label_value, nodes in _nodes_by_label_value(api_state, axis_spec).items():
-                    yield AxisValue(label_value, (("fail-domain", f"{axis_spec}={label_value}"),), frozenset(nodes))
+                for label_value, names in _nodes_by_label_value(nodes, axis_spec).items():
+                    yield AxisValue(label_value, (("fail-domain", f"{axis_spec}={label_value}"),), frozenset(names))
             case AxisKind.ADD_NODES:
                 for added_node_count in _expand_range(axis_spec["count"]):
                     change = ("add-node", f"{axis_spec['shape']}={added_node_count}")
@@ -191,6 +201,10 @@ class SweepFile(Struct, frozen=True):
             case AxisKind.SCENARIOS:
                 for scenario in load_scenarios([context.resolve_path(path) for path in axis_spec]):
                     yield AxisValue(scenario.name, scenario=scenario)
+
+
+def _scenario_count(axes: Sequence[Axis]) -> int:
+    return prod(len(axis.values) for axis in axes)
 
 
 def load_sweep(path: str, stdin: BinaryIO | None = None) -> SweepFile:
@@ -276,9 +290,9 @@ def _default_axis_name(axis_kind: AxisKind, axis_spec: Any) -> str:
             return axis_kind.value.removesuffix("s")
 
 
-def _nodes_by_label_value(api_state: ApiState, label_key: str) -> Mapping[str, Sequence[str]]:
+def _nodes_by_label_value(nodes: list[Node], label_key: str) -> Mapping[str, Sequence[str]]:
     """Group node names by the value of a label, sorted by value."""
-    labeled_nodes = (node for node in api_state.nodes if label_key in node.metadata.labels)
+    labeled_nodes = (node for node in nodes if label_key in node.metadata.labels)
     nodes_by_domain = group_pairs((node.metadata.labels[label_key], node.name) for node in labeled_nodes)
     if not nodes_by_domain:
         raise UsageError(f"no node has the label {label_key}")

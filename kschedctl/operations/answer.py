@@ -1,0 +1,235 @@
+"""The one sequence that follows a simulation: try other orders, diagnose, apply `--since` and search for fixes.
+
+A command runs its own simulation or search, describes it as a `SimulatedQuestion`, and says how to build its report:
+
+    return answer(prepared, SimulatedQuestion(spec=spec, result=result), build_report)
+
+Only a failure needs the modules that diagnose and fix it, so they are imported when one occurs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar, cast
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import best_effort, candidate_errors
+from kschedctl.causes.reasons import SHORTAGES
+from kschedctl.findings.subjects import RepeatedQuestion
+from kschedctl.operations.inspectors import add_causes, inspector
+from kschedctl.operations.orders import order_fixes, repeat_question
+from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.reports.blocked import DiagnosedReport
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.whatif.orders import Question
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+
+if TYPE_CHECKING:
+    from kschedctl.advice.fix import Fix
+    from kschedctl.causes.base import BlockedWorkload
+    from kschedctl.operations.fixes import Advice
+
+ReportT = TypeVar("ReportT", bound=DiagnosedReport)
+
+_MAX_FIXES_ASKED_AGAIN: Final = 2
+
+
+class SimulatedQuestion(Struct, frozen=True, kw_only=True):
+    """What a command has simulated, and how to simulate it again.
+
+    Attributes:
+        spec: The manifests and changes.
+        main: The simulation of `spec` that must succeed, such as a drain.
+        result: The inspected result of `main`. If None, `spec` is simulated when a failure needs it.
+        order_trials: The simulations to repeat in other orders of events, until one of them depends on the order.
+        later_trials: What must succeed after `main` but has failed, such as the loss of a node.
+        find_blocked: Returns the blocked workloads, if they are not simply those of `result`.
+        final_session: The cluster in which those are blocked, if it is not that of `result`.
+        run_inspected: Repeats `main` in another session, for a preview of what node autoscalers would do.
+        ask_again: Runs the whole command with other changes. Set it if the answer takes more than `main`.
+        supplies_nodes: Whether the command chooses new nodes itself, so that only a wrong setting needs a fix.
+        wants_fixes: Whether to search for fixes. By default, only a blocked workload starts a search.
+    """
+
+    spec: SimulationSpec
+    main: Question = Question()
+    result: SimulationResult | None = None
+    order_trials: Sequence[Question] = ()
+    later_trials: Sequence[Question] = ()
+    find_blocked: Callable[[], Iterable[BlockedWorkload]] | None = None
+    final_session: Session | None = None
+    run_inspected: Callable[[Session], SimulationResult] | None = None
+    ask_again: Callable[[PreparedSimulation], DiagnosedReport] | None = None
+    supplies_nodes: bool = False
+    wants_fixes: bool | None = None
+
+
+def answer(
+    prepared: PreparedSimulation, question: SimulatedQuestion, build_report: Callable[[RepeatedQuestion], ReportT]
+) -> ReportT:
+    """Return the command's report with its blocked workloads and fixes. `build_report` gets what other orders show."""
+    return Diagnosis(prepared, question, build_report).with_fixes()
+
+
+class Diagnosis(Generic[ReportT]):
+    """A report with its blocked workloads. A gate stops here, because its expectations decide what needs a fix.
+
+    Attributes:
+        report: The report, without the results of `--since` and of the search for fixes.
+        scale_up: What the node autoscalers do, or would do, about the pending pods.
+    """
+
+    def __init__(
+        self,
+        prepared: PreparedSimulation,
+        question: SimulatedQuestion,
+        build_report: Callable[[RepeatedQuestion], ReportT],
+    ) -> None:
+        self._prepared = prepared
+        self._question = question
+        self.scale_up: ScaleUpOutcome | None = None
+        if question.result is not None:
+            add_causes(question.result, prepared.cluster)  # before a check changes the cluster
+        repeated = self._repeat_in_other_orders()
+        self.report = build_report(repeated)
+        if repeated.changes is not None and question.ask_again is None:
+            fixes = order_fixes(repeated, self._result, prepared.release, self.report.verdict)
+            self.report = replace(self.report, fixes=fixes)
+        self._preview_autoscalers()
+        if self.report.verdict == "no":
+            self._list_blocked_workloads()
+
+    @cached_property
+    def _result(self) -> SimulationResult:
+        if self._question.result is not None:
+            return self._question.result
+        return diagnosed_simulation(self._prepared, self._question.spec)
+
+    def _repeat_in_other_orders(self) -> RepeatedQuestion:
+        question = self._question
+        session = self._prepared.cluster.session
+        problem_if_unreachable = ""
+        repeated = RepeatedQuestion()
+        for trial in question.order_trials:
+            known_result = question.result if trial is question.main else None
+            repeated = repeat_question(trial, session, self._prepared.scheduling, question.spec, known_result)
+            problem_if_unreachable = problem_if_unreachable or repeated.problem_if_unreachable
+            if repeated.comparison is not None:
+                break
+        return replace(repeated, problem_if_unreachable=problem_if_unreachable)
+
+    def _preview_autoscalers(self) -> None:
+        run_inspected = self._question.run_inspected
+        if run_inspected is None or not (self._result.pending and self._result.session.has_autoscaler):
+            return
+        from kschedctl.operations.autoscaler_preview import with_autoscaler_preview
+
+        report: Any = self.report  # it lists the pending pods
+        self.report, self.scale_up = with_autoscaler_preview(
+            report, self._result, self._prepared.cluster, run_inspected
+        )
+
+    def _list_blocked_workloads(self) -> None:
+        from kschedctl.operations import blocked
+
+        question = self._question
+        prepared = self._prepared
+        found = list(question.find_blocked() if question.find_blocked else blocked.blocked_in(self._result))
+        cluster = blocked.blocked_cluster(prepared.cluster, question.final_session or self._result, prepared.release)
+        self.report = blocked.with_blocked(self.report, cluster, found)
+
+    def with_fixes(self) -> ReportT:
+        """Return the report with the changes that `--since` blames, and with the fixes."""
+        question = self._question
+        prepared = self._prepared
+        report: Any = self.report  # each kind of report declares its own `cluster` and `fixes`
+        if report.verdict == "no" and prepared.cluster.earlier is not None:
+            from kschedctl.operations.since.search import since_for_simulations
+
+            trials = [question.main, *question.later_trials]
+            since = since_for_simulations(
+                prepared.cluster, trials, prepared.scheduling, question.spec, report.blocked_workloads
+            )
+            report = replace(report, cluster=since.added_to(report.cluster))
+            prepared = replace(prepared, cluster=since.cluster)
+        if self._wants_fixes():
+            from kschedctl.reports.compat_keys import with_fixes
+
+            if question.ask_again is None:
+                advice = self._advice(prepared)
+                report = advice.with_workload_fixes(report, self.scale_up)
+                fixes = advice.fixes
+            else:
+                fixes = self._fixes_asked_again(prepared, question.ask_again)
+            report = with_fixes(report, fixes) if fixes else report
+        return cast("ReportT", report)
+
+    def _wants_fixes(self) -> bool:
+        question = self._question
+        if not self._prepared.cluster.options.fixes:
+            return False
+        if question.wants_fixes is not None:
+            return question.wants_fixes
+        causes = [entry.cause.type for entry in self.report.blocked_workloads]
+        return any(cause not in SHORTAGES or not question.supplies_nodes for cause in causes)
+
+    def _advice(self, prepared: PreparedSimulation) -> Advice:
+        from kschedctl.operations.fixes import Advice
+
+        question = self._question
+        return Advice(prepared, prepared.scheduling, self._result, question.main, later_trials=question.later_trials)
+
+    @best_effort
+    def _fixes_asked_again(
+        self, prepared: PreparedSimulation, ask_again: Callable[[PreparedSimulation], DiagnosedReport]
+    ) -> list[Fix]:
+        """Return the fixes for the simulations with which the command itself finds no blocked workload."""
+        from kschedctl.advice.answers import CommandAnswer, within
+
+        verified = []
+        with candidate_errors():
+            fixes = [fix for fix in self._advice(prepared).fixes if fix.is_complete]
+            if self._question.supplies_nodes:
+                fixes = [fix for fix in fixes if not any(isinstance(change, AddNode) for change in fix.changes)]
+            for fix in fixes[:_MAX_FIXES_ASKED_AGAIN]:
+                report = ask_again(prepared.for_trial_of(fix.changes))
+                if not report.blocked_workloads:
+                    verified.append(within(fix, CommandAnswer(passes=report.verdict != "no")))
+        return verified
+
+
+def diagnosed_simulation(prepared: PreparedSimulation, spec: SimulationSpec) -> SimulationResult:
+    """Simulate again, to find the causes that a search skips for speed."""
+    cluster = prepared.cluster
+    result = simulate(cluster.session, prepared.scheduling, spec, inspector=inspector(cluster, prepared.head))
+    add_causes(result, cluster)
+    return result
+
+
+def planned_question(
+    prepared: PreparedSimulation, planned: SimulationResult, failed: Sequence[str], fail_mode: FailMode
+) -> SimulatedQuestion:
+    """Describe the inspected simulation of a plan. `failed` are the nodes or zones whose loss it does not survive."""
+    from kschedctl.whatif.risks.disruption import Disruption
+
+    def find_blocked() -> Iterable[BlockedWorkload]:
+        from kschedctl.operations import blocked
+
+        found = list(blocked.blocked_in(planned))
+        if failed:
+            found += blocked.blocked_by_loss(prepared.cluster, planned, failed, fail_mode)
+        return blocked.as_unschedulable(found)
+
+    losses = [Disruption.loss_of(failed, planned.api_state, fail_mode)] if failed else []
+    return SimulatedQuestion(
+        spec=planned.spec,
+        result=planned,
+        later_trials=[Question(loss.after_changes) for loss in losses],
+        find_blocked=find_blocked,
+    )
