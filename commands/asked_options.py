@@ -22,7 +22,6 @@ _SHORT_FLAGS: Final = {
     "--kustomize": "-k",
     "--recursive": "-R",
     "--namespace": "-n",
-    "--all-namespaces": "-A",
 }
 _REPEATED_FLAGS: Final = frozenset(
     {
@@ -133,6 +132,8 @@ def _options_without_effect(context: Context, flags: set[str]) -> Iterator[str]:
     is_overview = command == "capacity" and not (values["pods"] or has_manifests)
     plans_for_failures = command == "plan" and (values["survive"] or values["shrink"] or "--replace-pool" in flags)
     tries_failures = command == "check" or is_overview or plans_for_failures
+    if values.get("all_namespaces") and command not in ("explain", "preempt", "check"):
+        yield f"--all-namespaces has no effect, because {command} selects no pods by namespace"
     if "--fail-mode" in flags and not tries_failures and flags.isdisjoint(_FAILURE_FLAGS):
         yield "--fail-mode has no effect, because no node fails; use it with --remove-node or --fail-domain"
     if "--rollout" in flags and flags.isdisjoint(_PATCH_FLAGS):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import cached_property
 from typing import TYPE_CHECKING, Annotated, Any, TypedDict
 
 import typer
@@ -171,22 +172,22 @@ def _change_kind(field_name: str) -> str:
     return field_name.replace("_", "-")
 
 
-class PreparedChanges(Struct, frozen=True):
+class PreparedChanges(Struct, frozen=True, dict=True):
     """Unparsed changes for `explain` and `preempt`, as (kind, value) pairs."""
 
     options: ChangeOptions
     texts: Sequence[tuple[str, str]]
-    _groups_by_namespace: dict[str | None, list[tuple[Sequence[Change], Sequence[str]]]] = {}
+    namespace: str | None = None
 
     @classmethod
-    def from_options(cls, options: ChangeOptions, flag_order: Sequence[str]) -> PreparedChanges:
-        """Collect the changes in command-line order."""
-        return cls(options, options.ordered_values(flag_order))
+    def from_options(cls, options: ChangeOptions, flag_order: Sequence[str], namespace: str | None) -> PreparedChanges:
+        """Collect the changes in command-line order. `namespace` is for their references that have none."""
+        return cls(options, options.ordered_values(flag_order), namespace)
 
-    def apply_to(self, cluster: Cluster, namespace: str | None, manifest_paths: Sequence[str] = ()) -> Cluster:
+    def apply_to(self, cluster: Cluster, manifest_paths: Sequence[str] = (), namespace: str | None = None) -> Cluster:
         """Return the cluster with the changes applied.
 
-        A change may name an object in `manifest_paths`, which are read again later.
+        A change may name an object in `manifest_paths`, which are read again later with `namespace`.
 
         Raises:
             UsageError: A value is malformed or names an object that does not exist.
@@ -199,26 +200,25 @@ class PreparedChanges(Struct, frozen=True):
         from kschedctl.operations.apply_changes import with_change_groups_applied
         from kschedctl.whatif.manifests import load_manifests
 
-        groups = self._groups(namespace)
+        groups = self._groups
         release = load_manifests(manifest_paths, namespace=namespace, pod_templates=cluster.pod_templates)
         return with_change_groups_applied(
             cluster, groups, may_target_manifests=bool(manifest_paths), manifests=release.objects
         )
 
-    def apply_after(self, release: ManifestSet, cluster: Cluster, namespace: str | None) -> Cluster:
+    def apply_after(self, release: ManifestSet, cluster: Cluster) -> Cluster:
         """Like `apply_to`, but first apply the manifests other than pods and workloads, which are evaluated alone."""
         from kschedctl.operations.apply_changes import with_change_groups_applied
 
         return with_change_groups_applied(
             cluster,
-            self._groups(namespace),
+            self._groups,
             may_target_manifests=bool(release.pods_and_workloads),
             manifests=release.pods_and_workloads,
             release=release,
         )
 
-    def _groups(self, namespace: str | None) -> list[tuple[Sequence[Change], Sequence[str]]]:
-        """Parse the changes only once, since one may read stdin."""
-        if namespace not in self._groups_by_namespace:
-            self._groups_by_namespace[namespace] = list(self.options.parse_groups(self.texts, namespace))
-        return self._groups_by_namespace[namespace]
+    @cached_property
+    def _groups(self) -> list[tuple[Sequence[Change], Sequence[str]]]:
+        """The changes are parsed only once, since one may read stdin."""
+        return list(self.options.parse_groups(self.texts, self.namespace))

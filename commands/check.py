@@ -135,8 +135,8 @@ def check(
             jobs=1 if listen else jobs,  # a process with a server thread must not fork
             scope=QuestionScope(namespace, has_changes=changes.has_changes, is_cluster_wide=not question.namespace),
         )
-        prepared_changes = PreparedChanges.from_options(changes, option_order(context))
-        return run_request(prepared_changes.apply_to(loaded, namespace), question, observer=observer)
+        prepared_changes = PreparedChanges.from_options(changes, option_order(context), namespace)
+        return run_request(prepared_changes.apply_to(loaded), question, observer=observer)
 
     if listen is not None:
         from .exporter import parse_address, serve

@@ -145,7 +145,7 @@ def explain(
     from .timings import collect_timings
 
     observer = observer_for(report)
-    prepared_changes = PreparedChanges.from_options(changes, option_order(context))
+    prepared_changes = PreparedChanges.from_options(changes, option_order(context), candidates.namespace)
     versions = parse_version_pair(scheduler.kubernetes_version)
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes and versions is None)
     if versions is not None:

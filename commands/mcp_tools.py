@@ -39,7 +39,7 @@ def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.
     changes = ChangeOptions(change_files=files)
     if tool == "explain":
         pods = select_after_changes(
-            cluster, PreparedChanges(changes, ()), paths, names, namespace, observer, with_shortfalls=True
+            cluster, PreparedChanges(changes, (), namespace), paths, names, namespace, observer, with_shortfalls=True
         )
         if pods.hint:
             observer.warning(pods.hint)
@@ -50,7 +50,7 @@ def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.
         selector = call.get("selector", "")
         fail_on = RiskEffect(call.get("failOn", RiskEffect.DOWN))
         check = api.CheckQuestion(namespace=explicit_namespace(namespace), selector=selector, fail_on=fail_on)
-        changed_cluster = PreparedChanges(changes, ()).apply_to(cluster, namespace)
+        changed_cluster = PreparedChanges(changes, (), namespace).apply_to(cluster)
         return ReportList([api.check(changed_cluster, check, observer=observer)])
     change_set = changes.change_set((), paths, namespace)
     if tool == "simulate":

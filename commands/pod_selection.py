@@ -161,7 +161,7 @@ def select_pods(
         scope=_scope(manifest_options, manifest_paths, object_references, changes, with_victims=with_victims),
     )
     if selector:
-        changed_cluster = changes.apply_to(loaded_cluster, manifest_options.namespace)
+        changed_cluster = changes.apply_to(loaded_cluster)
         return _selection_for_pods(changed_cluster, _select_by_label(changed_cluster, selector, manifest_options))
     manifest_paths = [rereadable(path, sys.stdin.buffer) for path in manifest_paths]
     namespace = None if manifest_options.all_namespaces else manifest_options.namespace
@@ -183,7 +183,7 @@ def select_after_changes(
     """Change the cluster, and select pods by manifest or name, or else all pending pods."""
     if manifest_paths or object_references:
         return SelectedPods(_pod_requests(cluster, changes, manifest_paths, object_references, namespace, observer))
-    cluster = changes.apply_to(cluster, namespace)
+    cluster = changes.apply_to(cluster)
     namespace = explicit_namespace(namespace)
     stuck = _stuck_workloads(cluster, namespace) if with_shortfalls else None
     pending_requests = stuck.pending if stuck else requests_for_pending_pods(cluster, namespace)
@@ -235,11 +235,11 @@ def explain_with_versions(
     manifest_paths = [rereadable(path, sys.stdin.buffer) for path in manifest_paths]
     namespace = None if manifest_options.all_namespaces else manifest_options.namespace
     if selector:
-        pods = _select_by_label(changes.apply_to(first, namespace), selector, manifest_options)
+        pods = _select_by_label(changes.apply_to(first), selector, manifest_options)
         references = [f"{pod.namespace}/pod/{pod.name}" for pod in pods]
     if not manifest_paths and not references:
-        first = changes.apply_to(first, namespace)
-        second = changes.apply_to(second, namespace)
+        first = changes.apply_to(first)
+        second = changes.apply_to(second)
         namespace = explicit_namespace(namespace)
         pending_requests = pending_requests_by_version((first, second), namespace)
         if not pending_requests[0] and (hint := _other_namespaces_hint(first, namespace)):
@@ -286,7 +286,7 @@ def _pod_requests(
     """Select the pods of the manifests, and then the named ones. The manifests' other objects apply to both."""
 
     def from_manifests() -> list[PodEvaluationRequest]:
-        changed_cluster = changes.apply_to(cluster, namespace, manifest_paths)
+        changed_cluster = changes.apply_to(cluster, manifest_paths, namespace)
         return requests_from_manifests(changed_cluster, manifest_paths, namespace=namespace, observer=observer)
 
     if not object_references:
@@ -295,10 +295,10 @@ def _pod_requests(
     if manifest_paths:
         release = read_manifests(cluster, manifest_paths, namespace=namespace, observer=observer)
         requests = from_manifests() if release.pods_and_workloads else []
-        changed_cluster = changes.apply_after(release, cluster, namespace)
+        changed_cluster = changes.apply_after(release, cluster)
         object_references = [text for text in object_references if not is_new_in(release, cluster, text, namespace)]
     else:
-        changed_cluster = changes.apply_to(cluster, namespace)
+        changed_cluster = changes.apply_to(cluster)
     return requests + [request_for_reference(changed_cluster, text, namespace) for text in object_references]
 
 

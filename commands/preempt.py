@@ -89,7 +89,7 @@ def preempt(
             cluster,
             scheduler,
             observer_for(report),
-            changes=PreparedChanges.from_options(changes, option_order(context)),
+            changes=PreparedChanges.from_options(changes, option_order(context), candidates.namespace),
             selector=selector,
             every_failure=True,
             timings=timings,

@@ -446,7 +446,9 @@ class Disruptions(Subject, frozen=True):
         """The nodes of `drains`."""
         from kschedctl.whatif.changes.targets import find_nodes_to_drain
 
-        return find_nodes_to_drain(self.result.api_state, *(drain.nodes for drain in self.drains), together=False)
+        api_state = self.result.api_state
+        selections = (find_nodes_to_drain(api_state, drain.nodes, together=drain.together) for drain in self.drains)
+        return list({node.name: node for nodes in selections for node in nodes}.values())
 
     @cached_property
     def displaced(self) -> list[PodRecord]:

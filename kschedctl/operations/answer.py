@@ -74,10 +74,10 @@ def answer(
     prepared: PreparedSimulation, question: SimulatedQuestion, build_report: Callable[[RepeatedQuestion], ReportT]
 ) -> ReportT:
     """Return the command's report with its blocked workloads and fixes. `build_report` gets what other orders show."""
-    return Diagnosis(prepared, question, build_report).with_fixes()
+    return DiagnosedQuestion(prepared, question, build_report).with_fixes()
 
 
-class Diagnosis(Generic[ReportT]):
+class DiagnosedQuestion(Generic[ReportT]):
     """A report with its blocked workloads. A gate stops here, because its expectations decide what needs a fix.
 
     Attributes:

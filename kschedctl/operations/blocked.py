@@ -197,6 +197,8 @@ def with_blocked_pod(
     """List the workload of a single pod. A refusal comes first, since that pod reaches no scheduler."""
     key = workload_of_pod(report.pod)
     blockers = [finding for finding in report.findings if finding.blocks]
+    if found is None and all(blocker.workloads and str(key) not in blocker.workloads for blocker in blockers):
+        return with_blocked(report, cluster)  # the pod is fine, but the changes block other workloads
     refusal = next((blocker for blocker in blockers if blocker.stage == "create"), None)
     if isinstance(found, AdmissionRejection):
         reason = refusal_reason(found)

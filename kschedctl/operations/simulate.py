@@ -24,7 +24,7 @@ from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import RepeatedQuestion
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
-from kschedctl.operations.answer import Diagnosis, SimulatedQuestion
+from kschedctl.operations.answer import DiagnosedQuestion, SimulatedQuestion
 from kschedctl.operations.cluster import Cluster, announce_failure
 from kschedctl.operations.inspectors import inspector
 from kschedctl.operations.options import SimulationOptions
@@ -130,7 +130,7 @@ def _diagnose(
     *,
     will_drain: bool,
     repeats: bool,
-) -> tuple[SimulationResult, Diagnosis[Simulation]]:
+) -> tuple[SimulationResult, DiagnosedQuestion[Simulation]]:
     cluster = prepared.cluster
     options = prepared.scheduling
     spec = simulation_spec(question, prepared.release, stdin)
@@ -173,7 +173,7 @@ def _diagnose(
         run_inspected=lambda session: run_plan(session, options, spec),
         wants_fixes=None if result.succeeds else True,
     )
-    diagnosis = Diagnosis(prepared, simulated, build_report)
+    diagnosis = DiagnosedQuestion(prepared, simulated, build_report)
     if question.detail and diagnosis.report.verdict == "no":
         diagnosis.report = _with_blocked_details(diagnosis.report)
     return result, diagnosis

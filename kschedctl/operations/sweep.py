@@ -369,17 +369,17 @@ class _ChangedNodes:
         self._names_by_labels: dict[tuple[str, ...], set[str]] = {}
 
     def in_any_scenario(self, axes: Sequence[Axis]) -> list[Node]:
-        """Return the nodes that exist for any values of the axes, sorted by name."""
-        nodes: dict[str, Node] = {}
-        for values in combinations([axis for axis in axes if axis.kind.may_change_nodes]):
+        """Return the nodes that exist for any values of the axes. A node whose labels vary is listed with each set."""
+        axes = [axis for axis in axes if axis.kind.may_change_nodes]
+        nodes: dict[object, Node] = {}
+        for values in combinations(axes):
             with suppress(KschedError):  # each scenario with these values reports the error
                 trial = self._trial_builder.build_trial(0, (), values)
                 own_nodes = prepared_trial(self._trial_builder.shared_inputs, trial).changed.nodes
                 self._names_by_labels[tuple(value.label for value in values)] = {node.name for node in own_nodes}
-                nodes = {node.name: node for node in own_nodes} | nodes
-        if not self._names_by_labels:
-            return self._base_cluster.records.store.nodes
-        return [nodes[name] for name in sorted(nodes)]
+                if not any(map(_adds_further_copies, axes, values)):
+                    nodes |= {(node.name, frozenset(node.metadata.labels.items())): node for node in own_nodes}
+        return list(nodes.values()) if self._names_by_labels else self._base_cluster.records.store.nodes
 
     def absent_failures(self, axes: Sequence[Axis], values: Sequence[AxisValue]) -> list[AxisValue]:
         """Return the failures of a scenario whose nodes exist only in other scenarios."""
@@ -387,6 +387,13 @@ class _ChangedNodes:
         if (names := self._names_by_labels.get(labels)) is None:
             return []
         return [value for value in values if value.failed_nodes and value.failed_nodes.isdisjoint(names)]
+
+
+def _adds_further_copies(axis: Axis, value: AxisValue) -> bool:
+    """The nodes of an `addNodes` axis are all alike, so those of its smallest count stand for the others."""
+    if axis.kind is not AxisKind.ADD_NODES or not value.changes:
+        return False
+    return int(value.label) > min(int(other.label) for other in axis.values if other.changes)
 
 
 def _extender_costs(shared_inputs: SharedInputs, trials: Sequence[Trial]) -> list[ExtenderCost]:

@@ -50,9 +50,9 @@ def object_words(kind: str, namespace: str, name: str, cluster: ClusterSummary) 
     """Name an object in a follow-up command. A new `-n` would change what the other options refer to."""
     reference = f"{kind.lower()}/{name}"
     options = cluster.arguments or []
-    if ["-n", namespace] in options and ["-A"] not in options:
+    if ["-n", namespace] in options:
         return [reference]
-    if any(option[0] in {"-n", "-A", *_MANIFEST_FLAGS, *_CHANGE_FLAGS} for option in options):
+    if any(option[0] in {"-n", *_MANIFEST_FLAGS, *_CHANGE_FLAGS} for option in options):
         return [f"{namespace}/{reference}"]
     return [reference, "-n", namespace]
 

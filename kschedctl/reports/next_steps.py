@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Container, Iterable, Sequence
 from typing import Final
 
@@ -15,15 +16,16 @@ SHARED_VOLUME_ROLLOUT: Final = (
 
 
 def failure_command(
-    failed_domains: Sequence[str], zones: Container[str | None], cluster: ClusterSummary, fail_mode: str
+    failed_domains: Sequence[str], zones: Container[str | None], cluster: ClusterSummary | None, fail_mode: str
 ) -> str:
     """Say how to simulate one failure of nodes, or of those names that are `zones`, to get its fixes."""
     options = []
     for domain in failed_domains:
         options += ["--fail-domain", f"{ZONE}={domain}"] if domain in zones else ["--remove-node", domain]
-    if fail_mode != "gone" and cluster.arguments is None:
-        options += ["--fail-mode", fail_mode]
-    return f"Search for fixes: {follow_up_command(['simulate'], cluster, further_changes=options, has_changes=True)}"
+    if cluster is not None and cluster.arguments is not None:
+        return f"Search for fixes: {follow_up_command(['simulate'], cluster, further_changes=options)}"
+    options += ["--fail-mode", fail_mode] if fail_mode != "gone" else []
+    return f"To search for fixes, simulate the same cluster, manifests and changes with {shlex.join(options)}"
 
 
 def caveat_steps(caveats: Iterable[Caveat]) -> list[str]:

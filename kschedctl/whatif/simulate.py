@@ -35,7 +35,7 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.content import paused_gc
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.changes.phases import apply_phase, in_order, in_phases
+from kschedctl.whatif.changes.phases import apply_phase, in_order, in_phases, transition_of
 from kschedctl.whatif.changes.recreation import check_claims_unused, delete_before_apply, deleted_manifests
 from kschedctl.whatif.changes.replace_pool import merge_replacements
 from kschedctl.whatif.changes.utilization import Utilization
@@ -298,7 +298,7 @@ def changed_cluster(base_session: Session, options: SchedulingOptions, spec: Sim
     Raises:
         UsageError: The target of a change was not found.
     """
-    if not any(change.transition for change in spec.changes):
+    if not any(map(transition_of, spec.changes)):
         return build_api_state(base_session.objects, spec, runs_in_phases=False, session=base_session)
     simulator = start_simulator(base_session, options, spec)
     simulator.settle()

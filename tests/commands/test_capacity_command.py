@@ -151,4 +151,4 @@ def test_manifest_with_only_a_daemonset_is_rejected(run, tmp_path):
 
     assert result.code == 2
     assert "runs one pod per node" in result.err
-    assert f"kschedctl simulate -f {path} to see which nodes can run it" in " ".join(result.err.split())
+    assert "repeat this command with simulate" in " ".join(result.err.split())

@@ -102,7 +102,9 @@ def test_recording_replays_extender_responses_offline(explain, server, tmp_path)
     live = explain("--allow-extenders", "--extender-recording", recording, "-o", "json")
     server.close()
     again = explain("--extender-recording", recording, "-o", "json")
-    assert (again.code, again.out, again.err) == (0, live.out, "")
+    expected = json.loads(live.out)
+    expected["cluster"]["arguments"].remove(["--allow-extenders"])
+    assert (again.code, json.loads(again.out), again.err) == (0, expected, "")
 
 
 def test_request_missing_from_recording_exits_2(explain, tmp_path):

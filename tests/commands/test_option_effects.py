@@ -441,12 +441,12 @@ EFFECTS = [
 ]
 
 WITHOUT_EFFECT = {
-    # These commands select no pods by namespace.
+    # These commands select no pods by namespace, and their reports say so.
     ("capacity", "--all-namespaces"),
     ("compare", "--all-namespaces"),
     ("plan", "--all-namespaces"),
     ("simulate", "--all-namespaces"),
-    # These commands report no fixes.
+    # Only a failure shows their effect, which test_asked_options.py covers.
     ("compare", "--no-fixes"),
     ("sweep", "--no-fixes"),
     # It always counts the autoscalers.

@@ -247,6 +247,7 @@ def test_python_api_result_equals_json_output(run):
     cluster = Cluster.load(f"{folder}/cluster.yaml", options=SchedulingOptions())
     (answer,) = preempt(cluster, f"{folder}/pod.yaml")
     printed = msgspec.json.decode(run(*preempt_args("cascade", "-o", "json")).out)
+    printed["cluster"]["arguments"] = None  # a Python call has no command line
     assert msgspec.to_builtins(answer) == printed
 
 

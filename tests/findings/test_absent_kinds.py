@@ -244,7 +244,8 @@ class TestManyPods:
     def test_displaced_pods_also_trigger_absent_kind_caveats(self, load):
         cluster = load(*NODES, owned("p", "a"))
         assert absent_kinds(simulate(cluster, SimulationQuestion(changes=[DrainNodes("a")])).cluster) == {
-            "ReplicaSet": False
+            "PodDisruptionBudget": True,
+            "ReplicaSet": False,
         }
 
     @pytest.mark.parametrize(

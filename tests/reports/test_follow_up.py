@@ -11,7 +11,7 @@ from kschedctl.reports.model import ClusterSummary
     [
         pytest.param(["prod.json.gz"], None, "kschedctl simulate -c prod.json.gz", id="a file"),
         pytest.param(["a b.yaml", "dir/"], None, "kschedctl simulate -c 'a b.yaml' -c dir/", id="several"),
-        pytest.param(["-"], None, "kschedctl simulate", id="stdin"),
+        pytest.param(["-"], None, "kschedctl simulate -c -", id="stdin"),
         pytest.param([], None, "kschedctl simulate", id="nothing is known"),
         pytest.param(
             ["context prod (https://prod:6443)"],
@@ -31,4 +31,4 @@ def test_suggested_command_targets_the_same_cluster(source, context, command):
     cluster = ClusterSummary(
         source=source, taken_at=None, nodes=1, pods=0, pending=0, caveats=[], live_context=context
     )
-    assert follow_up_command("simulate", cluster) == command
+    assert follow_up_command(["simulate"], cluster) == command

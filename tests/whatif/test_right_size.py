@@ -186,7 +186,8 @@ def test_requests_that_stop_a_rollout_are_not_offered(cpu):
     web = app("web", *EVERYWHERE, cpu=cpu, strategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}})
     report = case(SHRINK, [m.node("c1", cpu=500), *web, vpa("web", "2050m")]).run().report
 
-    assert (report["verdict"], report["nodes"], report["fixes"], report["rightSizing"]["both"]) == ("no", [], [], None)
+    assert (report["verdict"], report["nodes"], report["rightSizing"]["both"]) == ("no", [], None)
+    assert "2050m" not in json.dumps([fix["changes"] for fix in report["fixes"]])
 
 
 @pytest.mark.slow(keep=1)
@@ -218,3 +219,20 @@ def test_requests_that_keep_every_spare_node_are_not_offered():
     sizes = [report["rightSizing"][name]["nodes"] for name in ("shrinkAlone", "both")]
 
     assert (sizes, report["fixes"]) == ([1, 4], [])
+
+
+@pytest.mark.parametrize(("cpu", "blocked"), [("5", ["other"]), ("600m", [])])
+def test_count_fails_if_the_rollout_of_another_workload_is_stuck(cpu, blocked):
+    objects = [*app("web", "a1"), *app("other", "b1"), vpa("other", cpu)]
+    result = case("capacity shop/deploy/web --strict-caveats", objects).run()
+
+    assert [entry["workload"]["name"] for entry in result.report["blocked"]] == blocked
+    assert result.code == bool(blocked)
+
+
+def test_headroom_is_subtracted_once_from_a_node_of_a_later_phase():
+    cluster = [*nodes(), *app("web", "a1", "b1", cpu=1000), vpa("web", "500m")]
+    changes = "--right-size vpa --grow 100% --add-node like=a1"
+    report = Case(f"capacity shop/deploy/web --headroom cpu=50% {changes}", cluster).run().report
+
+    assert report["sets"] == 5 * 4 - 4

@@ -78,7 +78,7 @@ def disrupted_jobs(disruptions: Disruptions) -> Iterator[Finding]:
     from kschedctl.whatif.changes.targets import find_nodes_to_drain
 
     for drain in disruptions.drains:
-        drained_nodes = find_nodes_to_drain(result.api_state, drain.nodes, together=False)
+        drained_nodes = find_nodes_to_drain(result.api_state, drain.nodes, together=drain.together)
         pods_per_domain = [displaced_by_node.get(node.name, ()) for node in drained_nodes]
         worst_losses_by_job |= _worst_losses(pods_per_domain, len(pods_per_domain) if drain.together else 1)
     if worst_losses_by_job:

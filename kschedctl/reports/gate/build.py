@@ -235,7 +235,9 @@ def _expectation_report(scenario: Scenario, result: ExpectationResult, manifest_
 def _failure_commands(scenario: Scenario, result: ExpectationResult) -> list[str]:
     failed_domains = result.findings[0].failed if result.findings else ()
     zones = failed_domains if result.field == ("survives", "zones") else ()
-    return [failure_command(failed_domains, zones, scenario.expectations.fail_mode.value)] if failed_domains else []
+    return (
+        [failure_command(failed_domains, zones, None, scenario.expectations.fail_mode.value)] if failed_domains else []
+    )
 
 
 def _finding_report(

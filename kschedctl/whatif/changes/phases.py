@@ -54,11 +54,16 @@ def apply_phase(api_state: ApiState, changes: Sequence[Change]) -> None:
             raise
 
 
+def transition_of(change: Change) -> Transition | None:
+    """Return what a change starts. A custom change only needs the method `apply`, and then starts nothing."""
+    return getattr(change, "transition", None)
+
+
 def _first_phase_length(changes: Sequence[Change], cluster: Store) -> int:
     under_way: set[Transition] = set()
     for index, change in enumerate(changes):
-        if any(change.waits_for(transition, cluster) for transition in under_way):
+        if isinstance(change, Change) and any(change.waits_for(transition, cluster) for transition in under_way):
             return index
-        if change.transition is not None:
-            under_way.add(change.transition)
+        if (started := transition_of(change)) is not None:
+            under_way.add(started)
     return len(changes)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.kind_names import find_kind
@@ -33,27 +33,27 @@ DEFAULT_NAMESPACE = "default"
 def find_nodes(world: Store, target: str) -> list[Node]:
     """Return the nodes that match a target of `select_nodes`, sorted by name.
 
-    A selector skips the old nodes of a pool whose move is about to start, unless it matches no others.
+    The old nodes of a replaced pool count as removed, even before their move starts.
 
     Raises:
         UsageError: No node matches.
     """
-    if (named_node := world.find(Node, target)) is not None:
+    moves = world.pool_moves if isinstance(world, ApiState) else ()
+    leaving = {node.name for move in moves if not move.has_started for node in move.removed}
+    if target not in leaving and (named_node := world.find(Node, target)) is not None:
         return [named_node]
-    if not isinstance(world, ApiState):
-        return select_nodes(world.nodes, target)
+    remaining = [node for node in world.nodes if node.name not in leaving]
     try:
-        nodes = select_nodes(world.nodes, target)
+        return select_nodes(remaining, target)
     except UsageError:
-        _reject_removed_nodes(world, target)
+        if isinstance(world, ApiState):
+            _reject_removed_nodes(world, target, {node.name for node in remaining})
         raise
-    leaving = {node.name for move in world.pool_moves if not move.has_started for node in move.removed}
-    return [node for node in nodes if node.name not in leaving] or nodes
 
 
-def _reject_removed_nodes(world: ApiState, target: str) -> None:
+def _reject_removed_nodes(world: ApiState, target: str, remaining: Container[str]) -> None:
     """Raise a more helpful error than "not found" if the target matched nodes before the changes."""
-    removed_nodes = [node for node in world.loaded.nodes if world.find(Node, node.name) is None]
+    removed_nodes = [node for node in world.loaded.nodes if node.name not in remaining]
     try:
         names = [node.name for node in select_nodes(removed_nodes, target)]
     except UsageError:

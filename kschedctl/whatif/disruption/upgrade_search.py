@@ -95,7 +95,7 @@ class UpgradeTrials(Struct, frozen=True):
             if self.spec.measures_slack:
                 simulator.measure_slack()
             simulator.settle()
-            nodes = find_nodes_to_drain(simulator.api_state, *self.targets, together=False)
+            nodes = find_nodes_to_drain(simulator.api_state, *self.targets)
             pools = upgrade_pools(nodes, platform, upgrade_settings)
             if simulator.api_state.all(NodePool):
                 from kschedctl.whatif.disruption.upgrade_karpenter import limit_surge_to_node_pool

@@ -168,7 +168,7 @@ class SweepFile(Struct, frozen=True):
         context = self.base_scenario.context
         match axis_kind:
             case AxisKind.LOSE_NODES:
-                for name in dict.fromkeys(node.name for node in select_nodes(nodes, axis_spec)):
+                for name in sorted({node.name for node in select_nodes(nodes, axis_spec)}):
                     yield AxisValue(name, (("remove-node", name),), frozenset([name]))
             case AxisKind.LOSE_DOMAINS:
                 for label_value, names in _nodes_by_label_value(nodes, axis_spec).items():

@@ -23,6 +23,11 @@ def autoscaled(target, *objects, options=""):
     return move(target, [*status, *objects], command=f"simulate --orders 1 {options}", nodes=nodes, pool="general-a")
 
 
+def count_after_move(cpu):
+    workloads = [*app("web", "a1", cpu=100), *app("other", "b1", cpu=cpu)]
+    return move("small", workloads, command="capacity shop/deploy/web --orders 1")
+
+
 CASES = {
     "allocatable-estimated": {
         "far below": (NOTE, estimated(1500)),
@@ -43,6 +48,10 @@ CASES = {
         "no node for a surge pod": (BLOCKER, move("small:2", app("web", "a1", "b1", cpu=1500))),
         "large, at zero": (UNKNOWN, move("small", [m.deployment("idle", 0, m.pod_spec(3000))])),
         "small, at zero": (NOTHING, move("small", [m.deployment("idle", 0, m.pod_spec(1000))])),
+    },
+    "change-unfinished": {
+        "another workload cannot move": (BLOCKER, count_after_move(3000)),
+        "it can": (NOTHING, count_after_move(500)),
     },
     "pool-autoscaled": {
         "Karpenter": (

@@ -24,7 +24,7 @@ def axes_of(tmp_path):
     def read(*axes, **parts):
         path = tmp_path / "sweep.yaml"
         path.write_text(yaml.safe_dump(FINE | {"axes": list(axes)} | parts, sort_keys=False))
-        return load_sweep(str(path)).expand_axes(NODES)
+        return load_sweep(str(path)).expand_axes(lambda other_axes: NODES)
 
     return read
 
