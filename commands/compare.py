@@ -108,7 +108,8 @@ def compare(
 
     Runs the simulation twice. The --to-* options and cluster changes apply only to the second run.
 
-    Exit codes: 0 the runs were compared, 1 a check blocks one, or they differ and --fail-on-change is set, 2 error.
+    Exit codes: 0 the runs were compared, 1 a check blocks one, or they differ and --fail-on-change is set, 2 error
+    or a pod is invalid in both.
     With --strict-caveats, an uncertain result also gives 2.
     """
     from kschedctl.operations.compare import ComparisonQuestion

@@ -120,7 +120,7 @@ def _overview(
         since=since,
     )
     obstacle = growth.obstacle if growth and not growth.percent else None
-    failed_growth = [Grow(obstacle.percent, selection)] if obstacle and obstacle.percent else []
+    failed_growth = [Grow(max(obstacle.percent, 1), selection)] if obstacle else []
     simulated = SimulatedQuestion(
         spec=replace(spec, ignore_pending=True),
         later_trials=[Question(partial(run_growth, failed_growth))] if failed_growth else [],

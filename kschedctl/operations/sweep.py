@@ -54,6 +54,7 @@ from kschedctl.whatif.scenarios.nodes_needed_and_cost import with_files_loaded
 from kschedctl.whatif.scenarios.scenario import ALL, Expectations, Scenario, ScenarioAutoscaling
 from kschedctl.whatif.sweeps.sweep_file import (
     Axis,
+    AxisKind,
     AxisValue,
     RawChange,
     combinations,

@@ -174,6 +174,11 @@ class Simulator:
             self._autoscaler_updates += autoscaler_updates(self.api_state)
             self._settle_phase(controllers)
 
+    def finish_changes(self) -> None:
+        """Settle the cluster if its nodes are not final yet, because a pool moves or a change waits."""
+        if self.api_state.later_phases or self.api_state.pool_moves:
+            self.settle()
+
     def _settle_phase(self, controllers: list[Controller]) -> None:
         pool_drainers = self._pool_drainers()
         max_rounds = _MAX_ROUNDS + 2 * len(self.session.cluster.pods)

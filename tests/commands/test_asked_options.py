@@ -72,5 +72,5 @@ def test_comparison_of_an_invalid_pod_has_no_answer():
         Case(f"{command} pod.json --cordon a1", CLUSTER, pod=[pod]).run() for command in ("compare", "simulate")
     )
 
-    assert comparison.code == simulation.code != 0
+    assert comparison.exit_code == simulation.exit_code != 0
     assert [entry["workload"] for entry in comparison.report["invalid"]] == ["shop/Pod/bad"]

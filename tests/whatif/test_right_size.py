@@ -227,7 +227,7 @@ def test_count_fails_if_the_rollout_of_another_workload_is_stuck(cpu, blocked):
     result = case("capacity shop/deploy/web --strict-caveats", objects).run()
 
     assert [entry["workload"]["name"] for entry in result.report["blocked"]] == blocked
-    assert result.code == bool(blocked)
+    assert result.exit_code == bool(blocked)
 
 
 def test_headroom_is_subtracted_once_from_a_node_of_a_later_phase():

@@ -257,7 +257,7 @@ def drain(
     simulator = start_simulator(base_session, options, spec)
     inspector = make_inspector(simulator.session) if make_inspector else None
     simulator.reporting = ReportingOptions(inspector, False, spec.record_events, observer)
-    simulator.settle()
+    simulator.finish_changes()
     nodes = [node.name for node in find_nodes_to_drain(simulator.api_state, *names_or_selectors)]
     drain_options = replace(drain_options, force=force or drain_options.force)
     return DrainSimulation(simulator, spec, base_session, nodes, drain_options, one_by_one=one_by_one)

@@ -94,7 +94,7 @@ class UpgradeTrials(Struct, frozen=True):
         with self.start_simulator() as simulator:
             if self.spec.measures_slack:
                 simulator.measure_slack()
-            simulator.settle()
+            simulator.finish_changes()
             nodes = find_nodes_to_drain(simulator.api_state, *self.targets)
             pools = upgrade_pools(nodes, platform, upgrade_settings)
             if simulator.api_state.all(NodePool):
