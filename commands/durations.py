@@ -4,8 +4,13 @@ from __future__ import annotations
 
 import math
 import re
+from typing import Final
 
 import typer
+
+RENDER_TIMEOUT_VARIABLE: Final = "KSCHEDCTL_RENDER_TIMEOUT"
+DEFAULT_RENDER_TIMEOUT: Final = 600.0
+"""The seconds that one call of git, Helm or Kustomize may take."""
 
 
 def parse_seconds(duration_text: str) -> float:

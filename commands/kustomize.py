@@ -7,9 +7,14 @@ import shutil
 import subprocess
 from typing import Final
 
+import typer
+
 from kschedctl.errors import InputError, UsageError
+from kschedctl.gitops.credentials import mask_credentials
+from kschedctl.gitops.processes import run_process
 from kschedctl.sources.content import KUSTOMIZE_PREFIX, RenderedManifests
 
+from .durations import DEFAULT_RENDER_TIMEOUT, RENDER_TIMEOUT_VARIABLE, parse_timeout
 from .messages import print_stderr
 
 _RENDERERS: Final = {"kustomize": "build", "kubectl": "kustomize"}
@@ -20,7 +25,7 @@ def render(directory: str) -> RenderedManifests:
 
     Raises:
         UsageError: The directory does not exist, or neither program is installed.
-        InputError: The build fails.
+        InputError: The build fails or exceeds its time limit.
     """
     if not os.path.isdir(directory):
         raise UsageError(
@@ -28,20 +33,20 @@ def render(directory: str) -> RenderedManifests:
         )
     renderer_name, renderer_path = _find_renderer()
     command_text = f"{renderer_name} {_RENDERERS[renderer_name]} {directory}"
+    timeout = _timeout()
     try:
         # An absolute path cannot be mistaken for an option or a Git URL.
-        completed_process = subprocess.run(
-            [renderer_path, _RENDERERS[renderer_name], os.path.abspath(directory)],
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            check=False,
-        )
+        command = [renderer_path, _RENDERERS[renderer_name], os.path.abspath(directory)]
+        completed_process = run_process(command, timeout)
+    except subprocess.TimeoutExpired:
+        hint = f"If it is only slow, set {RENDER_TIMEOUT_VARIABLE} to a longer time, such as 30m."
+        raise InputError(f"`{command_text}` did not finish within {timeout:g}s", hint=hint) from None
     except OSError as error:
         raise InputError(f"cannot run {renderer_path}: {error.strerror}") from None
     stderr_lines = completed_process.stderr.decode(errors="replace").strip().splitlines()
     # They can quote any value, so they stay out of the error, which a report may repeat.
     for stderr_line in stderr_lines:
-        print_stderr(stderr_line, renderer_name)
+        print_stderr(mask_credentials(stderr_line), renderer_name)
     if completed_process.returncode:
         raise InputError(
             f"`{command_text}` failed with exit code {completed_process.returncode}",
@@ -76,3 +81,11 @@ def _find_renderer() -> tuple[str, str]:
     raise UsageError(
         "-k requires kustomize or kubectl on PATH", hint="Install either, or pass rendered manifests with -f."
     )
+
+
+def _timeout() -> float:
+    text = os.environ.get(RENDER_TIMEOUT_VARIABLE)
+    try:
+        return parse_timeout(text) if text else DEFAULT_RENDER_TIMEOUT
+    except typer.BadParameter as error:
+        raise UsageError(f"{RENDER_TIMEOUT_VARIABLE}: {error.message}") from None

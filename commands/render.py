@@ -13,6 +13,7 @@ import typer
 from kschedctl.errors import Place, UsageError
 
 from .base_command import HELP_SETTINGS, KubectlStyleCommand
+from .durations import DEFAULT_RENDER_TIMEOUT, RENDER_TIMEOUT_VARIABLE, parse_timeout
 from .errors import ExitCode
 from .messages import print_stderr
 
@@ -88,6 +89,17 @@ def render(
         list[str] | None, _repeatable("--api-versions", metavar="API", text="Custom API that charts see.")
     ] = None,
     offline: Annotated[bool, typer.Option("--offline", help="Download no chart or repository.")] = False,
+    timeout: Annotated[
+        float,
+        typer.Option(
+            "--timeout",
+            parser=parse_timeout,
+            envvar=RENDER_TIMEOUT_VARIABLE,
+            metavar="DURATION",
+            show_default="10m",
+            help="Time limit for each call of git, helm or kustomize; 0 means no limit.",
+        ),
+    ] = DEFAULT_RENDER_TIMEOUT,
 ) -> int:
     """Render what Argo CD, Flux or Helm would apply, for the gate.
 
@@ -95,16 +107,16 @@ def render(
     HelmReleases in PATH. With --base, it writes only the applications that differ. It needs git, helm, and kustomize
     or kubectl. @FILE reads arguments from a file.
 
-    Exit codes: 0 written, 2 a PATH cannot be rendered.
+    Exit codes: 0 written, 2 a PATH cannot be rendered or has no objects, or another error.
     """
-    from kschedctl.gitops.programs import RenderOptions
+    from kschedctl.gitops.options import RenderOptions
     from kschedctl.gitops.render import render_repository
 
     options = RenderOptions(
         root=Path.cwd(),
         paths=paths,
-        output=Path(output).resolve(),
-        base=Path(base).resolve() if base else None,
+        output=Path(os.path.realpath(output)),
+        base=Path(os.path.realpath(base)) if base else None,
         repositories=repositories or (),
         destination=destination or "",
         namespace=namespace or "",
@@ -115,6 +127,7 @@ def render(
         kube_version=kube_version,
         api_versions=api_versions or (),
         offline=offline,
+        timeout=timeout,
         environment=os.environ,
     )
     written_count, total_count = render_repository(options, lambda text: print_stderr(text, "warning"))

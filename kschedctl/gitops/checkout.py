@@ -4,15 +4,21 @@ from __future__ import annotations
 
 import os
 import re
+from collections import defaultdict
+from collections.abc import Iterable
+from functools import cached_property
 from pathlib import Path
 from typing import Final
 
 from msgspec import Struct, field
 
-from kschedctl.gitops.documents import Document, Key, Object, application_name, key_of, objects_in
+from kschedctl.errors import UsageError
+from kschedctl.gitops.boundary import inside
+from kschedctl.gitops.documents import Document, Key, Object, application_name, get, key_of, objects_in
 from kschedctl.gitops.failures import RenderError
+from kschedctl.gitops.fields import invalid_fields
 from kschedctl.gitops.programs import Programs
-from kschedctl.gitops.repository_files import inside
+from kschedctl.gitops.source_ignore import SourceIgnore
 from kschedctl.products.sync_errors import SyncErrorCode
 
 _PINNED_REVISION: Final = re.compile(r"[0-9a-f]{40}|refs/tags/.*|([\w-]*[-/])?v?\d+\.\d+\.\d.*")
@@ -76,6 +82,9 @@ class Checkout:
         is_deployed: Whether this is a base revision.
         applications: By path or resource.
         objects: The rendered objects.
+        owners: The applications that have each object.
+        generated_secrets: The namespace and name of each Secret that a resource such as a SealedSecret creates.
+        acyclic_keys: The resources whose `dependsOn` is known to lead to no cycle.
         references: What Flux resources require, whether the repository has it or not.
         variable_names: The Flux variables that manifests use.
         branches: The branches of this repository that sources name.
@@ -94,6 +103,44 @@ class Checkout:
         self.variable_names: set[str] = set()
         self.branches: set[str] = set()
         self.possible_url = ""
+        self.owners: dict[Key, list[str]] = {}
+        self.generated_secrets: set[tuple[str, str]] = set()
+        self.acyclic_keys: set[Key] = set()
+        self._keys_by_name: dict[str, list[Key]] = defaultdict(list)
+        self._keys_by_kind: dict[str, list[Key]] = defaultdict(list)
+
+    def add(self, name: str, application: RenderedApplication) -> None:
+        """Record an application and its objects."""
+        self.applications[name] = application
+        for obj in objects_in(application.documents):
+            key = key_of(obj)
+            group, kind, namespace, object_name = key
+            if key not in self.objects:
+                self._keys_by_name[object_name].append(key)
+                self._keys_by_kind[kind].append(key)
+            self.objects[key] = obj
+            self.owners.setdefault(key, []).append(name)
+            if group and kind.endswith("Secret"):
+                self.generated_secrets.add((namespace, str(get(obj, "spec.target.name", object_name))))
+
+    def objects_named(self, names: Iterable[str]) -> list[Object]:
+        """Return the objects that have one of these names, ordered by their keys."""
+        return [self.objects[key] for key in sorted(key for name in names for key in self._keys_by_name.get(name, ()))]
+
+    def objects_of_kind(self, kind: str) -> list[Object]:
+        """Return the objects of a kind, in the order of rendering."""
+        return [self.objects[key] for key in self._keys_by_kind.get(kind, ())]
+
+    @cached_property
+    def source_ignore(self) -> SourceIgnore:
+        """The patterns of its `.sourceignore` files."""
+        return SourceIgnore(self.root, excluded=self.programs.excluded)
+
+    @cached_property
+    def field_problems(self) -> set[str] | None:
+        """The invalid fields in a finished revision's resources, or None if it has no resource."""
+        resources = [application.resource for application in self.applications.values() if application.resource]
+        return {problem for resource in resources for problem in invalid_fields(resource)} if resources else None
 
     def in_base(self, name: str) -> RenderedApplication | None:
         """Return an application of the base revision."""
@@ -108,16 +155,23 @@ class Checkout:
         if not self.is_own(url):
             if path.strip("./") and os.path.exists(self.root / path):
                 self.possible_url = url
-            return self.programs.clone(url, revision or "HEAD")
+            return self.programs.fetch(url, revision or "HEAD")
         self.branches.add(revision)
-        patterns = (f"refs/heads/{revision}", f"refs/remotes/*/{revision}")
-        if _PINNED_REVISION.fullmatch(revision) and not self.programs.run("git", "for-each-ref", *patterns):
+        if _PINNED_REVISION.fullmatch(revision) and not self._is_branch(revision):
             return self.programs.clone(str(self.options.root), revision)
         return self.root
 
+    def _is_branch(self, name: str) -> bool:
+        patterns = (f"refs/heads/{name}", f"refs/remotes/*/{name}")
+        return bool(self.programs.run("git", "for-each-ref", *patterns, task="listing the branches"))
+
     def require_directory(self, application: RenderedApplication, root: Path, path: str) -> Path:
         """Return the directory of a source. One that was never here may be on another branch."""
-        if (directory := inside(root, root, path)).is_dir():
+        directory = inside(root, root, path)
+        if self.options.is_output(self.options.root / directory.relative_to(root)):
+            hint = "Pass a directory of its own to --output, such as ../rendered."
+            raise UsageError(f"--output would overwrite {path}, which {application.name} applies", hint=hint)
+        if directory.is_dir():
             return directory
         is_lost = False
         if self.previous and self.branches <= self.previous.branches:
@@ -129,7 +183,8 @@ class Checkout:
         self, name: str, labels: Object, annotations: Object, documents: list[Document]
     ) -> list[Document]:
         """Return the Namespace that a tool creates, unless a manifest defines it."""
-        if ("", "Namespace", "", name) in (*self.objects, *map(key_of, objects_in(documents))):
+        key = ("", "Namespace", "", name)
+        if key in self.objects or key in map(key_of, objects_in(documents)):
             return []
         metadata = {"name": name, "labels": labels, "annotations": annotations}
         return [{"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}]

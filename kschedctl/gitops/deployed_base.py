@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from functools import cache, cached_property, partial
 from typing import Final
 
@@ -48,7 +48,7 @@ class _History:
     def _commits(self) -> list[str]:
         arguments = ("rev-list", "--first-parent", f"-{MAX_EARLIER_COMMITS + 1}", "HEAD")
         try:
-            return self._base.programs.run("git", "-C", self._base.root, *arguments).split()
+            return self._base.programs.run("git", "-C", self._base.root, *arguments, task="listing commits").split()
         except RenderError:  # it has no commit
             return []
 
@@ -72,17 +72,20 @@ class _History:
 def _family(checkout: Checkout, name: str) -> list[str]:
     """Return an application and those that it creates, directly or not."""
     names = [name]
+    seen = {name}
     for parent in names:
         documents = checkout.applications.get(parent, RenderedApplication()).documents
         children = (application_name(obj) for obj in objects_in(documents) if key_of(obj)[:2] in RENDERERS)
-        names += (child for child in children if child not in names)
+        new_names = [child for child in dict.fromkeys(children) if child not in seen]
+        names += new_names
+        seen.update(new_names)
     return [member for member in names if member in checkout.applications]
 
 
 def _rewind(base: Checkout, head: Checkout, name: str, deployed: Checkout | None) -> None:
     if base.applications[name].is_suspended:
         for member in _family(base, name):
-            _drop_objects(base.applications[member], set(head.objects))
+            _drop_objects(base.applications[member], head.objects)
     if deployed:
         base.applications |= {member: deployed.applications[member] for member in _family(deployed, name)}
 
@@ -113,5 +116,5 @@ def _keep_unrendered(base: Checkout, head: Checkout, name: str) -> None:
     _drop_objects(before, lost_keys)
 
 
-def _drop_objects(application: RenderedApplication, keys: set[Key]) -> None:
+def _drop_objects(application: RenderedApplication, keys: Container[Key]) -> None:
     application.documents = [obj for obj in application.documents if isinstance(obj, str) or key_of(obj) not in keys]

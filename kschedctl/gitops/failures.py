@@ -8,6 +8,7 @@ from contextlib import contextmanager
 import yaml
 
 from kschedctl.errors import KschedError
+from kschedctl.gitops.credentials import mask_credentials
 from kschedctl.products.sync_errors import SyncErrorCode
 
 
@@ -22,9 +23,15 @@ class RenderError(KschedError):
     code = "not-rendered"
 
     def __init__(self, message: str, sync_error: SyncErrorCode | None = None, detail: str = "") -> None:
-        super().__init__(message)
+        super().__init__(mask_credentials(message))
         self.sync_error = sync_error
-        self.detail = detail
+        self.detail = mask_credentials(detail)
+
+
+class ProgramTimeoutError(KschedError):
+    """Git, Helm or Kustomize hangs. This ends the run, since every other application might wait as long."""
+
+    code = "timeout"
 
 
 @contextmanager

@@ -11,10 +11,11 @@ from typing import Final
 
 from msgspec import Struct
 
+from kschedctl.gitops.chart_inputs import check_chart, check_local_dependencies
 from kschedctl.gitops.documents import Document, Object, get, load, parse
 from kschedctl.gitops.failures import RenderError
 from kschedctl.gitops.programs import Programs
-from kschedctl.gitops.repository_files import digest
+from kschedctl.gitops.repository_files import digest, input_files
 from kschedctl.products.sync_errors import SyncErrorCode
 
 _STABLE_KINDS: Final = {
@@ -67,24 +68,32 @@ def template(programs: Programs, release: ChartRelease) -> list[Document]:
     arguments = [f"--name-template={release.name}", f"--namespace={release.namespace or 'default'}", "--skip-tests"]
     arguments += [f"--kube-version={programs.options.kube_version}", *release.flags]
     arguments += [f"--api-versions={version}" for version in (*api_versions, *programs.options.api_versions)]
-    key = digest(release.root, [release.chart], arguments, release.values, release.defaults, release.is_upgrade)
+    directories = check_chart(release.root, release.chart, programs.excluded)
+    files = input_files(release.root, [release.chart], programs.excluded)
+    key = digest(release.root, files, arguments, release.values, release.defaults, release.is_upgrade)
     if key not in programs.helm_outputs:
-        chart = _with_defaults(programs, _with_dependencies(programs, release.root, release.chart), release.defaults)
+        root = release.root
+        has_excluded_directory = any(path.parent in directories for path in programs.excluded)
+        if has_excluded_directory or any((path / ".git").exists() for path in directories):
+            root = programs.writable(root, root)  # a template can read every file below its chart
+        chart = _with_dependencies(programs, root, root / release.chart.relative_to(release.root))
+        chart = _with_defaults(programs, chart, release.defaults)
         for text in release.values:
             path = programs.directory() / "values.yaml"
             path.write_text(text, "utf-8")
             arguments.append(f"--values={path}")
-        programs.helm_outputs[key] = _run_template(programs, chart, arguments, release.is_upgrade)
+        programs.helm_outputs[key] = _run_template(programs, release.name, chart, arguments, release.is_upgrade)
     return list(parse(programs.helm_outputs[key]))
 
 
-def _run_template(programs: Programs, chart: Path, arguments: list[str], is_upgrade: bool) -> str:
+def _run_template(programs: Programs, name: str, chart: Path, arguments: list[str], is_upgrade: bool) -> str:
+    flags = ["--is-upgrade"] if is_upgrade else []
     try:
-        return programs.run("helm", "template", chart, *arguments, *(["--is-upgrade"] if is_upgrade else []))
+        return programs.run("helm", "template", chart, *arguments, *flags, task=f"rendering the release {name}")
     except RenderError as error:
         # Such charts insist on finding the passwords of the installed release.
         if is_upgrade and "password" in error.detail.lower() and _may_mention(chart, b"lookup"):
-            return _run_template(programs, chart, arguments, is_upgrade=False)
+            return _run_template(programs, name, chart, arguments, is_upgrade=False)
         if not error.detail or "kubeVersion" in error.detail or "unknown flag" in error.detail:
             raise
         is_malformed = "parse error" in error.detail or "specifications of the schema" in error.detail
@@ -110,11 +119,12 @@ def _with_dependencies(programs: Programs, root: Path, chart: Path) -> Path:
     if not (chart / "Chart.yaml").is_file():
         raise RenderError(f"{chart.relative_to(root)} has no Chart.yaml", SyncErrorCode.PATH_NOT_FOUND)
     dependencies = get(load((chart / "Chart.yaml").read_bytes()), "dependencies")
-    if not (
-        dependencies and re.search("\t(missing|wrong version)", programs.run("helm", "dependency", "list", chart))
-    ):
+    task = f"fetching the dependencies of the chart {chart.name}"
+    statuses = programs.run("helm", "dependency", "list", chart, task=task) if dependencies else ""
+    if not re.search("\t(missing|wrong version)", statuses):
         return chart
     chart = programs.writable(root, chart)
+    check_local_dependencies(programs.writable(root, root), chart)
     configuration = programs.directory()
     flags = [f"--repository-config={configuration}/repositories.yaml", f"--repository-cache={configuration}"]
     for index, dependency in enumerate(dependencies):
@@ -122,6 +132,6 @@ def _with_dependencies(programs: Programs, root: Path, chart: Path) -> Path:
         if url.startswith(("http", "oci")):
             programs.require_network(url)
         if url.startswith("http"):
-            programs.run("helm", "repo", "add", *flags, f"repository-{index}", url)
-    programs.run("helm", "dependency", "build", "--skip-refresh", *flags, chart)
+            programs.run("helm", "repo", "add", *flags, f"repository-{index}", url, task=f"reading {url}")
+    programs.run("helm", "dependency", "build", "--skip-refresh", *flags, chart, task=task)
     return chart

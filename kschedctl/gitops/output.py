@@ -1,17 +1,18 @@
-"""Write applications as files for the gate, with their outcomes as annotations."""
+"""Lay out applications as files for the gate, with their outcomes as annotations."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
-from kschedctl.gitops.documents import Document, Key, application_name, dump, key_of, mark, objects_in
+from kschedctl.gitops.credentials import mask_credentials
+from kschedctl.gitops.documents import Document, Key, application_name, dump, get, key_of, mark, objects_in
 from kschedctl.gitops.revision import RENDERERS
 from kschedctl.gitops.unrendered import reduced_resource
 from kschedctl.products.sync_errors import REASON, RENDERED, SYNC_ERROR
-from kschedctl.sources.repository import RENDERED_SUFFIX
+from kschedctl.sources.rendered_output import RENDERED_SUFFIX
+from kschedctl.sources.untyped_data import mapping_at
 
 
 def annotated_documents(checkout: Checkout) -> dict[str, list[Document]]:
@@ -27,7 +28,7 @@ def reason_of(application: RenderedApplication) -> str:
     if application.failure and application.failure.sync_error:
         return application.failure.message
     reasons = [*application.doubts, *([application.error.message] if application.error else [])]
-    return "; ".join(dict.fromkeys(reasons))
+    return mask_credentials("; ".join(dict.fromkeys(reasons)))
 
 
 def _annotated(checkout: Checkout, document: Document) -> Document:
@@ -49,18 +50,23 @@ def _annotated(checkout: Checkout, document: Document) -> Document:
     return obj
 
 
-def write_applications(
-    directory: Path, documents: Mapping[str, list[Document]], names: Sequence[str], skipped_keys: set[Key]
-) -> None:
-    """Write a file for each of these applications. An object that several have goes to the last."""
-    directory.mkdir(parents=True, exist_ok=True)
-    for old_file in directory.glob(f"*{RENDERED_SUFFIX}"):
-        old_file.unlink()
-    objects = [obj for name in names for obj in objects_in(documents.get(name, ()))]
+def file_texts(
+    documents: Mapping[str, list[Document]], names: Sequence[str], skipped_keys: set[Key]
+) -> dict[str, str]:
+    """Return a file for each of these applications, by name. An object that several have goes to the last."""
+    # With generateName, each copy is an object of its own.
+    objects = [obj for name in names for obj in objects_in(documents.get(name, ())) if get(obj, "metadata.name")]
     last_copies = {key_of(obj): obj for obj in objects if key_of(obj) not in skipped_keys}
-    dropped_ids = {id(obj) for obj in objects if last_copies.get(key_of(obj)) is not obj}
+    dropped = {id(obj): obj for obj in objects if last_copies.get(key_of(obj)) is not obj}
+    for obj in dropped.values():
+        if obj["kind"] == "Namespace" and key_of(obj) in last_copies:  # each application adds its labels
+            mark([last_copies[key_of(obj)]], "labels", dict(mapping_at(obj, "metadata", "labels")))
+    texts: dict[str, str] = {}
+    stems: dict[str, str] = {}
     for name in names:
-        if kept := [document for document in documents.get(name, ()) if id(document) not in dropped_ids]:
+        if kept := [document for document in documents.get(name, ()) if id(document) not in dropped]:
             stem = re.sub(r"[^A-Za-z0-9_-]+", ".", name).strip(".")[:200] or "root"
-            with (directory / f"{stem}{RENDERED_SUFFIX}").open("a", encoding="utf-8") as file:  # stems may collide
-                file.write(dump(kept))
+            # Stems may collide, and some file systems ignore their case.
+            file_name = stems.setdefault(stem.lower(), stem) + RENDERED_SUFFIX
+            texts[file_name] = texts.get(file_name, "") + dump(kept)
+    return texts

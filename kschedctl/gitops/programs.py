@@ -3,37 +3,19 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Mapping, Sequence
 from functools import cache
 from pathlib import Path
 
-from msgspec import Struct
-
-from kschedctl.gitops.failures import RenderError
+from kschedctl.gitops.boundary import copy_repository
+from kschedctl.gitops.credentials import mask_credentials
+from kschedctl.gitops.failures import ProgramTimeoutError, RenderError
+from kschedctl.gitops.options import RenderOptions
+from kschedctl.gitops.processes import run_process
 from kschedctl.gitops.source_ignore import SourceIgnore
-
-
-class RenderOptions(Struct, frozen=True, kw_only=True):
-    """The options of `kschedctl render`. Directories are absolute, and `environment` is that of the programs."""
-
-    root: Path
-    paths: Sequence[str]
-    output: Path
-    kube_version: str
-    environment: Mapping[str, str]
-    base: Path | None = None
-    repositories: Sequence[str] = ()
-    destination: str = ""
-    namespace: str = ""
-    release: str = ""
-    values_files: Sequence[str] = ()
-    set_values: Sequence[str] = ()
-    set_strings: Sequence[str] = ()
-    api_versions: Sequence[str] = ()
-    offline: bool = False
 
 
 class Programs:
@@ -41,11 +23,13 @@ class Programs:
 
     Attributes:
         helm_outputs: By a hash of the inputs. Equal inputs must give equal manifests, even with random passwords.
+        excluded: The directories to skip when listing a checkout.
     """
 
     def __init__(self, options: RenderOptions, scratch: Path) -> None:
         self.options = options
         self.helm_outputs: dict[str, str] = {}
+        self.excluded = {*options.separate_directories(), scratch}
         self.clone = cache(self._clone)
         self.pull = cache(self._pull)
         self.artifact = cache(self._artifact)
@@ -56,26 +40,30 @@ class Programs:
         """Return the path of a program, if it is installed."""
         return shutil.which(program, path=self.options.environment.get("PATH"))
 
-    def run(self, program: str, *arguments: str | Path) -> str:
-        """Return a program's output. The error has a `detail` only if the program has reported a failure."""
+    def run(self, program: str, *arguments: str | Path, task: str) -> str:
+        """Return a program's output. `task` completes the sentence "It did not finish ...".
+
+        Raises:
+            RenderError: It fails. The error has a `detail` only if the program has reported the failure.
+            ProgramTimeoutError: It exceeds the time limit.
+        """
         if not (path := self.find(program)):
             raise RenderError(f"{program} is not on PATH; install it")
-        process = subprocess.run(
-            [path, *arguments],
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            encoding="utf-8",
-            errors="replace",
-            cwd=self.options.root,
-            env={**self.options.environment, "GIT_TERMINAL_PROMPT": "0"},
-            check=False,
-        )
+        # A program that is killed cannot remove its temporary files.
+        environment = {**self.options.environment, "GIT_TERMINAL_PROMPT": "0", "TMPDIR": str(self._scratch)}
+        try:
+            process = run_process([path, *arguments], self.options.timeout, self.options.root, environment)
+        except subprocess.TimeoutExpired:
+            message = f"{program} did not finish {mask_credentials(task)} within {self.options.timeout:g}s"
+            raise ProgramTimeoutError(message, hint="If it is only slow, increase --timeout.") from None
+        except OSError as error:
+            raise RenderError(f"cannot run {program}: {error.strerror}") from None
         if process.returncode:
-            detail = process.stderr.strip() if process.returncode > 0 else ""
+            detail = _text(process.stderr).strip() if process.returncode > 0 else ""
             for copy in self._copies.values():
                 detail = detail.replace(f"{copy}{os.sep}", "")
             raise RenderError(f"{program} failed", detail=detail)
-        return process.stdout
+        return _text(process.stdout)
 
     def directory(self) -> Path:
         """Return a new temporary directory."""
@@ -89,17 +77,14 @@ class Programs:
     def writable(self, root: Path, directory: Path) -> Path:
         """Return a directory in a copy of its repository, in which programs may write."""
         if root not in self._copies:
-            self._copies[root] = self._copy(root)
+            copy = self._copy(root)
+            self._copies |= {root: copy, copy: copy}
         return self._copies[root] / directory.relative_to(root)
 
     def _copy(self, root: Path) -> Path:
-        own_directories = (self.options.base, self.options.output, self._scratch)
-
-        def skipped_names(parent: str, names: list[str]) -> list[str]:
-            own_names = (name for name in names if Path(parent, name) in own_directories)
-            return [".git", "node_modules", ".cache", *own_names]
-
-        return Path(shutil.copytree(root, self.directory() / "copy", symlinks=True, ignore=skipped_names))
+        copy = self.directory() / "copy"
+        copy_repository(root, copy, self.excluded)
+        return copy
 
     def _artifact(self, root: Path, extra_patterns: str) -> Path:
         """Return the files that Flux's source-controller serves for a checkout."""
@@ -108,13 +93,19 @@ class Programs:
         self._copies[copy] = copy
         return copy
 
+    def fetch(self, url: str, revision: str) -> Path:
+        """Return the files of another repository. Git takes a URL without a host for a directory of this machine."""
+        if not re.match(r"[^/:]{2,}:(?!:)", url) or url.lower().startswith("file:"):
+            raise RenderError(f"{url} is outside of the repository, and is not the URL of a Git server")
+        self.require_network(url)
+        return self.clone(url, revision)
+
     def _clone(self, url: str, revision: str) -> Path:
-        if not os.path.isdir(url):
-            self.require_network(url)
         directory = self.directory()
-        self.run("git", "init", "--quiet", directory)
-        self.run("git", "-C", directory, "fetch", "--quiet", "--depth=1", "--", url, revision)
-        self.run("git", "-C", directory, "checkout", "--quiet", "FETCH_HEAD")
+        task = f"fetching {revision} of {url}"
+        self.run("git", "init", "--quiet", directory, task=task)
+        self.run("git", "-C", directory, "fetch", "--quiet", "--depth=1", "--", url, revision, task=task)
+        self.run("git", "-C", directory, "checkout", "--quiet", "FETCH_HEAD", task=task)
         return directory
 
     def _pull(self, url: str, chart: str, version: str) -> Path:
@@ -123,5 +114,10 @@ class Programs:
         reference = f"oci://{url.removeprefix('oci://').rstrip('/')}/{chart}".rstrip("/") if is_oci else chart
         flags = [f"--version={version}"] + ([] if is_oci else [f"--repo={url}"])
         directory = self.directory()
-        self.run("helm", "pull", "--untar", f"--destination={directory}", *flags, "--", reference)
+        task = f"downloading {chart or 'a chart'} from {url}"
+        self.run("helm", "pull", "--untar", f"--destination={directory}", *flags, "--", reference, task=task)
         return min(directory.glob("*/Chart.yaml")).parent
+
+
+def _text(output: bytes) -> str:
+    return output.decode(errors="replace").replace("\r\n", "\n")

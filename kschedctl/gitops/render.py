@@ -5,20 +5,27 @@ from __future__ import annotations
 import os
 import re
 import tempfile
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.errors import InputError, Place, UsageError
+from kschedctl.errors import InputError, KschedError, Place, UsageError
+from kschedctl.gitops.boundary import real_path
 from kschedctl.gitops.checkout import Checkout
+from kschedctl.gitops.conflicts import find_conflicts
+from kschedctl.gitops.credentials import mask_credentials
 from kschedctl.gitops.deployed_base import adjust_base
-from kschedctl.gitops.documents import Key, key_of, objects_in
+from kschedctl.gitops.documents import Key, LocatedText, key_of, objects_in
 from kschedctl.gitops.failures import RenderError
-from kschedctl.gitops.output import annotated_documents, reason_of, write_applications
-from kschedctl.gitops.programs import Programs, RenderOptions
+from kschedctl.gitops.options import RenderOptions
+from kschedctl.gitops.output import annotated_documents, file_texts, reason_of
+from kschedctl.gitops.output_directory import OutputDirectory
+from kschedctl.gitops.programs import Programs
 from kschedctl.gitops.revision import render_revision
+from kschedctl.sources.document import raise_all
+from kschedctl.sources.yaml import read_yaml
 
 _MAX_EXCERPT: Final = 250
 
@@ -28,9 +35,36 @@ def render_repository(options: RenderOptions, on_warning: Callable[[str], None])
 
     Raises:
         UsageError: An option is wrong or missing.
-        InputError: A path in the options cannot be rendered.
+        InputError: A path in the options cannot be rendered, the change has broken YAML or conflicting copies, or the
+            output cannot be written.
+        InputErrors: There are several such problems.
+        ProgramTimeoutError: A program exceeds the time limit.
     """
-    _check_paths(options)
+    options = replace(
+        options,
+        paths=[_from_root(options.root, path) for path in options.paths],
+        values_files=[_from_root(options.root, path) for path in options.values_files],
+    )
+    output = OutputDirectory(options)
+    with output.claimed():
+        _check_paths(options)
+        head, base = _render_revisions(options, on_warning)
+        names = _selected_names(head, base)
+        raise_all(list(_new_syntax_errors(head, base, names)))
+        _require_objects(head, base)
+        ambiguous_keys = _check_conflicts(head, base, names, on_warning)
+        return _write(output, head, base, names, ambiguous_keys), len(names)
+
+
+def _from_root(root: Path, path: str) -> str:
+    """Make an absolute path into the repository relative, so that it applies to both revisions."""
+    for parent in reversed([Path(path), *Path(path).parents]) if os.path.isabs(path) else ():
+        if real_path(parent) == root:
+            return Path(path).relative_to(parent).as_posix()
+    return path
+
+
+def _render_revisions(options: RenderOptions, on_warning: Callable[[str], None]) -> tuple[Checkout, Checkout | None]:
     with tempfile.TemporaryDirectory(prefix="render-") as scratch:
         programs = Programs(options, Path(scratch).resolve())
         programs.options = replace(options, repositories=[*options.repositories, *_remotes(programs)])
@@ -39,11 +73,7 @@ def render_repository(options: RenderOptions, on_warning: Callable[[str], None])
         _report_problems(head, on_warning)
         if base:
             adjust_base(base, head, on_warning)
-    try:
-        return _write(head, base)
-    except OSError as error:
-        hint = "Pass a writable directory to --output."
-        raise UsageError(f"cannot write {error.filename}: {error.strerror}", hint=hint) from None
+    return head, base
 
 
 def _check_paths(options: RenderOptions) -> None:
@@ -52,12 +82,13 @@ def _check_paths(options: RenderOptions) -> None:
         raise UsageError(f"--base {options.base} is not the root of another Git checkout", hint=hint)
     for path in (*options.paths, *options.values_files):
         if not any(os.path.exists(root / path.lstrip("/")) for root in (options.root, options.base) if root):
-            raise UsageError(f"{path} not found", hint="Pass paths relative to the root of the repository.")
+            problem = "is outside of the repository" if os.path.exists(path) else "not found"
+            raise UsageError(f"{path} {problem}", hint="Pass paths relative to the root of the repository.")
 
 
 def _remotes(programs: Programs) -> list[str]:
     try:
-        return re.findall(r"\t(\S+)", programs.run("git", "remote", "--verbose"))
+        return re.findall(r"\t(\S+)", programs.run("git", "remote", "--verbose", task="listing the remotes"))
     except RenderError as error:
         hint = "Run it in the root of a Git repository that you own, with git installed."
         raise UsageError(error.detail.partition("\n")[0] or error.message, hint=hint) from None
@@ -76,7 +107,7 @@ def _report_problems(head: Checkout, on_warning: Callable[[str], None]) -> None:
         if error := head.applications[path].error:
             raise InputError(f"cannot render it: {error.message}", place=Place(path), hint="See the warning above.")
     if head.possible_url and not head.branches:  # both revisions would be what that URL has
-        hint = f"If {head.possible_url} does, pass it with --repo."
+        hint = f"If {mask_credentials(head.possible_url)} does, pass it with --repo."
         raise UsageError("no source refers to this repository", hint=hint)
 
 
@@ -85,26 +116,70 @@ def _selected_names(head: Checkout, base: Checkout | None) -> list[str]:
     applications = head.applications | (base.applications if base else {}) | head.applications
     clusters = sorted({application.destination for application in applications.values()} - {""})
     chosen = head.options.destination
-    hint = f"Pass --destination with one of {', '.join(clusters)}." if clusters else "Omit --destination."
+    choices = mask_credentials(", ".join(clusters))
+    hint = f"Pass --destination with one of {choices}." if clusters else "Omit --destination."
     if chosen and chosen not in clusters:
-        raise UsageError(f"no Application deploys to {chosen}", hint=hint)
+        raise UsageError(f"no Application deploys to {mask_credentials(chosen)}", hint=hint)
     if not chosen and len(clusters) > 1:
         raise UsageError("the Applications deploy to several clusters", hint=hint)
     return [name for name, entry in applications.items() if not chosen or entry.destination in ("", chosen)]
 
 
-def _write(head: Checkout, base: Checkout | None) -> tuple[int, int]:
-    names = _selected_names(head, base)
+def _new_syntax_errors(head: Checkout, base: Checkout | None, names: list[str]) -> Iterator[InputError]:
+    """Locate broken YAML in the repository, which the gate cannot. The gate ignores what the base has too."""
+
+    def invalid_documents(checkout: Checkout) -> dict[str, LocatedText]:
+        applications = (checkout.applications[name] for name in names if name in checkout.applications)
+        texts = (text for entry in applications for text in entry.documents if isinstance(text, LocatedText))
+        return {re.sub(r"(?m)^#.*\n?", "", text).strip(): text for text in texts}
+
+    known = invalid_documents(base) if base else {}
+    for text in (text for content, text in invalid_documents(head).items() if content not in known):
+        padding = "\n" * ((text.place.line or 1) - 1)  # messages quote line numbers too
+        for document in read_yaml((padding + text).encode()):
+            for problem in document.problems:
+                yield InputError(problem.message, place=Place(text.place.file, line=problem.line), hint=problem.hint)
+
+
+def _require_objects(head: Checkout, base: Checkout | None) -> None:
+    """Fail on a path that yields nothing, since every change to it would pass."""
+    for path in head.options.paths:
+        before = base.applications[path] if base else None
+        if not (head.applications[path].keys or (before and (before.keys or before.error))):
+            message = "has no Kubernetes objects" + (" in either revision" if base else "")
+            hint = "Pass manifests, a kustomization or a chart. Helm values go in --values; Jsonnet is not supported."
+            raise InputError(message, place=Place(path), hint=hint)
+
+
+def _check_conflicts(
+    head: Checkout, base: Checkout | None, names: list[str], on_warning: Callable[[str], None]
+) -> set[Key]:
+    """Fail on the conflicts that the change adds or edits. Return the objects whose conflict it resolves."""
+    before = find_conflicts(base, names) if base else {}
+    after = find_conflicts(head, names)
+    errors: list[KschedError] = []
+    for key, conflict in after.items():
+        if key in before and before[key].objects == conflict.objects:
+            on_warning(f"{conflict.error}; the base has the same copies")
+        else:
+            errors.append(conflict.error)
+    raise_all(errors)
+    return (before.keys() - after.keys()) & head.objects.keys()
+
+
+def _write(
+    output: OutputDirectory, head: Checkout, base: Checkout | None, names: list[str], ambiguous_keys: set[Key]
+) -> int:
+    """Write the applications that differ. Either copy of an ambiguous object may be live, so it counts as new."""
     after = annotated_documents(head)
     before = annotated_documents(base) if base else {}
-    changed_names = [name for name in names if after.get(name) != before.get(name)]
+    owners = {name for key in ambiguous_keys for name in head.owners[key]}
+    changed_names = [name for name in names if after.get(name) != before.get(name) or name in owners]
 
     def keys_in(selected_names: Iterable[str]) -> set[Key]:
         return {key_of(obj) for name in selected_names for obj in objects_in(after.get(name, ()))}
 
-    write_applications(head.options.output / "head", after, changed_names, set())
-    if base:  # what another application still has is not deleted
-        write_applications(
-            head.options.output / "base", before, changed_names, keys_in(names) - keys_in(changed_names)
-        )
-    return len(changed_names), len(names)
+    # What another application still has is not deleted.
+    skipped_keys = (keys_in(names) - keys_in(changed_names)) | ambiguous_keys
+    output.replace(file_texts(after, changed_names, set()), file_texts(before, changed_names, skipped_keys))
+    return len(changed_names)

@@ -5,10 +5,12 @@ Unlike Git, Flux tests every file on its own, so a pattern can include a file be
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Final
+
+from kschedctl.gitops.boundary import require_inside
 
 _GIT_FILES: Final = ".git/ .gitignore .gitmodules .gitattributes"
 _DEFAULTS: Final = (
@@ -21,10 +23,14 @@ _DEFAULTS: Final = (
 class SourceIgnore:
     """The patterns of a checkout's `.sourceignore` files, and then those of its GitRepository."""
 
-    def __init__(self, root: Path, extra_patterns: str = "") -> None:
+    def __init__(self, root: Path, extra_patterns: str = "", excluded: Collection[Path] = ()) -> None:
         self._root = root
         files = sorted(root.rglob(".sourceignore"), key=lambda path: path.parent.parts)
-        rules = [rule for path in files for rule in _rules(path.parent, path.read_text("utf-8", "replace"))]
+        nested = [directory for directory in excluded if root in directory.parents]
+        rules: list[tuple[tuple[str, ...], str]] = []
+        for path in files:
+            if not any(map(path.is_relative_to, nested)) and require_inside(root, path).is_file():
+                rules += _rules(path.parent, path.read_text("utf-8", "replace"))
         rules += _rules(root, extra_patterns)
         self.has_patterns = bool(rules)
         built_in = _GIT_FILES if rules else f"{_GIT_FILES} {_DEFAULTS}"

@@ -37,15 +37,15 @@ _pending: ContextVar[list[_Replacement] | None] = ContextVar("pending replacemen
 
 
 @contextmanager
-def replace_together() -> Iterator[list[_Replacement]]:
+def replace_together(*, joins_outer: bool = True) -> Iterator[list[_Replacement]]:
     """Defer the block's `open_atomic` and `remove_atomic` calls to its end, so that all or none take effect.
 
-    A nested block joins the outer one.
+    A nested block joins the outer one, unless `joins_outer` is false.
 
     Raises:
         InputError: A file cannot be replaced.
     """
-    outer_replacements = _pending.get()
+    outer_replacements = _pending.get() if joins_outer else None
     replacements: list[_Replacement] = []
     token = _pending.set(replacements)
     try:

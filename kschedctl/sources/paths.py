@@ -16,6 +16,7 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.sources.archive import EXTRACT_HINT, is_archive, read_members
 from kschedctl.sources.content import RECURSIVE_SUFFIX, STDIN, Input, os_error_text
 from kschedctl.sources.overwrite_guard import check_input, replaces_files
+from kschedctl.sources.rendered_output import RENDERED_SUFFIX, reject_failed_render
 
 if TYPE_CHECKING:
     from kschedctl.sources.dumps import Dump
@@ -78,6 +79,8 @@ def resolve(path: str, stdin: BinaryIO | None, *, is_cluster: bool) -> ResolvedI
             return _resolve_directory(directory, recursive=directory != path, is_cluster=is_cluster)
         except OSError as error:
             raise Input(error.filename or path).error(os_error_text(error)) from None
+    if path.endswith(RENDERED_SUFFIX):
+        reject_failed_render(os.path.dirname(path))
     source = Input.from_path(path, stdin)
     if is_archive(source):
         return _resolve_archive(source, is_cluster=is_cluster)
@@ -97,7 +100,7 @@ def _resolve_directory(directory: str, *, recursive: bool, is_cluster: bool) -> 
     entries = _entries_below(directory, walk_errors.append)
     # A broken link is kept, so that reading it fails as in kubectl.
     special_entries = {name for name, path in entries.items() if not os.path.isfile(path) and os.path.exists(path)}
-    paths = _in_kubectl_order(filter(_is_manifest, entries.keys() - special_entries))
+    paths = _in_kubectl_order(filter(is_manifest_name, entries.keys() - special_entries))
     top_level_paths = [path for path in paths if "/" not in path]
 
     def open_file(path: str) -> Input:
@@ -105,6 +108,8 @@ def _resolve_directory(directory: str, *, recursive: bool, is_cluster: bool) -> 
 
     for path in paths if recursive else top_level_paths:
         check_input(entries[path])
+        if path.endswith(RENDERED_SUFFIX):
+            reject_failed_render(os.path.dirname(entries[path]))
     _reject_charts(paths if recursive else top_level_paths, lambda path: os.path.dirname(open_file(path).name))
     # Matching with the directory's own name also recognizes BUNDLE/cluster-resources.
     directory_name = os.path.basename(os.path.abspath(directory)) + "/"
@@ -130,7 +135,7 @@ def _resolve_directory(directory: str, *, recursive: bool, is_cluster: bool) -> 
 
 
 def _resolve_archive(source: Input, *, is_cluster: bool) -> ResolvedInputs:
-    archive_members, other_files = read_members(source, _is_manifest)
+    archive_members, other_files = read_members(source, is_manifest_name)
     if not archive_members:
         raise source.error(f"the archive holds {_NO_MANIFESTS}")
     _reject_charts(archive_members, lambda _: source.name)
@@ -187,7 +192,8 @@ def _reject_charts(paths: Iterable[str], chart_of: Callable[[str], str]) -> None
             raise chart_error(chart_of(path))
 
 
-def _is_manifest(path: str) -> bool:
+def is_manifest_name(path: str) -> bool:
+    """Return whether a file is read when its directory is an input."""
     return bool(_MANIFEST_NAME.fullmatch(posixpath.basename(path)))
 
 

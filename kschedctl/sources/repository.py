@@ -14,9 +14,8 @@ from typing import Any, Final
 from kschedctl.errors import InputError, InputErrors, Place
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.sources.document import Document, load_documents
+from kschedctl.sources.rendered_output import RENDERED_SUFFIX
 
-RENDERED_SUFFIX: Final = ".rendered.yaml"
-"""Ends the names of the files that `render` writes."""
 _KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _PATH_LISTS: Final = ("patches", "patchesStrategicMerge", "components", "resources", "bases")
 """The fields of a kustomization that name files, with those that are applied last first."""

@@ -15,7 +15,7 @@ FILES = CHART | {
     "prod.yaml": "cpu: 123m",
     "apps/web.yaml": [deployment() | {"metadata": {"name": "web"}}],
     "own.yaml": [application()],
-    "other.yaml": [application({"repoURL": "absent-repository", "path": "other"})],
+    "other.yaml": [application({"repoURL": "absent://git.example.com/other", "path": "other"})],
 }
 # The other arguments, the option, and the text that only the option brings about.
 EFFECTS = [
@@ -25,6 +25,7 @@ EFFECTS = [
     ("own.yaml --offline", f"--repo {URL}", "kind: Deployment"),
     ("other.yaml", "--destination edge", "no Application deploys to edge"),
     ("other.yaml", "--offline", "needs a download"),
+    ("apps", "--timeout 1ns", "did not finish"),
 ]
 CHART_EFFECTS = [
     ("chart", "--release retail", "retail v"),

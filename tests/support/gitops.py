@@ -82,15 +82,29 @@ CHART = {
 
 
 def write_checkout(name, files):
-    """Create a Git checkout without commits. A file is text, bytes or a list of documents."""
+    """Create a Git checkout without commits. A file is text, bytes, a list of documents or a link's Path."""
     shutil.rmtree(name, ignore_errors=True)
     subprocess.run(["git", "init", "--quiet", "--template=", name], check=True, capture_output=True)
     for file, content in files.items():
         if isinstance(content, list):
             content = "---\n".join(item if isinstance(item, str) else yaml.safe_dump(item) for item in content)
         Path(name, file).parent.mkdir(parents=True, exist_ok=True)
-        Path(name, file).write_bytes(content if isinstance(content, bytes) else content.encode())
+        if isinstance(content, Path):
+            Path(name, file).symlink_to(content)
+        else:
+            Path(name, file).write_bytes(content if isinstance(content, bytes) else content.encode())
     return Path(name).resolve()
+
+
+def render(line="root", exit_code=0):
+    """Render the checkout `head` to `out`, and return the messages on one line."""
+    with contextlib.chdir("head"):
+        arguments = ("--offline", "--repo", URL, "--output", "../out", *line.split())
+        return " ".join(cli.run("render", *arguments, exit_codes=(exit_code,)).stderr.split())
+
+
+def file_contents(directory="out"):
+    return {path.as_posix(): path.read_text() for path in Path(directory).rglob("*") if path.is_file()}
 
 
 class RenderedChange:

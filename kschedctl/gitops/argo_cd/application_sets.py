@@ -5,14 +5,16 @@ from __future__ import annotations
 import copy
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from fnmatch import fnmatchcase
 from functools import partial
+from itertools import islice
 from pathlib import Path, PurePosixPath
 from typing import Any
 
 from kschedctl.gitops.argo_cd.applications import IN_CLUSTER
 from kschedctl.gitops.argo_cd.go_templates import evaluate
+from kschedctl.gitops.boundary import descendants, inside, require_inside
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
 from kschedctl.gitops.documents import (
     Document,
@@ -26,7 +28,10 @@ from kschedctl.gitops.documents import (
     strings_in,
 )
 from kschedctl.gitops.failures import RenderError
+from kschedctl.gitops.repository_files import read_text
 from kschedctl.products.sync_errors import SyncErrorCode
+
+_MAX_COMBINATIONS = 100_000
 
 
 def render_application_set(checkout: Checkout, application_set: RenderedApplication) -> list[Document]:
@@ -85,7 +90,9 @@ def _parameters(checkout: Checkout, generator: Object, spec: Object) -> list[Obj
     elif kind == "clusters":
         rows = list(_cluster_parameters(checkout, options))
     elif kind == "matrix":
-        rows = list(_matrix_parameters(checkout, options, spec))
+        rows = list(islice(_matrix_parameters(checkout, options, spec), _MAX_COMBINATIONS + 1))
+        if len(rows) > _MAX_COMBINATIONS:
+            raise RenderError(f"a matrix generator has more than {_MAX_COMBINATIONS:,} combinations")
     elif kind == "merge":
         rows = _merge_parameters(checkout, options, spec)
     elif kind == "pullRequest":  # previews of other branches
@@ -108,9 +115,17 @@ def _matrix_parameters(checkout: Checkout, options: Object, spec: Object) -> Ite
 
 def _merge_parameters(checkout: Checkout, options: Object, spec: Object) -> list[Object]:
     rows, *groups = (_parameters(checkout, generator, spec) for generator in options["generators"])
+
+    def merge_key(row: Object) -> tuple[str | None, ...]:
+        return tuple(map(_flattened(row).get, options["mergeKeys"]))
+
+    indexes_by_key: dict[tuple[str | None, ...], list[int]] = {}
+    for index, key in enumerate(map(merge_key, rows)):
+        if None not in key:
+            indexes_by_key.setdefault(key, []).append(index)
     for override in (row for group in groups for row in group):
-        keys = {name: _flattened(override).get(name) for name in options["mergeKeys"]}
-        rows = [merged(row, override) if keys.items() <= _flattened(row).items() else row for row in rows]
+        for index in indexes_by_key.get(merge_key(override), ()):
+            rows[index] = merged(rows[index], override)
     return rows
 
 
@@ -123,30 +138,42 @@ def _git_parameters(checkout: Checkout, options: Object) -> Iterator[Object]:
 
     def matching_paths(is_excluded: bool) -> set[Path]:
         patterns = [entry["path"].removeprefix("./") for entry in entries if bool(entry.get("exclude")) == is_excluded]
-        if is_file:  # Git's patterns, in which * also matches a slash
-            files = (path for path in root.rglob("*") if ".git" not in path.relative_to(root).parts)
-            patterns += [pattern.replace("**/", "") for pattern in patterns]
-            return {
-                file
-                for file in files
-                if any(fnmatchcase(file.relative_to(root).as_posix(), pattern) for pattern in patterns)
-            }
-        return {path for pattern in patterns for path in root.glob(pattern.replace("**", "*")) if path.name[0] != "."}
+        find = _matching_files if is_file else _matching_directories
+        return {path for pattern in patterns for path in find(root, pattern, checkout.programs.excluded)}
 
-    for path in sorted(path for path in matching_paths(False) - matching_paths(True) if path.is_file() == is_file):
+    for path in sorted(matching_paths(False) - matching_paths(True)):
+        if require_inside(root, path).is_file() != is_file:
+            continue
         directory = PurePosixPath((path.parent if is_file else path).relative_to(root).as_posix())
         names = {"basename": directory.name} | ({"filename": path.name} if is_file else {})
         names |= {f"{field}Normalized": re.sub(r"[^-a-z0-9.]", "-", name.lower()) for field, name in names.items()}
         own: Object = {"path": {"path": str(directory), "segments": list(directory.parts), **names}}
         own = {options["pathParamPrefix"]: own} if options.get("pathParamPrefix") else own
-        content = load(path.read_bytes()) or {} if is_file else {}
+        content = load(read_text(root, path)) or {} if is_file else {}
         yield from (entry | own for entry in (content if isinstance(content, list) else [content]))
+
+
+def _matching_files(root: Path, pattern: str, excluded: Collection[Path]) -> Iterator[Path]:
+    """Match one of Git's patterns, in which * also matches a slash."""
+    fixed_directory = re.split(r"[*?\[]", pattern)[0].rpartition("/")[0]
+    directory = inside(root, root, fixed_directory)
+    for path in descendants(directory, excluded) if directory.is_dir() else ():
+        name = path.relative_to(root).as_posix()
+        if fnmatchcase(name, pattern) or fnmatchcase(name, pattern.replace("**/", "")):
+            yield path
+
+
+def _matching_directories(root: Path, pattern: str, excluded: Collection[Path]) -> Iterator[Path]:
+    nested = [root / ".git", *(directory for directory in excluded if root in directory.parents)]
+    for path in root.glob(pattern.replace("**", "*")):
+        if path.name[0] != "." and path.is_dir() and not any(map(path.is_relative_to, nested)):
+            yield path
 
 
 def _cluster_parameters(checkout: Checkout, options: Object) -> Iterator[Object]:
     secrets = [
         obj
-        for obj in checkout.objects.values()
+        for obj in checkout.objects_of_kind("Secret")
         if get(obj, "metadata.labels", {}).get("argocd.argoproj.io/secret-type") == "cluster"
     ]
     clusters = [{"metadata": obj["metadata"], **data_of(obj)} for obj in secrets]

@@ -25,7 +25,7 @@ def render_application(checkout: Checkout, application: RenderedApplication) -> 
     destination = get(spec, "destination.name") or get(spec, "destination.server", IN_CLUSTER)
     application.destination = "in-cluster" if destination.rstrip("/") == IN_CLUSTER else destination
     namespace = get(spec, "destination.namespace", "")
-    documents = in_namespace(_render_sources(checkout, application), namespace)
+    documents = _render_sources(checkout, application)
     options = get(spec, "syncPolicy.syncOptions", [])
     if "CreateNamespace=true" in options and namespace:
         metadata = get(spec, "syncPolicy.managedNamespaceMetadata")
@@ -59,7 +59,8 @@ def _render_sources(checkout: Checkout, application: RenderedApplication) -> lis
             continue
         try:
             with reading_repository():
-                documents += ApplicationSource(checkout, application, source, references).render()
+                rendered = ApplicationSource(checkout, application, source, references).render()
+                documents = _overridden(documents, in_namespace(rendered, get(spec, "destination.namespace", "")))
         except RenderError as error:
             if len(sources) == 1:
                 raise
@@ -70,6 +71,12 @@ def _render_sources(checkout: Checkout, application: RenderedApplication) -> lis
         failed_sources += ({field: source.get(field) for field in fields} for source in references.values())
         application.failed_spec = spec | {"sources": failed_sources}
     return documents
+
+
+def _overridden(earlier: list[Document], later: list[Document]) -> list[Document]:
+    """Combine two sources. Argo CD lets a later one override an object, so those copies do not conflict."""
+    later_keys = {key_of(obj) for obj in objects_in(later) if get(obj, "metadata.name")}
+    return [obj for obj in earlier if isinstance(obj, str) or key_of(obj) not in later_keys] + later
 
 
 def _inherit_options(obj: Object, options: list[str]) -> None:

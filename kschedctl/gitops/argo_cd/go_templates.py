@@ -59,11 +59,12 @@ def evaluate(programs: Programs, template: Object, parameter_sets: list[Object],
     (chart / "templates/_helpers.tpl").write_text(_HELPERS + slug_helpers)
     (chart / "templates/all.yaml").write_text(_RESULTS)
     try:
-        rows = load(programs.run("helm", "template", chart))["results"] or []
+        output = programs.run("helm", "template", chart, task="evaluating the template of an ApplicationSet")
     except RenderError as error:
         if match := re.search(r'no entry for key "(\w+)"', error.detail):
             raise RenderError(f"a generator lacks the key {match[1]!r}", SyncErrorCode.TEMPLATE_FAILED) from None
         raise
+    rows = load(output)["results"] or []
     return [map_strings(template, partial(_result, dict(zip(texts, row, strict=True)))) for row in rows]
 
 

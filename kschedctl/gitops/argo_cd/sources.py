@@ -7,20 +7,28 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from fnmatch import fnmatchcase
 from pathlib import Path
+from typing import NamedTuple
 
+from kschedctl.gitops.boundary import children, descendants, inside, require_inside
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
-from kschedctl.gitops.documents import Document, Object, get, load, map_strings, merged, parse
+from kschedctl.gitops.documents import Document, Object, get, load, map_strings, merged, parse, parse_file
 from kschedctl.gitops.failures import RenderError
 from kschedctl.gitops.fields import unsupported_fields
 from kschedctl.gitops.helm import ChartRelease, template
 from kschedctl.gitops.kustomize import build, read_kustomization, selected_components
-from kschedctl.gitops.repository_files import inside, kustomization_in, read_text
+from kschedctl.gitops.repository_files import kustomization_in, read_text
 from kschedctl.products.sync_errors import SyncErrorCode
 
 TOOLS = ("helm", "kustomize", "directory")
+_MANIFEST_SUFFIXES = (".yaml", ".yml", ".json", ".jsonnet")
+
+
+class _File(NamedTuple):
+    root: Path
+    path: Path
 
 
 class ApplicationSource:
@@ -49,12 +57,12 @@ class ApplicationSource:
         tool = self._tool()
         options = get(self._source, tool, {})
         if tool == "directory":
-            return _directory(self._directory, options)
+            return _directory(self._root, self._directory, options, self._checkout.programs.excluded)
         if tool == "kustomize":
             if not kustomization_in(self._directory):
                 path = self._directory.relative_to(self._root)
                 raise RenderError(f"{path} has no kustomization file", SyncErrorCode.PATH_NOT_FOUND)
-            edits = _kustomize_edits(read_kustomization(self._directory), options, self._expand)
+            edits = _kustomize_edits(read_kustomization(self._root, self._directory), options, self._expand)
             edits["components"] = selected_components(self._directory, options)
             return list(parse(build(self._checkout.programs, self._root, self._directory, edits)))
         values, flags = _helm_arguments(options, self._files_at, self._expand)
@@ -71,7 +79,7 @@ class ApplicationSource:
     def _with_overrides(self, source: Object) -> Object:
         for name in (".argocd-source.yaml", f".argocd-source-{self._name}.yaml"):
             if (path := self._directory / name).is_file():
-                overrides = load(path.read_bytes()) or {}
+                overrides = load(read_text(self._root, path)) or {}
                 for problem in unsupported_fields({"kind": "Application", "spec": {"source": overrides}}):
                     self._application.doubts[f"{name}: {problem}"] = None
                 source = merged(source, overrides)
@@ -105,7 +113,7 @@ class ApplicationSource:
         }
         return re.sub(r"\$(?:\{(\w+)\}|(\w+|\$))", lambda match: variables.get(match[1] or match[2], ""), str(text))
 
-    def _files_at(self, path: str) -> list[Path]:
+    def _files_at(self, path: str) -> list[_File]:
         if "://" in path:
             raise RenderError("a values file is not in a repository", detail=path)
         first, _, rest = path.partition("/")
@@ -113,21 +121,22 @@ class ApplicationSource:
         if other := self._references.get(first):
             root = self._checkout.git_source(other["repoURL"], str(get(other, "targetRevision", "")), rest)
         resolved = inside(root, root if other else self._directory, self._expand(rest if other else path))
-        return [resolved] if resolved.exists() else sorted(root.glob(str(resolved.relative_to(root))))
+        matches = [resolved] if resolved.exists() else sorted(root.glob(str(resolved.relative_to(root))))
+        return [_File(root, require_inside(root, match)) for match in matches]
 
 
 def _helm_arguments(
-    helm: Object, files_at: Callable[[str], list[Path]], expand: Callable[[object], str]
+    helm: Object, files_at: Callable[[str], list[_File]], expand: Callable[[object], str]
 ) -> tuple[list[str], list[str]]:
     """Return values and flags. Parameters win over inline values, and those over files."""
     matches = {path: files_at(path) for path in helm.get("valueFiles") or ()}
     named = {file for path, files in matches.items() if not re.search(r"[*?\[]", path) for file in files}
-    files: list[Path] = []
+    files: list[_File] = []
     for path, matched_files in matches.items():
         if not (matched_files or helm.get("ignoreMissingValueFiles")):
             raise RenderError(f"values file {path} not found", SyncErrorCode.PATH_NOT_FOUND)
         files += (file for file in matched_files if file not in named or not re.search(r"[*?\[]", path))
-    values = [read_text(file) for file in dict.fromkeys(files)]
+    values = [read_text(file.root, file.path) for file in dict.fromkeys(files)]
     # valuesObject replaces values; the two are not merged.
     values.append(
         helm.get("values") or ""
@@ -142,7 +151,12 @@ def _helm_arguments(
         value = expand(parameter.get("value", ""))
         value = value if re.fullmatch(r"\{.*\}", value) else re.sub(r"(?<!\\),", r"\\,", value)
         flags.append(f"--set{'-string' if parameter.get('forceString') else ''}={parameter['name']}={value}")
-    flags += [f"--set-file={entry['name']}={files_at(entry['path'])[0]}" for entry in helm.get("fileParameters") or ()]
+    for parameter in helm.get("fileParameters") or ():
+        # Helm reads a list of NAME=PATH, so neither part may start another entry.
+        if "=" in parameter["name"] or parameter["name"].endswith("\\"):
+            raise RenderError("the name of a file parameter could refer to a file outside of the repository")
+        escaped_path = re.sub(r"[\\,]", r"\\\g<0>", str(files_at(parameter["path"])[0].path))
+        flags.append(f"--set-file={parameter['name']}={escaped_path}")
     return values, flags
 
 
@@ -178,23 +192,20 @@ def _image_entry(content: Object, image: str) -> Object:
     return {field: value for field, value in entry.items() if value}
 
 
-def _directory(directory: Path, options: Object) -> list[Document]:
+def _directory(root: Path, directory: Path, options: Object, excluded: Collection[Path]) -> list[Document]:
     def matches(pattern: str, path: str) -> bool:
         if braces := re.fullmatch(r"(.*)\{([^{}]*)\}(.*)", pattern):
             return any(matches(braces[1] + entry + braces[3], path) for entry in braces[2].split(","))
         return fnmatchcase(path, pattern)
 
     documents: list[Document] = []
-    for path in sorted(directory.rglob("*") if options.get("recurse") else directory.iterdir()):
+    for path in descendants(directory, excluded) if options.get("recurse") else children(directory, excluded):
         name = path.relative_to(directory).as_posix()
-        if (
-            not path.is_file()
-            or matches(get(options, "exclude", ""), name)
-            or not matches(get(options, "include", "*"), name)
-        ):
+        is_selected = matches(get(options, "include", "*"), name) and not matches(get(options, "exclude", ""), name)
+        if not (is_selected and path.suffix in _MANIFEST_SUFFIXES and require_inside(root, path).is_file()):
             continue
         if path.suffix == ".jsonnet":
             raise RenderError("Jsonnet is not supported")
-        text = read_text(path) if path.suffix in (".yaml", ".yml", ".json") else ""
-        documents += () if "+argocd:skip-file-rendering" in text else parse(text, is_manifest=False)
+        if "+argocd:skip-file-rendering" not in (text := read_text(root, path)):
+            documents += parse_file(text, path.relative_to(root).as_posix())
     return documents

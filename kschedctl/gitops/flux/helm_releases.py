@@ -6,6 +6,7 @@ import hashlib
 import json
 from pathlib import Path
 
+from kschedctl.gitops.boundary import inside
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
 from kschedctl.gitops.documents import Document, Object, dump, get, in_namespace, merged, parse
 from kschedctl.gitops.failures import RenderError
@@ -14,7 +15,7 @@ from kschedctl.gitops.flux.references import controller_has, resolve, source_fil
 from kschedctl.gitops.flux.values import read_values, release_values
 from kschedctl.gitops.helm import ChartRelease, template
 from kschedctl.gitops.kustomize import build
-from kschedctl.gitops.repository_files import inside, read_text
+from kschedctl.gitops.repository_files import read_text
 from kschedctl.products.gitops_fields import POST_RENDERED_HOOKS
 from kschedctl.products.sync_errors import SyncErrorCode
 
@@ -123,7 +124,7 @@ def _default_values(root: Path, chart_spec: Object) -> Object | None:
     values: Object = {}
     for name in chart_spec["valuesFiles"]:
         if (path := inside(root, root, name)).is_file():
-            values = merged(values, read_values(read_text(path), name))
+            values = merged(values, read_values(read_text(root, path), name))
         elif not chart_spec.get("ignoreMissingValuesFiles"):
             raise RenderError(f"values file {name} not found", SyncErrorCode.PATH_NOT_FOUND)
     return values

@@ -28,7 +28,8 @@ def render_kustomization(checkout: Checkout, application: RenderedApplication) -
     path = spec.get("path") or "."
     root = source_files(checkout, application, spec["sourceRef"], path)
     directory = checkout.require_directory(application, root, path)
-    output = build(checkout.programs, root, directory, _edits(checkout, directory, spec), inflates_charts=False)
+    edits = _edits(checkout, root, directory, spec)
+    output = build(checkout.programs, root, directory, edits, inflates_charts=False)
     documents = list(PostBuild(checkout, application).apply(output) if spec.get("postBuild") else parse(output))
     mark_owner(documents, application.resource)
     mark(documents, "annotations", {} if spec.get("prune") else {f"{KUSTOMIZE_GROUP}/prune": "disabled"})
@@ -59,8 +60,8 @@ def apply_deletion_policy(application: RenderedApplication) -> None:
             get(obj, "metadata.annotations", {}).pop(annotation, None)
 
 
-def _edits(checkout: Checkout, directory: Path, spec: Object) -> Object:
-    content = read_kustomization(directory)
+def _edits(checkout: Checkout, root: Path, directory: Path, spec: Object) -> Object:
+    content = read_kustomization(root, directory)
     edits = {field: spec.get(field) for field in ("patches", "images", "namePrefix", "nameSuffix", "buildMetadata")}
     edits["namespace"] = spec.get("targetNamespace")
     edits["components"] = selected_components(directory, spec)

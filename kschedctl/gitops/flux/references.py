@@ -7,6 +7,8 @@ change deletes it, and if it has the reference, that works.
 from __future__ import annotations
 
 import re
+from contextlib import suppress
+from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 from typing import Final
 
@@ -60,7 +62,7 @@ def _surviving_object(checkout: Checkout, key: Key) -> Object | None:
     """Return an object of the base revision that Flux does not prune."""
     if checkout.previous is None or (obj := find_object(checkout.previous, key)) is None:
         return None
-    owners = (name for name, owner in checkout.previous.applications.items() if key_of(obj) in owner.keys)
+    owners = checkout.previous.owners[key_of(obj)]
     successors = [checkout.applications[name] for name in owners if name in checkout.applications]
     is_unrendered = any(owner.error or key in owner.withheld_keys for owner in successors)
     return obj if is_unrendered or is_disabled(obj, "prune") else None
@@ -70,11 +72,7 @@ def _is_generated(checkout: Checkout, key: Key) -> bool:
     """Return whether a bootstrap, or a resource such as a SealedSecret or an ExternalSecret, creates an object."""
     if key[1] != "Secret":
         return key[2:] == (BOOTSTRAP_NAME, BOOTSTRAP_NAME) and key[1] != "ConfigMap"
-    return any(
-        key[3] == (get(obj, "spec.target.name") or name)
-        for (group, kind, namespace, name), obj in checkout.objects.items()
-        if group and kind.endswith("Secret") and namespace in ("", key[2])
-    )
+    return any((namespace, key[3]) in checkout.generated_secrets for namespace in ("", key[2]))
 
 
 def is_disabled(obj: Object, feature: str) -> bool:
@@ -102,16 +100,22 @@ def check_dependencies(checkout: Checkout, application: RenderedApplication) -> 
     """Fail if a resource would wait forever for one in `dependsOn`."""
     for reference in _dependencies(application.resource):
         resolve(checkout, application, reference)
-    reachable = [application.resource]
-    for resource in reachable:
-        for reference in _dependencies(resource):
-            key = reference_key(reference, key_of(resource)[2])
-            if reference.get("readyExpr"):
-                continue
-            if key == key_of(application.resource):
-                raise RenderError("spec.dependsOn has a cycle", SyncErrorCode.INVALID_SPEC)
-            if (dependency := find_object(checkout, key)) and dependency not in reachable:
-                reachable.append(dependency)
+    own_key = key_of(application.resource)
+    graph = {own_key: _awaited_keys(application.resource)}
+    reachable = list(graph[own_key])
+    for key in reachable:
+        if key == own_key:
+            raise RenderError("spec.dependsOn has a cycle", SyncErrorCode.INVALID_SPEC)
+        if key not in graph and key not in checkout.acyclic_keys:
+            graph[key] = _awaited_keys(find_object(checkout, key) or {})
+            reachable += graph[key]
+    with suppress(CycleError):  # the resources on that cycle report it
+        checkout.acyclic_keys.update(TopologicalSorter(graph).static_order())
+
+
+def _awaited_keys(resource: Object) -> list[Key]:
+    references = (reference for reference in _dependencies(resource) if not reference.get("readyExpr"))
+    return [reference_key(reference, key_of(resource)[2]) for reference in references]
 
 
 def _dependencies(resource: Object) -> list[Object]:
@@ -120,11 +124,8 @@ def _dependencies(resource: Object) -> list[Object]:
 
 def controller_has(checkout: Checkout, behavior: ControllerDefault) -> bool:
     """Return whether the repository's own Flux installation has a behavior. Without one, assume a current Flux."""
-    installations = [
-        obj
-        for (_, kind, _, name), obj in checkout.objects.items()
-        if (kind, name) == ("Deployment", behavior.controller) or kind == "FluxInstance"
-    ]
+    installations = [obj for obj in checkout.objects_named([behavior.controller]) if obj["kind"] == "Deployment"]
+    installations += checkout.objects_of_kind("FluxInstance")
     text = " ".join(strings_in(installations))
     for feature_gate in filter(None, (behavior.enabled_by, behavior.disabled_by)):
         if feature_gate in text:

@@ -1,0 +1,83 @@
+"""Keep reads within a repository. A pull request chooses the paths and links, and the CI machine has other files."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Collection, Iterator
+from pathlib import Path
+from typing import Final
+
+from kschedctl.gitops.failures import RenderError
+
+_UNCOPIED_NAMES: Final = ("node_modules", ".cache")
+
+
+def real_path(path: Path) -> Path:
+    """Resolve links. Unlike `Path.resolve`, leave a loop for the read to report."""
+    return Path(os.path.realpath(path))
+
+
+def is_inside(root: Path, path: Path) -> bool:
+    """Return whether a path leads to a repository's content. That excludes `.git`, where CI systems keep a token."""
+    resolved = real_path(path)
+    return resolved.is_relative_to(root) and ".git" not in map(str.lower, resolved.parts[len(root.parts) :])
+
+
+def require_inside(root: Path, path: Path) -> Path:
+    """Resolve a path below the root. The error names the link that leaves the repository, and nothing behind it."""
+    if is_inside(root, path):
+        return real_path(path)
+    name = path.relative_to(root)
+    link = next(part for part in (*reversed(name.parents), name) if not is_inside(root, root / part))
+    raise RenderError(f"{link.as_posix()} leads outside of the repository")
+
+
+def inside(root: Path, start: Path, path: str) -> Path:
+    """Resolve a path from a directory, or from the root if it is absolute."""
+    joined = root / path.lstrip("/") if path.startswith("/") else start / path
+    if not is_inside(root, joined):
+        raise RenderError(f"{path} is outside of the repository")
+    return real_path(joined)
+
+
+def referenced_path(root: Path, file: Path, reference: str) -> Path:
+    """Resolve a path that a file names, as Kustomize and Helm do: they drop `name/..` before they follow links."""
+    joined = file.parent / reference
+    cleaned = Path(os.path.normpath(joined))
+    if os.path.isabs(reference) or not (is_inside(root, joined) and is_inside(root, cleaned)):
+        name = file.relative_to(root).as_posix()
+        raise RenderError(f"{name} refers to {reference}, which is outside of the repository")
+    return real_path(cleaned)
+
+
+def children(directory: Path, excluded: Collection[Path]) -> list[Path]:
+    """Return the sorted entries of a directory, without `.git`."""
+    paths = (directory / name for name in sorted(os.listdir(directory)) if name != ".git")
+    return [path for path in paths if path not in excluded]
+
+
+def descendants(directory: Path, excluded: Collection[Path]) -> Iterator[Path]:
+    """Yield everything below a directory in sorted order, without following links."""
+    for path in children(directory, excluded):
+        yield path
+        if not path.is_symlink() and path.is_dir():
+            yield from descendants(path, excluded)
+
+
+def copy_repository(root: Path, copy: Path, excluded: Collection[Path]) -> None:
+    """Copy a repository. Its links then lead into the copy, or to a path outside that does not exist."""
+    directories = [root]
+    for directory in directories:
+        (copy / directory.relative_to(root)).mkdir()
+        for path in children(directory, excluded):
+            destination = copy / path.relative_to(root)
+            if path.is_symlink() and is_inside(root, path):
+                target = os.path.relpath(real_path(path), directory)
+                destination.symlink_to(target, target_is_directory=path.is_dir())
+            elif path.is_symlink():
+                destination.symlink_to(copy.with_name("outside"))
+            elif path.is_file():
+                shutil.copyfile(path, destination)
+            elif path.is_dir() and path.name not in _UNCOPIED_NAMES:
+                directories.append(path)

@@ -1,0 +1,49 @@
+"""The options of a run, and the directories that follow from them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+
+OUTPUT_INDEX: Final = ".kschedctl-render"
+"""The file in the output directory that lists what the last run wrote."""
+
+
+class RenderOptions(Struct, frozen=True, kw_only=True):
+    """The options of `kschedctl render`. Directories are absolute, and `environment` is that of the programs."""
+
+    root: Path
+    paths: Sequence[str]
+    output: Path
+    kube_version: str
+    environment: Mapping[str, str]
+    timeout: float
+    base: Path | None = None
+    repositories: Sequence[str] = ()
+    destination: str = ""
+    namespace: str = ""
+    release: str = ""
+    values_files: Sequence[str] = ()
+    set_values: Sequence[str] = ()
+    set_strings: Sequence[str] = ()
+    api_versions: Sequence[str] = ()
+    offline: bool = False
+
+    @property
+    def output_directories(self) -> tuple[Path, Path]:
+        """Where the change and the base revision are written."""
+        return self.output / "head", self.output / "base"
+
+    def is_output(self, path: Path) -> bool:
+        """Return whether a resolved path is in one of the output directories."""
+        return any(map(path.is_relative_to, self.output_directories))
+
+    def separate_directories(self) -> set[Path]:
+        """Return the directories that are no part of a checkout that they are nested in."""
+        has_other_entries = self.output.is_dir() and set(os.listdir(self.output)) - {"head", "base", OUTPUT_INDEX}
+        outputs = self.output_directories if has_other_entries else (self.output,)
+        return {self.root, self.base or self.root, *outputs}
