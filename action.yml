@@ -63,19 +63,23 @@ runs:
         PIP_CACHE_DIR="$RUNNER_TEMP/kschedctl-pip" bash "$GITHUB_ACTION_PATH/fixtures/ci/install.sh" \
           "$RUNNER_TEMP/kschedctl" ${GATE_RENDER:+helm kustomize} ${GATE_KUSTOMIZE:+kustomize}
     - id: render
-      name: Render both revisions
+      name: Render the revisions
       if: inputs.render != ''
       shell: bash
       env:
         GATE_RENDER: ${{ inputs.render }}
       run: |
         PATH="$RUNNER_TEMP/kschedctl/bin:$PATH"
+        rm -rf "$RUNNER_TEMP/rendered"  # a job can use this Action twice
         kschedctl render --output "$RUNNER_TEMP/rendered" @<(printenv GATE_RENDER)
     - id: gate
       name: Run the gate
+      # After a failed render, the gate fails too, and its error replaces an earlier verdict in the comment.
+      if: success() || steps.render.outcome == 'failure'
       shell: bash
       env:
         GATE_SNAPSHOT: ${{ inputs.snapshot }}
+        GATE_RENDER: ${{ inputs.render }}
         GATE_MANIFESTS: ${{ inputs.render && format('{0}/rendered/head', runner.temp) || inputs.manifests }}
         GATE_BASE: ${{ inputs.render && format('{0}/rendered/base', runner.temp) || inputs.base }}
         GATE_KUSTOMIZE: ${{ inputs.kustomize }}

@@ -159,10 +159,13 @@ def gate_arguments(environment: Mapping[str, str], extra_arguments: Sequence[str
 
     if not values("GATE_SNAPSHOT"):  # the gate would fall back to the runner's kubeconfig
         raise ValueError("the snapshot is not set")
+    options = dict(_OPTIONS)
+    if values("GATE_RENDER") and not any(map(os.path.exists, values("GATE_BASE"))):
+        del options["GATE_BASE"]  # `render` writes that directory only with --base
     return [
         "--strict-caveats",
         *(["--recursive"] if values("GATE_MANIFESTS") else []),
-        *(f"{option}={value}" for name, option in _OPTIONS.items() for value in values(name)),
+        *(f"{option}={value}" for name, option in options.items() for value in values(name)),
         *shlex.split(environment.get("GATE_ARGS", "")),
         *extra_arguments,
         "--",

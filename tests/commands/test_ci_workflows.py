@@ -19,6 +19,8 @@ from packaging.requirements import Requirement
 
 from commands import ci
 from tests.support.builders import node, pod
+from tests.support.gitops import deployment, write_checkout
+from tests.support.pull_requests import NAMESPACE, NODES, SYSTEM
 
 ROOT = Path(__file__).parents[2]
 ACTION = yaml.safe_load((ROOT / "action.yml").read_text())
@@ -256,6 +258,42 @@ def test_last_step_runs_a_strict_gate_and_comments(api):
         assert Path("outputs").read_text() == "exit-code=2\n"
     else:
         assert "Database" in Path("gate.xml").read_text()
+
+
+@pytest.mark.parametrize(("render", "has_base"), [("chart", False), ("", True)])
+def test_missing_base_is_dropped_only_after_a_render(render, has_base):
+    arguments = ci.gate_arguments({"GATE_SNAPSHOT": "a", "GATE_RENDER": render, "GATE_BASE": "absent"})
+
+    assert ("--base=absent" in arguments) == has_base
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform == "win32", reason="runs bash")
+@pytest.mark.parametrize("base_option", ["", "--base .base"])
+def test_scripts_render_and_gate_with_and_without_a_base(api, base_option):
+    work = Path.cwd()
+    Path("prod.json").write_text(json.dumps([*NODES, *SYSTEM, NAMESPACE, deployment()]))
+    environment = api.environment | {
+        "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+        "GITHUB_EVENT_PATH": str(work / "event.json"),
+        "GATE_SNAPSHOT": str(work / "prod.json"),
+        "GATE_RENDER": f"{base_option} apps",
+    }
+    if api.system == "github":
+        scripts = [step["run"] for step in ACTION["runs"]["steps"][-2:]]
+        environment |= {"GATE_MANIFESTS": f"{work}/rendered/head", "GATE_BASE": f"{work}/rendered/base"}
+        environment["RUNNER_TEMP"] = str(work)
+    else:
+        scripts = ["\n".join(GITLAB["scheduling"]["script"][-2:])]
+        environment["work"] = str(work)
+
+    for manifest, exit_code in ((deployment(cpu="200m"), 0), (deployment(cpu="90"), 1), ("kind: [\nmetadata:", 2)):
+        write_checkout("head", {"apps/web.yaml": [manifest]})
+        write_checkout("head/.base", {"apps/web.yaml": [deployment()]})
+        steps = [subprocess.run(["bash", "-ec", text], cwd="head", env=environment, check=False) for text in scripts]
+        assert steps[-1].returncode == exit_code
+    (comment,) = api.comments
+    assert "apps/web.yaml" in comment["body"]
 
 
 @pytest.mark.skipif(not shutil.which("actionlint"), reason="actionlint is not on PATH")
