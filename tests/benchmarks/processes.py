@@ -34,7 +34,7 @@ def run(*arguments: str, expected: Sequence[int] = (0, 1)) -> Run:
     return execute(sys.executable, *arguments, expected=expected)
 
 
-def execute(*command: str, expected: Sequence[int] = (0, 1)) -> Run:
+def execute(*command: str, expected: Sequence[int] = (0, 1), directory: Path = ROOT) -> Run:
     """Run a command and wait for it.
 
     Raises:
@@ -42,7 +42,7 @@ def execute(*command: str, expected: Sequence[int] = (0, 1)) -> Run:
     """
     with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as err:
         start = perf_counter()
-        process = subprocess.Popen(command, cwd=ROOT, stdout=out, stderr=err)
+        process = subprocess.Popen(command, cwd=directory, stdout=out, stderr=err)
         _, status, usage = os.wait4(process.pid, 0)
         seconds = perf_counter() - start
         process.returncode = os.waitstatus_to_exitcode(status)
