@@ -32,6 +32,8 @@ CAUSE_LABEL: Final = "cause"
 SETTING_LABEL: Final = "setting"
 CHANGED_LABEL: Final = "changed"
 NEXT_STEP_LABEL: Final = "next step"
+GIVES_UP_LABEL: Final = "gives up"
+"""Label of a margin that a plan loses. The terminal shows them all, even if they exceed the screen."""
 CAVEAT_LABEL: Final = "caveat"
 """Label of a caveat. The terminal prints each caveat once across several reports."""
 

@@ -11,6 +11,7 @@ from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.consolidation.right_sizing_document import right_sizing_blocks, right_sizing_step, saving_lines
 from kschedctl.reports.document import (
     CAUSE_LABEL,
+    GIVES_UP_LABEL,
     Block,
     DocumentContext,
     FactList,
@@ -233,7 +234,7 @@ def _note_rows(report: Consolidation) -> Iterator[tuple[str, str]]:
         if report.on_one_node:
             step += f". This leaves all replicas of {join_names(report.on_one_node, 2)} on one node (see --survive)"
         yield "next step", step
-        yield from (("" if index else "gives up", text) for index, text in enumerate(_lost_margins(report)))
+        yield from (("" if index else GIVES_UP_LABEL, text) for index, text in enumerate(_lost_margins(report)))
         freed_texts = (
             f"{format_total(name, amount)} {name}"
             for name, amount in report.given_back.items()

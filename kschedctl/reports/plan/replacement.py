@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kschedctl.objects.phrases import format_names, plural
-from kschedctl.reports.document import CAUSE_LABEL, Block, FactList, Headline, KeyFigure, wide_only
+from kschedctl.reports.document import CAUSE_LABEL, GIVES_UP_LABEL, Block, FactList, Headline, KeyFigure, wide_only
 from kschedctl.reports.plan.model import NodePlan, PoolOption, PoolReplacement
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.table import CellKind, Column, Row, Table
@@ -66,7 +66,7 @@ def fact_rows(report: NodePlan, pool: PoolReplacement) -> Iterator[tuple[str, st
         return
     if best.limited_by and not pool.options[1:]:
         yield "limited by", best.limited_by
-    yield from (("gives up", margin) for margin in pool.gives_up)
+    yield from ((GIVES_UP_LABEL, margin) for margin in pool.gives_up)
     if pool.removed:
         is_whole = len(pool.removed) == sum(pool.types_before.values())
         nodes = "the old nodes" if is_whole else format_names(pool.removed, 4)

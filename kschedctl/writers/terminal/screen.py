@@ -13,6 +13,7 @@ from kschedctl.objects.phrases import plural
 from kschedctl.reports.document import (
     CAUSE_LABEL,
     CAVEAT_LABEL,
+    GIVES_UP_LABEL,
     NEXT_STEP_LABEL,
     SETTING_LABEL,
     Checklist,
@@ -32,6 +33,8 @@ FAILURE_LINES: Final = 40
 _FIRST_ENTRIES: Final = 3
 _LATER_CAUSES_LABEL: Final = "also"
 _NOUNS: Final = {CAUSE_LABEL: "cause", _LATER_CAUSES_LABEL: "cause", NEXT_STEP_LABEL: "step", CAVEAT_LABEL: "caveat"}
+_LEADING_LABELS: Final = (*_NOUNS, SETTING_LABEL, GIVES_UP_LABEL)
+"""The facts that get their lines before all others."""
 _FOOTER: Final = TextLines(["For the rest, use -o wide."], dim=True)
 
 
@@ -41,8 +44,9 @@ def fit_to_screen(
     """Return the blocks to print below `head_lines` lines.
 
     Causes, next steps and caveats get their lines first, then the other facts, then the other blocks in order. Entries
-    are shown whole or counted. The first cause, step and caveat are always shown, even if they exceed the screen.
-    Causes lose their tables, and then all but the first their details, before one is left out.
+    are shown whole or counted. The first cause, step and caveat, and all that a plan gives up, are always shown, even
+    if they exceed the screen. Causes lose their tables, and then all but the first their details, before one is left
+    out.
     """
     screen = _Screen(blocks, height, head_lines, max_lines)
     fitted = screen.fit()
@@ -112,14 +116,16 @@ class _Screen:
 
     def fit(self) -> list[RenderableBlock]:
         for part in self._parts:
-            if part.facts and (part.label in _NOUNS or part.facts[0].is_required):
+            if part.label == GIVES_UP_LABEL:
+                self._show(part, part.size, is_required=True)
+            elif part.facts and (part.label in _NOUNS or part.facts[0].is_required):
                 is_heading = part.size > 1 and part.facts[0].texts[0].endswith(":")
                 self._show(part, 1 + is_heading, is_required=True)
             elif isinstance(table := self._blocks[part.block_index], Table) and table.min_rows:
                 self._show(part, min(table.min_rows, part.size), is_required=True)
         leading_causes = self._split_causes()
         growing = [part for part in self._parts if part.label in _NOUNS and part not in leading_causes]
-        facts = [part for part in self._parts if part.facts and part.label not in (*_NOUNS, SETTING_LABEL)]
+        facts = [part for part in self._parts if part.facts and part.label not in _LEADING_LABELS]
         self._show_settings()
         for _ in range(_FIRST_ENTRIES - 1):  # they take turns, so that many of one kind cannot hide another kind
             growing = [part for part in growing if self._show_next(part)]
