@@ -170,8 +170,10 @@ class KubectlStyleGroup(TyperGroup):
     sections: Mapping[str, Iterable[str]] = {}
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
-        """Print help if there are no arguments. Otherwise pass global options on to the subcommand."""
+        """Pass global options on to the subcommand. The program without any arguments prints its help."""
         if not args and not ctx.resilient_parsing:
+            if ctx.parent is not None:  # `snapshot > FILE` must not save the help and succeed
+                raise self._missing_command_error(ctx)
             typer.echo(ctx.get_help())
             raise typer.Exit
         try:
@@ -182,6 +184,14 @@ class KubectlStyleGroup(TyperGroup):
             # The shell is completing the command name, or a namespace before it, which any command can list.
             args = ["explain", *args] if args[-1:] in (["-n"], ["--namespace"]) else []
         return super().parse_args(ctx, args)
+
+    def _missing_command_error(self, ctx: Context) -> UsageError:
+        command_names = self.list_commands(ctx)
+        examples = self.commands[command_names[0]].epilog or f"{ctx.command_path} {command_names[0]}"
+        example = examples.strip().splitlines()[0].replace(PROGRAM, ctx.find_root().command_path, 1)
+        return UsageError(
+            f"{ctx.info_name} requires one of the commands {', '.join(command_names)}", hint=f"For example: {example}"
+        )
 
     def resolve_command(self, ctx: Context, args: list[str]) -> tuple[str | None, Command | None, list[str]]:
         """Find a subcommand, suggesting similar names for an unknown one."""

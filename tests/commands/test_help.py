@@ -55,12 +55,18 @@ def test_top_level_help_lists_each_command_once_with_research_last(run):
     assert (names[0], names[-1]) == ("explain", "conformance")
 
 
-@pytest.mark.parametrize("command", GROUPS, ids=" ".join)
-def test_command_group_without_subcommand_prints_help(run, command):
-    result = run(*command)
-    assert result == run(*command, "--help")
+def test_program_without_arguments_prints_help(run):
+    result = run()
+    assert result == run("--help")
     assert (result.code, result.err) == (0, "")
-    assert result.out.startswith(" ".join(("Usage: kschedctl", *command)))
+    assert result.out.startswith("Usage: kschedctl")
+
+
+@pytest.mark.parametrize("command", GROUPS[1:], ids=" ".join)
+def test_command_group_without_subcommand_fails_with_an_example(run, command):
+    result = run(*command)
+    assert (result.code, result.out) == (2, "")
+    assert " ".join(("For example: kschedctl", *command)) in result.err
 
 
 @pytest.mark.parametrize("command", [(), *COMMANDS], ids=" ".join)

@@ -49,7 +49,7 @@ KIND_NOT_STORED = register(
     Weight.UNKNOWN,
     "The snapshot is from a release that did not store a kind that the result depends on.",
     "the snapshot is from an earlier kschedctl",
-    "Take a new snapshot with kschedctl snapshot",
+    "Take a new snapshot with kschedctl snapshot take -o FILE",
 )
 VERSION_NOT_READ = register(
     "version-not-read",
