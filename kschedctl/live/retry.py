@@ -27,6 +27,7 @@ _TOO_MANY_REQUESTS: Final = 429
 _SERVER_ERRORS: Final = frozenset({500, 502, 503, 504})
 _INITIAL_BACKOFF: Final = 0.5
 _MAX_BACKOFF: Final = 8.0
+_MAX_RETRY_AFTER: Final = 32.0
 _REQUIRED_RETRY_SECONDS: Final = 30.0
 """How long to retry server errors for a required request. The server may be starting."""
 _OPTIONAL_RETRY_SECONDS: Final = 8.0
@@ -104,8 +105,10 @@ class RetryingReader:
                     return response
                 failure_reason = f"{response.status} {error_message(response.body)}".rstrip()
                 retry_after = _retry_after(response.headers)
+                if retry_after > _MAX_BACKOFF:
+                    failure_reason += f" (Retry-After: {retry_after:.0f}s)"
                 retry_seconds = self._retry_seconds(response.status, start_time, optional=optional)
-            wait_seconds = max(backoff, retry_after)
+            wait_seconds = max(backoff, min(retry_after, _MAX_RETRY_AFTER))
             budget = 0 if optional and self._is_failing(path) else retry_seconds
             if self._clock() + wait_seconds >= start_time + budget:
                 self._failing_groups.add(_api_group_path(path))
@@ -153,8 +156,14 @@ class RetryingReader:
 
     def _wait(self, backoff: float, path: str, failure_reason: str, end_time: float) -> None:
         remaining_seconds = self._deadline - self._clock()
-        if backoff >= remaining_seconds:
+        if remaining_seconds <= _INITIAL_BACKOFF:
             raise self._timeout_error(path, failure_reason)
+        if backoff >= remaining_seconds:
+            raise ClusterError(
+                f"{self.connection}: GET {path} failed: {failure_reason}; "
+                f"another attempt would exceed the timeout of {self._timeout:g}s",
+                hint="try again later, or increase --timeout",
+            )
         if failure_reason not in self._warned_failures:
             self._warned_failures.add(failure_reason)
             max_seconds = min(remaining_seconds, end_time - self._clock())
@@ -187,4 +196,4 @@ def _clock_offset(headers: Mapping[str, str]) -> float:
 def _retry_after(headers: Mapping[str, str]) -> float:
     """Return the Retry-After delay in seconds. The date form is ignored."""
     header_value = headers.get("Retry-After", "")
-    return min(float(header_value), 4 * _MAX_BACKOFF) if header_value.isdecimal() else 0.0
+    return float(header_value) if header_value.isdecimal() else 0.0

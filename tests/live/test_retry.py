@@ -91,6 +91,13 @@ def test_gives_up_if_next_backoff_would_exceed_timeout():
     assert clock.pauses == [0.5, 1.0, 2.0]
 
 
+def test_retry_after_beyond_the_timeout_is_not_called_a_timeout():
+    reader, clock, _ = reader_of(response(429, **{"Retry-After": "3600"}), seconds=15.0)
+    with pytest.raises(ClusterError, match=r"failed: 429 later \(Retry-After: 3600s\); .* timeout of 15s"):
+        reader.get("/x")
+    assert clock.pauses == []
+
+
 def test_request_timeout_is_capped_by_remaining_time():
     reader, _, connection = reader_of(IncompleteResponse("slow"), response(200), seconds=10.0, request_seconds=30.0)
     reader.get("/x")
