@@ -156,6 +156,20 @@ def test_unusable_source_is_an_error(source, problem):
     assert problem in cli.run("simulate", "-c", cluster, "--right-size", source, exit_codes=(2,)).stderr
 
 
+@pytest.mark.parametrize(("reason", "command"), [("Unavailable", "snapshot take"), ("Forbidden", "snapshot rbac")])
+@pytest.mark.parametrize("question", ["simulate", "check", "plan --shrink"])
+def test_unread_vpas_are_not_said_to_be_absent(question, reason, command):
+    gap = {"resource": "verticalpodautoscalers.autoscaling.k8s.io", "reason": reason, "weakens": "requests"}
+    header = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "ClusterSnapshot", "missing": [gap]}
+    Path("cluster.json").write_text(json.dumps(header | {"items": [*nodes(), *WEB]}))
+
+    result = cli.run(*question.split(), "-c", "cluster.json", "--right-size", "vpa", exit_codes=(2,))
+
+    message = " ".join(result.stderr.split())
+    assert f"could not be read ({reason})" in message
+    assert command in message
+
+
 def test_shrink_compares_three_sizes_and_saves_the_patches(golden):
     objects = [m.node("c1"), *WEB, *app("api", "a1", "b1"), vpa("web", "1"), vpa("api", "300m"), vpa("gone", "1")]
     question = case(f"{SHRINK} --catalogue types.json", objects, types=catalogue("a1", pricePerHour=0.5))

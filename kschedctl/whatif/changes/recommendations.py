@@ -13,6 +13,7 @@ from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import add_op, to_document
+from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import RawQuantity
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod, PodSpec
@@ -24,12 +25,17 @@ from kschedctl.scheduler.cache.mutation.vertical_autoscaler import recommendatio
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.vpa_updater import vpas_by_precedence
 from kschedctl.sources.krr import KrrScan, ResourceValues
+from kschedctl.sources.missing_kinds import UNAVAILABLE
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.right_sizing import EntryRemark, RightSizing
 from kschedctl.workloads.workload import Workload, WorkloadKey, pod_template
 
 _Resize = Callable[[PodSpec], PodSpec]
+_HINT_BY_REASON = {
+    UNAVAILABLE: "Read the cluster again, for example with kschedctl snapshot take.",
+    "Forbidden": "Grant the permissions that kschedctl snapshot rbac prints, and read the cluster again.",
+}
 
 
 def from_vpas(world: ApiState) -> RightSizing:
@@ -39,8 +45,7 @@ def from_vpas(world: ApiState) -> RightSizing:
         UsageError: The input has no VPA.
     """
     if not world.has_any(VerticalPodAutoscaler):
-        hint = "Add the output of kubectl get vpa -A -o json with -c, or pass a KRR report instead of vpa."
-        raise UsageError("cannot right-size: the input has no VerticalPodAutoscaler", hint=hint)
+        raise _no_vpa_error(world)
     result = RightSizing()
     limit_ranges = group_pairs((limits.namespace, limits) for limits in world.all(LimitRange))
     vpas_by_workload = group_pairs((vpa_target(vpa), _switched_on(vpa)) for vpa in vpas_by_precedence(world))
@@ -55,6 +60,18 @@ def from_vpas(world: ApiState) -> RightSizing:
         resize = partial(resized_spec, vpa=usable[0], limit_ranges=limit_ranges.get(key.namespace, ()))
         _add_workload(result, world, key, {name for name, _, _ in recommendations(usable[0])}, resize)
     return result
+
+
+def _no_vpa_error(world: ApiState) -> UsageError:
+    """Distinguish a cluster without VPAs from one whose VPAs could not be listed."""
+    headers = world.admission_inputs.cluster.headers if world.admission_inputs else ()
+    resource = KIND_BY_TYPE[VerticalPodAutoscaler].resource
+    reasons = (gap.reason for header in headers for gap in header.missing if gap.resource == resource and gap.weakens)
+    hint = "Add the output of kubectl get vpa -A -o json with -c, or pass a KRR report instead of vpa."
+    if reason := next(reasons, ""):
+        message = f"cannot right-size: the VerticalPodAutoscalers could not be read ({reason})"
+        return UsageError(message, hint=_HINT_BY_REASON.get(reason, hint))
+    return UsageError("cannot right-size: the input has no VerticalPodAutoscaler", hint=hint)
 
 
 def _switched_on(vpa: VerticalPodAutoscaler) -> VerticalPodAutoscaler:
