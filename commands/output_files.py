@@ -44,10 +44,14 @@ def _snapshot_files(path: str, options: _Options) -> Iterator[OutputTarget]:
 
     if "redact" not in options:  # `render` replaces only files with its own suffix
         return
-    form = options.get("to") or ("snapshot" if options["redact"] else None)
+    form = options.get("to")
     if path == "-":
         return
-    if form == "directory":
+    if options["redact"]:
+        hint = "Redaction cannot be undone. Write the redacted copy to another path."
+        files = directory_files(path).values() if form == "directory" else [path]
+        yield from (OutputTarget("-o", file, hint=hint) for file in files)
+    elif form == "directory":
         hint = "Choose another directory."
         yield from (OutputTarget("-o", file, is_own_list, hint) for file in directory_files(path).values())
     elif form is None:  # the output then has the other form than the input

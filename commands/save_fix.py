@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Annotated, NamedTuple
+from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
 
@@ -67,26 +67,31 @@ def save_first_fix(fix_file: FixFile | None, fixes: Sequence[FixReport]) -> None
         return
     from kschedctl.sources.atomic_write import open_atomic
     from kschedctl.whatif.scenarios.changes_file import changes_document
-    from kschedctl.writers.yaml_text import yaml_text
 
     fix = fixes[0]
-    # A document of its own lets the earlier changes settle first, as they did when the fix was verified.
-    texts = _documents_as_yaml(fix_file.path) if fix_file.has_applied_changes else []
-    texts.append(yaml_text(changes_document(fix.text, (change.entry for change in fix.changes))))
+    text = _file_text(fix_file, changes_document(fix.text, (change.entry for change in fix.changes)))
     with open_atomic(fix_file.path) as file:
-        file.write("---\n".join(text.rstrip("\n") + "\n" for text in texts).encode())
+        file.write(text.encode())
     if fix_file.has_applied_changes:
         print_stderr(f"appended the fix to the changes in {fix_file.path}", "note")
     if fix.proof in _PROOF_WARNINGS:
         print_stderr(_PROOF_WARNINGS[fix.proof], "warning")
 
 
-def _documents_as_yaml(path: str) -> list[str]:
-    """Return a file's content in a form that a YAML document can follow. YAML keeps its comments."""
+def _file_text(fix_file: FixFile, document: dict[str, Any]) -> str:
+    """Return the new content. Earlier changes keep their text and format, and a new file's name sets its format."""
+    import json
+
     from kschedctl.sources.content import Input
-    from kschedctl.sources.document import load_documents
-    from kschedctl.sources.json import is_json
+    from kschedctl.sources.document import parse
     from kschedctl.writers.yaml_text import yaml_text
 
-    content = bytes(Input(path).read())
-    return [yaml_text(document.data) for document in load_documents(path)] if is_json(content) else [content.decode()]
+    earlier_text = ""
+    is_json = fix_file.path.endswith((".json", ".json.gz"))
+    if fix_file.has_applied_changes:
+        # A document of its own lets the earlier changes settle first, as they did when the fix was verified.
+        is_json = bool(parse(Input(fix_file.path)).json)
+        separator = "\n" if is_json else "\n---\n"
+        earlier_text = bytes(Input(fix_file.path).read()).decode().rstrip("\n") + separator
+    fix_text = json.dumps(document, indent=2, ensure_ascii=False) if is_json else yaml_text(document)
+    return earlier_text + fix_text.rstrip("\n") + "\n"

@@ -134,13 +134,38 @@ def test_own_output_in_an_input_directory_can_be_written_again(option):
     assert [cli.run("gate", "-f", "release", "-c", "cluster.dot", option).exit_code for _ in range(2)] == [1, 1]
 
 
+@pytest.mark.parametrize("form", ["snapshot", "list", "directory"])
+def test_redaction_never_replaces_its_original(form):
+    cli.run("snapshot", "convert", "cluster.dot", "--to", form, "-o", "saved")
+    assert_refused(f"snapshot convert saved --to {form} --redact names -o saved")
+
+
+def json_documents(text):
+    while text := text.lstrip():
+        document, end = json.JSONDecoder().raw_decode(text)
+        yield document
+        text = text[end:]
+
+
+def test_new_fix_file_is_json_if_its_name_says_so():
+    cli.run("simulate", "-f", "release", "-c", "cluster.dot", "--save-fix", "fix.json")
+    assert json.loads(Path("fix.json").read_text())["kind"] == "Changes"
+
+
 @pytest.mark.slow(keep=1)
-@pytest.mark.parametrize("text", ["# approved\n- add-node: node.yaml", '[{"add-node": "node.yaml"}]'])
-def test_fix_is_appended_to_the_changes_that_it_needs(text):
+@pytest.mark.parametrize(
+    ("text", "read_documents"),
+    [
+        ("# approved\n- add-node: node.yaml", yaml.safe_load_all),
+        ('[{"add-node": "node.yaml"}]', json_documents),
+    ],
+)
+def test_fix_is_appended_in_the_format_of_the_changes_that_it_needs(text, read_documents):
     Path("changes.yaml").write_text(text)
     command = ["simulate", "-f", "release", "-c", "cluster.dot", "--changes", "changes.yaml"]
     assert cli.run(*command, "--save-fix", "./changes.yaml").exit_code == 1
     assert cli.run(*command).exit_code == 0
     saved = Path("changes.yaml").read_text()
-    assert next(yaml.safe_load_all(saved)) == [{"add-node": "node.yaml"}]
-    assert ("# approved" in saved) == ("# approved" in text)
+    earlier_changes, fix = read_documents(saved)
+    assert (earlier_changes, fix["kind"]) == ([{"add-node": "node.yaml"}], "Changes")
+    assert saved.startswith(text)
