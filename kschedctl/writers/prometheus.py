@@ -96,6 +96,15 @@ def report_gauges(report: Check) -> list[Gauge]:
             {(pool.pool, pool.resource): pool.free_share for pool in pools},
             ("pool", "resource"),
         ),
+        Gauge(
+            "pool_headroom_of_total_ratio",
+            "What a pool has free after its worst node loss, as a share of its size today. Negative if it is short.",
+            {
+                (pool.pool, pool.resource): (pool.after.allocatable - pool.after.requested) / pool.now.allocatable
+                for pool in pools
+            },
+            ("pool", "resource"),
+        ),
     ]
 
 
