@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from typing import Any
 
 from msgspec.structs import replace
 
 from kschedctl._compat.runners import Created
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.apiserver.control import AdmissionControl
+from kschedctl.apiserver.pod_requests import PodAdmission
+from kschedctl.apiserver.state import AdmissionInputs, KnownCluster
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.scheduler.cache.mutation.mutator import PodMutator
+from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.queue.event_loop import SchedulerRun
 from kschedctl.simulation.api_state import ApiState
@@ -20,6 +29,8 @@ from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.sources.redaction.derived_names import DerivedName
 from kschedctl.sources.redaction.names import NameMapper
+from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.changes.patch_formats import Original
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.workloads import replacement_pods
 from kschedctl.workloads.claim_cleanup import owned_generated_claims
@@ -42,6 +53,8 @@ origins = property(
         pod_key(tracked_pod.pod): tracked_pod.origin for tracked_pod in self.tracked_pods if tracked_pod.running_on
     }
 )
+has_events = property(lambda self: bool(self._events_by_subject))
+taken_at = property(lambda self: self.time.now if any(header.taken_at for header in self._headers) else None)
 keeps_claims = False  # a replacement pod now gets its own claims
 
 
@@ -133,3 +146,30 @@ def start(self: SchedulerRun, pod: PodRecord) -> None:
 def derived(self: NameMapper, namespace: str, name: str, prefix: str, inner: str, suffix: str) -> None:
     """Record the parts of a name."""
     self.derived(namespace, name, DerivedName(prefix, inner, suffix))
+
+
+def patched(self: JsonPatch, document: Any, *, is_complete: bool) -> Any:
+    """Return a patched copy of an object's document."""
+    return self.edit(Original(document, None, is_complete, f"cannot patch {self.reference}")).new
+
+
+def mutate_and_admit(
+    self: PodMutator,
+    pod: Pod,
+    admission: AdmissionChain,
+    store: ObjectStore,
+    profiles: Collection[str],
+    *,
+    existing: bool,
+) -> AdmittedPod | AdmissionRejection:
+    """Mutate a pod, and reject it only if it is invalid."""
+    inputs = AdmissionInputs(
+        KnownCluster(()),
+        admission.context.gates,
+        mutator=self,
+        scheduler_names=frozenset(profiles),
+        assumes_admitted=True,
+    )
+    return PodAdmission.of(AdmissionControl.of(inputs, store.all), admission).admit(
+        pod, store, is_replacement=existing
+    )

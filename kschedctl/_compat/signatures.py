@@ -9,6 +9,50 @@ from typing import Any, Final
 
 OLD_MEMBERS: Final = {
     "admission.chain": {"AdmissionChain.admit_candidate": "validation:admit_candidate"},
+    "autoscaling.settings": {"AutoscalingSettings.has_failed": "is_in_failed_domain"},
+    "objects.quantity": {"Quantity.big": "is_big_decimal", "Quantity.saturated": "saturated_value"},
+    "objects.upstream_bug": {"UpstreamBug.mended": "fixed_in", "UpstreamBug.text": "description"},
+    "reports.blocked": {"DiagnosedReport.causes": "reports:causes"},
+    "reports.cause.model": {
+        "RootCause.as_blocked_cause": "reports:as_blocked_cause",
+        "RootCause.precedes_capacity": "next_step_first",
+    },
+    "scheduler.cache.mutation.mutator": {"PodMutator.admit": "members:mutate_and_admit"},
+    "scheduler.cache.resource_index": {"ResourceIndex.cell": "to_stored_amount"},
+    "scheduler.cycle.decision": {
+        "Decision.absent": "absent_nodes_status",
+        "Decision.background": "plugin_tables",
+        "Decision.by_extenders": "extender_result",
+        "Decision.check_readable": "raise_if_stale",
+        "Decision.details_of": "row_details",
+        "Decision.failures_of": "row_failures",
+        "Decision.made_up": "unknown_nodes",
+        "Decision.makes_room": "nominated_by_preemption",
+        "Decision.names": "node_names",
+        "Decision.phase": "pre_filter_phase",
+        "Decision.refusal_by_extender": "extender_rejection",
+        "Decision.rejectors": "unschedulable_plugins",
+        "Decision.status_of": "row_status",
+        "Decision.takes_made_up": "selected_unknown_node",
+        "Decision.with_": "updated",
+    },
+    "scheduler.framework.configuration.profile": {
+        "Profile.args_of": "args_by_type",
+        "Profile.points_of": "enabled_points",
+    },
+    "scheduler.framework.placement": {"GroupPostFilterResult.carry_out": "apply"},
+    "scheduler.framework.status": {"Background.asked": "phase"},
+    "simulation.records": {
+        "Records.has_events": "members:has_events",
+        "Records.now": "time.now",
+        "Records.taken_at": "members:taken_at",
+    },
+    "sources.custom_workloads": {
+        f"{owner}.held": "pod_templates" for owner in ("TemplateSource", "PodTemplateRule", "_BatchConventions")
+    },
+    "sources.operators.registry": {"Operator.held": "pod_templates"},
+    "sources.operators.spark": {"SparkPods.held": "pod_templates"},
+    "whatif.changes.object_changes": {"JsonPatch.patched": "members:patched"},
     "causes.volumes.claim_sources": {"ClaimSource.told": "label"},
     "advice.patch_target": {"PatchTarget.commands": "advice:pod_commands"},
     "scheduler.cache.pod_table": {"PodRecord.klass": "pod_class", "PodTable.klass": "pod_class"},
@@ -17,6 +61,8 @@ OLD_MEMBERS: Final = {
     "scheduler.framework.versions.version": {
         "Version.V1_34": "framework:V1_34",
         "Version.V1_36": "framework:V1_36",
+        "Version.answers_for": "matches_cluster_version",
+        "Version.points": "available_points",
         "Version.value": "minor",
     },
     "operations.cluster": {
@@ -39,7 +85,13 @@ OLD_MEMBERS: Final = {
         "DisruptionBudgets.lose": "members:lose",
         "DisruptionBudgets.recover": "members:recover",
     },
-    "simulation.session": {"Session.numbered": "members:numbered"},
+    "simulation.session": {
+        "Session.enter": "add_candidate",
+        "Session.enter_pending": "add_pending_candidate",
+        "Session.entered": "added_pods",
+        "Session.numbered": "members:numbered",
+        "Session.scheduler_asking": "scheduler_for",
+    },
     "simulation.api_state": {
         "ApiState.came_from": "members:came_from",
         "ApiState.created": "members:created",

@@ -12,10 +12,13 @@ from kschedctl.objects.report_object import NamedObject as NamedObject
 from kschedctl.objects.report_object import ReportObject as ReportObject
 from kschedctl.objects.report_object import Setting as Setting
 from kschedctl.objects.report_object import doc as doc
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.scheduler.framework.status import Code as StatusCode
+from kschedctl.simulation.stages import BlockCode
 from kschedctl.sources.completeness import PARTIAL_INPUT
 
 API_VERSION: Final = "kschedctl.dev/v1alpha1"
+_MEMBER_BY_CODE: Final[dict[str, str]] = {code: code for code in (*CauseCode, *BlockCode)}
 
 
 class SchedulerSummary(ReportObject, frozen=True, kw_only=True):
@@ -122,6 +125,10 @@ class BlockedCause(ReportObject, frozen=True, kw_only=True):
     type: Annotated[str, doc("The precise cause, such as QuotaExceeded. It is the same in every command.")] = ""
     text: Annotated[str, doc("The cause in words.")]
     settings: Annotated[list[Setting], doc("The fields that are responsible, the most likely first.")] = []
+
+    def __post_init__(self) -> None:
+        # Programs use `code.name` and `is` as well as string operations, and a StrEnum member supports them all.
+        force_setattr(self, "code", _MEMBER_BY_CODE.get(self.code, self.code))
 
 
 class ChainLink(ReportObject, frozen=True, kw_only=True):
