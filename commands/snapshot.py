@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 from msgspec import Struct
 
-from kschedctl.errors import KschedError, UsageError
+from kschedctl.errors import InputError, KschedError, UsageError
 from kschedctl.writers.formats import Format
 from kschedctl.writers.report_kinds import REPORT_KINDS
 
@@ -184,11 +184,18 @@ def diff(
 
     Exit code 0: the same; 1: different; 2: no answer.
     """
-    from kschedctl.reports.snapshot.diff import diff_snapshots
+    from kschedctl.reports.snapshot.diff import diff_snapshots, uncompared_kinds
 
     from .output import print_report
 
-    snapshot_diff = diff_snapshots((before, load_paths([before])), (after, load_paths([after])))
+    old_objects = load_paths([before])
+    new_objects = load_paths([after])
+    snapshot_diff = diff_snapshots((before, old_objects), (after, new_objects))
+    if resources := dict.fromkeys(kind.resource for kind in uncompared_kinds(old_objects, new_objects)):
+        message = f"cannot compare {', '.join(resources)}, which could not be read (Unavailable)"
+        if snapshot_diff.same:
+            raise InputError(message, hint="All other kinds are the same. Take the incomplete snapshot again.")
+        print_stderr(message, "warning")
     print_report(DIFF_WRITERS, snapshot_diff, report)
     return ExitCode.YES if snapshot_diff.same else ExitCode.NO
 

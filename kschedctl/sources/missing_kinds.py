@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 import msgspec
 
 from kschedctl.objects.cluster_autoscaler import PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, EVENTS, KINDS, LEASES, NAMED_KINDS, Kind
+from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, EVENTS, KINDS, LEASES, NAMED_KINDS, STORED_KINDS, Kind
 from kschedctl.objects.leases import CONTROLLER_MANAGER_LEASE, SCHEDULER_LEASE
-from kschedctl.sources.snapshot import MissingKind, PolicyRule
+from kschedctl.sources.snapshot import Header, MissingKind, PolicyRule
 
 NOT_COLLECTED = "NotCollected"
 UNAVAILABLE = "Unavailable"
@@ -51,6 +52,16 @@ def forbidden(kind: Kind, message: str) -> MissingKind:
 def unavailable(kind: Kind, message: str) -> MissingKind:
     """Record a kind that could not be listed, for example because its aggregated API server is down."""
     return MissingKind(resource=kind.resource, reason=UNAVAILABLE, message=message, weakens=_missing_effects(kind))
+
+
+def failed_kinds(headers: Iterable[Header]) -> list[Kind]:
+    """Return the kinds that `unavailable` has recorded."""
+    # Two kinds are read from ConfigMaps, and only one of them has an effect.
+    failed = {
+        (gap.resource, bool(gap.weakens)) for header in headers for gap in header.missing if gap.reason == UNAVAILABLE
+    }
+    kinds = (*STORED_KINDS, *NAMED_KINDS) if failed else ()
+    return [kind for kind in kinds if (kind.resource, bool(_missing_effects(kind))) in failed]
 
 
 def too_many(kind: Kind, message: str) -> MissingKind:

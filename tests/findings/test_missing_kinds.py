@@ -93,7 +93,7 @@ class TestCaveats:
             message
             for message, _ in missing_kind_caveats(explained(Cluster.load("s.json"), pod("p", volumes=VOLUMES)))
         ]
-        assert [("Forbidden" in m, "Unavailable" in m) for m in messages] == [(True, False), (False, True)]
+        assert [("Forbidden" in m, "Unavailable" in m) for m in messages] == [(False, True), (True, False)]
 
     def test_unreadable_device_taint_rules_matter_only_with_feature_gate(self, load):
         candidate = made(pod("p", resourceClaims=CLAIMS))

@@ -111,9 +111,9 @@ def absent_pdb_statuses(created: CreatedPods) -> Iterator[Finding]:
 @runs_on(CreatedPods)
 def unreadable_kinds(created: CreatedPods) -> Iterator[Finding]:
     """Report the kinds that could not be read, and the pods that cannot be evaluated without them."""
-    gaps = created.cluster.gaps
+    # `failed_lists` reports the others.
+    gaps = {kind: gap for kind, gap in created.cluster.gaps.items() if gap.reason != UNAVAILABLE}
     readings = [*_dependencies(created, gaps), *_blocking_kinds(created), *_unlisted_classes(created)]
-    readings += _failed_kinds(created)
     yield from gap_findings(gaps, readings, changes=created.effects.changes)
     yield from unevaluated_findings(created.unevaluated)
     if not (created.simulator or created.is_trial) and created.cluster.lacks_nodes(created.session):
@@ -128,16 +128,9 @@ def _blocking_kinds(created: CreatedPods) -> Iterator[Reading]:
         yield Reading(PodDisruptionBudget, True)
 
 
-def _failed_kinds(created: CreatedPods) -> Iterator[Reading]:
-    """Yield the kinds whose list kept failing. Unlike a missing permission, that is not what the user has chosen."""
-    if failed := [kind for kind, gap in created.cluster.gaps.items() if gap.reason == UNAVAILABLE]:
-        deciding = {reading.kind for reading in _autoscaler_kinds(created)}
-        yield from (Reading(kind, kind in deciding) for kind in failed)
-
-
 def _unlisted_classes(created: CreatedPods) -> Iterator[Reading]:
-    """Yield the classes that new pods name, if their list failed. A running pod outlives a change to its class."""
-    failed = {kind for kind, gap in created.cluster.gaps.items() if gap.reason in ("Forbidden", "Unavailable")}
+    """Yield the classes that new pods name, if they are forbidden. A running pod outlives a change to its class."""
+    failed = {kind for kind, gap in created.cluster.gaps.items() if gap.reason == "Forbidden"}
     specs = [
         record.pod.spec for record in (created.pods if failed else ()) if not record.pod.metadata.creation_timestamp
     ]

@@ -68,7 +68,7 @@ def missing_configuration(created: CreatedPods) -> Iterator[Finding]:
     missing = []
     for pod in created.cached(requested_pods):
         request = pod_request(pod.pod, session.cluster.objects, state.inputs, is_replacement=False)
-        for reference, path in _configuration(request).items():
+        for reference, path in required_configuration(request).items():
             if (problem := find_missing(state, request, reference)) is None:
                 continue
             if not problem.has_evidence:
@@ -80,7 +80,7 @@ def missing_configuration(created: CreatedPods) -> Iterator[Finding]:
     return _findings(missing, state.inputs.release)
 
 
-def _configuration(request: AdmissionRequest) -> dict[str, str]:
+def required_configuration(request: AdmissionRequest) -> dict[str, str]:
     """Return the ConfigMaps and Secrets that a pod requires, each with its field if a manifest shows that."""
     template = PodTemplateSpec() if request.controller is None else pod_template(request.controller)
     if isinstance(spec := request.pod.spec, ManifestPodSpec):

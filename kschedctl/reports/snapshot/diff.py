@@ -8,7 +8,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 
 from kschedctl.objects.apps import CronJob
-from kschedctl.objects.kinds import EVENTS, KIND_BY_TYPE, LEASES, STORED_KINDS
+from kschedctl.objects.kinds import EVENTS, KIND_BY_TYPE, LEASES, STORED_KINDS, Kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod_requests import Resources
 from kschedctl.objects.quantity import ZERO
@@ -18,6 +18,7 @@ from kschedctl.reports.snapshot.info import SnapshotOrigin, snapshot_origin
 from kschedctl.sources.capacity_totals import allocatable_total, requested_total
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.load import LoadedObjects
+from kschedctl.sources.missing_kinds import failed_kinds
 from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.stored_fields import as_stored_by, stored_less
 from kschedctl.sources.stored_kinds import ReleaseNumber, writer_release
@@ -87,6 +88,7 @@ def diff_snapshots(old_snapshot: tuple[str, LoadedObjects], new_snapshot: tuple[
     releases = {_limiting_release(old_snapshot[1]), _limiting_release(new_snapshot[1])}
     release = min(filter(None, releases)) if len(releases) > 1 else None
     unstored_types = old_snapshot[1].unstored | new_snapshot[1].unstored
+    unstored_types |= {kind.type for kind in uncompared_kinds(old_snapshot[1], new_snapshot[1])}
     old_objects = old_snapshot[1].objects
     new_objects = new_snapshot[1].objects
     kind_diffs = list(_kind_diffs(old_objects, new_objects, unstored_types, release))
@@ -99,6 +101,11 @@ def diff_snapshots(old_snapshot: tuple[str, LoadedObjects], new_snapshot: tuple[
         requested=_total_changes(requested_total(old_objects), requested_total(new_objects)),
         limited_to_release=".".join(map(str, release[:3])) if release else None,
     )
+
+
+def uncompared_kinds(old: LoadedObjects, new: LoadedObjects) -> list[Kind]:
+    """Return the kinds whose list failed on either side. Their objects would seem added or removed."""
+    return [kind for kind in failed_kinds((*old.headers, *new.headers)) if kind not in (EVENTS, LEASES)]
 
 
 def _limiting_release(loaded_objects: LoadedObjects) -> ReleaseNumber | None:
