@@ -154,6 +154,8 @@ def cluster_loader(
     templates = _read_pod_templates(cluster)
     loaded_by_paths: dict[tuple[str, ...], _LoadedCluster] = {}
     transport_cache: dict[bool, Transport | None] = {False: None}
+    if not scheduler.allow_extenders:  # a bad recording is an error even if no trial has extenders
+        transport_cache[True] = _replay_transport(scheduler.extender_recording)
 
     def load_for_paths(paths: tuple[str, ...], scheduler_config: WrittenScheduler) -> Cluster:
         scheduler_config.check()
@@ -313,17 +315,10 @@ def extender_transport(options: SchedulerOptions, configuration: SchedulerConfig
         InputError: The recording is invalid.
     """
     recording_path = options.extender_recording
-    if not options.allow_extenders and recording_path is None:
-        return None
-    from kschedctl.scheduler.extenders.recording import RecordingTransport, ReplayTransport
-
     if not options.allow_extenders:
-        assert recording_path is not None
-        if not os.path.exists(recording_path):
-            hint = "Add --allow-extenders to call the extenders and record their responses."
-            raise UsageError(f"extender recording {recording_path} not found", hint=hint)
-        return ReplayTransport(recording_path)
+        return _replay_transport(recording_path)
     from kschedctl.scheduler.extenders.http import HttpTransport, extender_hosts
+    from kschedctl.scheduler.extenders.recording import RecordingTransport
 
     if configuration.extenders:
         extender_addresses = ", ".join(extender_hosts(configuration.extenders))
@@ -331,6 +326,17 @@ def extender_transport(options: SchedulerOptions, configuration: SchedulerConfig
     http_transport = HttpTransport()
     atexit.register(http_transport.close)
     return http_transport if recording_path is None else RecordingTransport(http_transport, recording_path)
+
+
+def _replay_transport(recording_path: Path | None) -> Transport | None:
+    if recording_path is None:
+        return None
+    from kschedctl.scheduler.extenders.recording import ReplayTransport
+
+    if not os.path.exists(recording_path):
+        hint = "Add --allow-extenders to call the extenders and record their responses."
+        raise UsageError(f"extender recording {recording_path} not found", hint=hint)
+    return ReplayTransport(recording_path)
 
 
 def split_arguments(arguments: Sequence[str]) -> tuple[list[str], list[str]]:

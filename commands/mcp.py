@@ -39,7 +39,7 @@ def mcp(context: typer.Context, cluster: SinceClusterOptions, scheduler: Schedul
     if cluster.server_dry_run or scheduler.allow_extenders:
         raise UsageError("mcp does not accept --server-dry-run or --allow-extenders")
     for path in (*(cluster.cluster or ()), *astuple(cluster), *astuple(scheduler)):
-        if isinstance(path, Path) and (str(path) in ("-", "/dev/stdin") or path.is_fifo()):
+        if isinstance(path, Path) and (str(path) in ("-", "/dev/stdin") or (os.path.exists(path) and path.is_fifo())):
             raise UsageError(f"{path}: mcp cannot read stdin or a pipe", hint="Save the input to a file.")
     from kschedctl.live.kubeconfig import select_context
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import sys
@@ -10,14 +11,14 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from kschedctl.errors import KschedError
+from kschedctl.errors import InputError, KschedError, Place, UsageError
 from kschedctl.sources.overwrite_guard import OutputTarget, check_input, is_same_file, protect_inputs, replaces_files
 
 if TYPE_CHECKING:
     from typer._click import Parameter
 
 _Options = Mapping[str, Any]
-_PATH_METAVAR: Final = re.compile(r"FILE|PATH|DIR|SCENARIO|MODULE")
+_PATH_METAVAR: Final = re.compile(r"FILE|PATH|DIR|SCENARIO|MODULE|SNAPSHOT|BEFORE|AFTER")
 
 
 def _fix_file(path: str, options: _Options) -> Iterator[OutputTarget]:
@@ -84,11 +85,13 @@ def guard_outputs(parameters: Sequence[Parameter], options: _Options) -> Iterato
     """Run a command only if none of its outputs is one of its inputs.
 
     Raises:
-        UsageError: An output would replace an input or another output.
+        UsageError: An output would replace an input or another output, or a path is empty.
+        InputError: A path leads into a loop of symbolic links.
     """
     targets: list[OutputTarget] = []
     inputs: list[tuple[str, str]] = []
     for flag, argument in _path_arguments(parameters, options):
+        _check_path(flag, argument)
         own_targets = list(OUTPUT_OPTIONS[flag](argument, options)) if flag in OUTPUT_OPTIONS else []
         targets += own_targets
         if not own_targets:
@@ -99,12 +102,31 @@ def guard_outputs(parameters: Sequence[Parameter], options: _Options) -> Iterato
         yield
 
 
+def takes_path(parameter: Parameter) -> bool:
+    """Return whether a parameter can name a file or directory."""
+    return bool(_PATH_METAVAR.search(parameter.metavar or ""))
+
+
 def _path_arguments(parameters: Sequence[Parameter], options: _Options) -> Iterator[tuple[str, str]]:
     for parameter in parameters:
         values = options.get(parameter.name or "")
-        if values and _PATH_METAVAR.search(parameter.metavar or ""):
+        if values is not None and takes_path(parameter):
             for value in values if isinstance(values, list | tuple) else [values]:
                 yield parameter.opts[0], str(value)
+
+
+def _check_path(flag: str, argument: str) -> None:
+    """Reject what pathlib mishandles: it takes an empty path for the working directory, and crashes on a loop."""
+    if not argument:
+        subject = flag if flag.startswith("-") else "an argument"
+        raise UsageError(
+            f"{subject} requires a path, but the value is empty", hint="Check for an unset shell variable."
+        )
+    try:
+        os.stat(argument)
+    except (OSError, ValueError) as error:  # its reader or writer reports any other problem
+        if isinstance(error, OSError) and error.errno == errno.ELOOP:
+            raise InputError("too many levels of symbolic links", place=Place(argument)) from None
 
 
 def _check_argument(flag: str, argument: str, *, recursive: bool) -> None:

@@ -49,7 +49,7 @@ def prepare_fix_file(path: str | None, change_files: Sequence[str] | None, *, se
         return None
     if not searches:
         raise UsageError("--save-fix cannot be combined with --no-fixes or with two Kubernetes versions")
-    if path in ("", "-"):
+    if path == "-":
         raise UsageError("--save-fix requires a file name", hint="To read the fixes from stdout, use -o json.")
     return FixFile(path, any(is_same_file(path, change_file) for change_file in change_files or ()))
 

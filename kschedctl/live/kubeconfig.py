@@ -53,8 +53,9 @@ def select_context(
     if not (context_name or contexts or kubeconfig):
         return _service_account(environment)
     if context_name not in contexts:
+        file_name = f"kubeconfig {kubeconfig}" if kubeconfig else "the kubeconfig"
         raise ClusterError(
-            f"context {context_name!r} not found" if context_name else "the kubeconfig has no current-context",
+            f"context {context_name!r} not found" if context_name else f"{file_name} has no current-context",
             hint=f"use --context with one of {', '.join(sorted(contexts))}" if contexts else NO_CLUSTER_HINT,
         )
     context = contexts[context_name]

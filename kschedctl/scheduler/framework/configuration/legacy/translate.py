@@ -25,8 +25,10 @@ def is_legacy(data: Mapping[str, Any]) -> bool:
     return _is_policy(data) or _is_beta(data) or policy_text(data) is not None
 
 
-def policy_text(data: Mapping[str, Any]) -> str | None:
+def policy_text(data: object) -> str | None:
     """Return the Policy text from a ConfigMap, or None if `data` is not a Policy ConfigMap."""
+    if not isinstance(data, Mapping):
+        return None
     config_map_data = data.get("data")
     if data.get("kind") != "ConfigMap" or not isinstance(config_map_data, Mapping):
         return None
@@ -34,12 +36,14 @@ def policy_text(data: Mapping[str, Any]) -> str | None:
     return embedded_policy if isinstance(embedded_policy, str) else None
 
 
-def translate(data: Mapping[str, Any], version: Version, gates: FeatureGates, registry: Registry) -> Translation:
+def translate(data: object, version: Version, gates: FeatureGates, registry: Registry) -> Translation:
     """Translate a Policy or a v1beta1 to v1beta3 KubeSchedulerConfiguration to v1 for `version`.
 
     Raises:
         ConfigurationError: `data` is malformed or in another format.
     """
+    if not isinstance(data, Mapping):
+        raise ConfigurationError("expected an object with apiVersion and kind")
     if _is_policy(data):
         default_plugins = version.default_plugins(gates.enabled)
         return translate_policy(data, default_plugins, version.available_points(registry.points))
