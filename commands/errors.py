@@ -98,10 +98,13 @@ def _report_missing_library(error: ModuleNotFoundError) -> bool:
 
 
 def _report_exhausted_resource(error: Exception) -> bool:
-    """Report a lack of memory or disk space. Return False for any other error."""
+    """Report a lack of memory or disk space, or a path that is too long. Return False for any other error."""
     if isinstance(error, MemoryError):
         print_stderr("out of memory", "error")
         print_stderr("raise the memory limit of the process, or use fewer --jobs", "hint")
+        return True
+    if isinstance(error, OSError) and error.errno == errno.ENAMETOOLONG:  # even Path.exists raises this
+        print_stderr(f"{error.filename}: the file name is too long", "error")
         return True
     # tempfile probes each candidate directory with a write, and has no errno for all of them being full.
     if isinstance(error, OSError) and (

@@ -43,7 +43,7 @@ def _snapshot_files(path: str, options: _Options) -> Iterator[OutputTarget]:
     from kschedctl.sources.list_writer import directory_files, is_own_list
     from kschedctl.sources.snapshot import KIND
 
-    if "redact" not in options:  # `render` replaces only files with its own suffix
+    if "redact" not in options:  # `render` guards its own directory
         return
     form = options.get("to")
     if path == "-":
@@ -90,8 +90,11 @@ def guard_outputs(parameters: Sequence[Parameter], options: _Options) -> Iterato
     """
     targets: list[OutputTarget] = []
     inputs: list[tuple[str, str]] = []
+    # `render` checks its own inputs, after it has marked its earlier output as outdated.
+    writes_directory = any((parameter.opts[0], parameter.metavar) == ("--output", "DIR") for parameter in parameters)
     for flag, argument in _path_arguments(parameters, options):
-        _check_path(flag, argument)
+        if flag in OUTPUT_OPTIONS or not writes_directory:
+            _check_path(flag, argument)
         own_targets = list(OUTPUT_OPTIONS[flag](argument, options)) if flag in OUTPUT_OPTIONS else []
         targets += own_targets
         if not own_targets:

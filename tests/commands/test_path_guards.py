@@ -18,6 +18,7 @@ import pytest
 from commands.output_files import OUTPUT_OPTIONS, takes_path
 from commands.program import root_command
 from kschedctl.observer import SILENT
+from kschedctl.sources.rendered_output import FAILURE_FILE
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.check_clusters import app
@@ -154,7 +155,7 @@ def command_line(key, use, path):
 
 def contents():
     files = (path for path in Path("..").rglob("*") if {".git", "__pycache__"}.isdisjoint(path.parts))
-    return {path: path.read_bytes() for path in files if os.path.isfile(path)}
+    return {path: path.read_bytes() for path in files if os.path.isfile(path) and path.name != FAILURE_FILE}
 
 
 @pytest.fixture(scope="module")
@@ -210,8 +211,9 @@ def refusal_faults(run, workspace):
     return faults_of
 
 
-def unreadable_paths(example):
+def unreadable_paths(key):
     """Create what no reader may accept, with the extension of an input that works."""
+    example = READERS[key].path
     suffix = Path(example).suffix
     aliases = "".join(f"a{level + 1}: &a{level + 1} [{f'*a{level},' * 9}]\n" for level in range(9))
     files = {
@@ -225,7 +227,19 @@ def unreadable_paths(example):
     for name, content in files.items():
         Path(name + suffix).write_bytes(content)
     os.symlink(f"loop{suffix}", f"loop{suffix}")
-    return ["", *(name + suffix for name in ("absent", "loop", "free.json/below", LONG_NAME, *files))]
+    empty = [] if key[0] == "render" else [""]  # there it means the repository's root, or no base
+    return [*empty, *(name + suffix for name in ("absent", "loop", "free.json/below", LONG_NAME, *files))]
+
+
+def text_of_error(key, path):
+    """Return what the error about an unreadable path has to contain."""
+    if "" in words(key, READERS[key], path):  # reading the working directory instead would fail too
+        return "the value is empty"
+    if key[1] == "--kubeconfig" and path.startswith(LONG_NAME):  # such a value may be credentials
+        return "not as its content"
+    if key == ("render", "--values") and Path(path).stem in ("text", "deep", "aliases"):
+        return "cannot render chart"  # Helm parses a copy of the file, and names that
+    return path[:20]
 
 
 def test_every_parameter_that_takes_text_has_a_row():
@@ -244,12 +258,8 @@ def test_unreadable_input_is_an_error_that_names_it(run, refusal_faults, key):
     use = READERS[key]
     faults = []
     exit_codes = (1, 2) if key == ("config validate", "file") else (2,)  # an invalid file is its no
-    for path in unreadable_paths(use.path):
-        may_be_credentials = key[1] == "--kubeconfig" and path.startswith(LONG_NAME)
-        expected_text = "not as its content" if may_be_credentials else path[:20]
-        if "" in words(key, use, path):  # reading the working directory instead would fail too
-            expected_text = "the value is empty"
-        faults += refusal_faults(command_line(key, use, path), expected_text, exit_codes)
+    for path in unreadable_paths(key):
+        faults += refusal_faults(command_line(key, use, path), text_of_error(key, path), exit_codes)
     assert not faults, "\n".join(faults)
     control = run(*command_line(key, use, use.path))
     assert control.code in (0, 1), control.err
@@ -267,7 +277,8 @@ def test_output_never_replaces_an_input(refusal_faults, key):
             arguments = [*command_line(reader, use, use.path), *words(key, WRITERS[key], link.name)]
             if reader[1] == "--scheduler-config":  # the writer may pass another one, and the last one counts
                 arguments += words(reader, use, use.path)
-            faults += refusal_faults(arguments, "would overwrite the input")
+            effect = "write into the checkout" if reader == ("render", "--base") else "overwrite the input"
+            faults += refusal_faults(arguments, f"would {effect}")
             link.unlink()
     assert not faults, "\n".join(faults)
 
@@ -290,3 +301,13 @@ def test_failed_write_is_an_error_that_changes_nothing(run, refusal_faults, monk
         monkeypatch.setattr(os, "fsync", fill_disk)
         faults += refusal_faults(command_line(key, use, use.path), use.path)
     assert not faults, "\n".join(faults)
+
+
+@pytest.mark.slow("render paths")
+@pytest.mark.usefixtures("workspace")
+@pytest.mark.parametrize("key", [key for key in READERS if key[0] == "render"], ids=" ".join)
+def test_unreadable_input_invalidates_the_earlier_render(run, key):
+    use = READERS[key]
+    for path in unreadable_paths(key):
+        codes = [run(*command_line(key, use, name)).code for name in (use.path, path)]
+        assert (*codes, run("gate", "-c", "free.json", "-f", "../rendered/head").code) == (0, 2, 2), path
