@@ -32,9 +32,10 @@ _REPEATED_FLAGS: Final = frozenset(
         *("--scheduler-config", "--kubernetes-version", "--feature-gates", "--plugin", "--ignore-unknown-plugins"),
         *("--platform", "--no-learn-mutations", "--tie-break", "--seed", "--sampling", "--orders"),
         *("--allow-extenders", "--extender-recording", "--autoscale", "--instance-types", "--node-groups"),
+        *("--catalogue", "--survive", "--headroom", "--ignore-pending"),
     }
 )
-"""The options that can change an answer, and that every command accepts which a report may print."""
+"""The options that can change an answer."""
 
 _PUBLIC_FIELDS: Final = frozenset(
     {

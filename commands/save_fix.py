@@ -79,19 +79,21 @@ def save_first_fix(fix_file: FixFile | None, fixes: Sequence[FixReport]) -> None
 
 
 def _file_text(fix_file: FixFile, document: dict[str, Any]) -> str:
-    """Return the new content. Earlier changes keep their text and format, and a new file's name sets its format."""
+    """Return the new content. Earlier changes keep their format, and a new file's name sets its format."""
     import json
 
     from kschedctl.sources.content import Input
     from kschedctl.sources.document import parse
+    from kschedctl.whatif.scenarios.changes_file import change_documents
     from kschedctl.writers.yaml_text import yaml_text
 
-    earlier_text = ""
-    is_json = fix_file.path.endswith((".json", ".json.gz"))
-    if fix_file.has_applied_changes:
-        # A document of its own lets the earlier changes settle first, as they did when the fix was verified.
-        is_json = bool(parse(Input(fix_file.path)).json)
-        separator = "\n" if is_json else "\n---\n"
-        earlier_text = bytes(Input(fix_file.path).read()).decode().rstrip("\n") + separator
-    fix_text = json.dumps(document, indent=2, ensure_ascii=False) if is_json else yaml_text(document)
-    return earlier_text + fix_text.rstrip("\n") + "\n"
+    def json_text(value: object) -> str:
+        return json.dumps(value, indent=2, ensure_ascii=False) + "\n"
+
+    fix_as_yaml = yaml_text(document).rstrip("\n") + "\n"
+    if not fix_file.has_applied_changes:
+        return json_text(document) if fix_file.path.endswith((".json", ".json.gz")) else fix_as_yaml
+    # A document of its own lets the earlier changes settle first, as they did when the fix was verified.
+    if parse(Input(fix_file.path)).json:
+        return json_text([*(earlier.data for earlier in change_documents(fix_file.path)), document])
+    return bytes(Input(fix_file.path).read()).decode().rstrip("\n") + "\n---\n" + fix_as_yaml

@@ -79,6 +79,7 @@ class Effects(Struct, frozen=True):
         changes: It updates existing workloads or recreates their pods.
         evicts: It evicts pods at once, and only afterward asks whether PDBs would have allowed that.
         empties_nodes: It drains or removes nodes, and so depends on all their pods.
+        shrinks: It chooses nodes to remove for good.
     """
 
     preempts: bool = False
@@ -87,6 +88,7 @@ class Effects(Struct, frozen=True):
     changes: bool = False
     evicts: bool = False
     empties_nodes: bool = False
+    shrinks: bool = False
 
 
 def readings_of(

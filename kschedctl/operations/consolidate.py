@@ -220,7 +220,7 @@ def _checked_header(
     cluster = prepared.cluster
     # The drains come first if there are any, because the report's other figures are theirs.
     settled_clusters = [
-        prepared.settled(simulation, Effects(drains=True, changes=True))
+        prepared.settled(simulation, Effects(drains=True, changes=True, shrinks=True))
         for simulation in (*result.drains[:1], result.simulation)
     ]
     objections = [response for drain in result.drains[1:] for response in drain.api_state.objections]

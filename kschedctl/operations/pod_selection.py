@@ -13,7 +13,10 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.errors import Place, UsageError
 from kschedctl.findings.checks.admission import write_findings
 from kschedctl.findings.checks.cluster_input import missing_pod_findings, unexplained_deployments
+from kschedctl.findings.checks.failed_lists import failed_list_findings
 from kschedctl.findings.checks.handwritten import supplied_pods, workloads_without_pods
+from kschedctl.findings.finding import Weight
+from kschedctl.findings.kind_roles import Activity
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, SinglePod
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.meta import TopLevel
@@ -381,5 +384,7 @@ def _recorded_message(pod_record: PodRecord) -> str | None:
 def caveats_if_none(cluster: Cluster, namespace: str | None) -> list[Caveat]:
     """Return what limits the answer that no pod is pending, in one namespace or in all."""
     findings = [*missing_pod_findings(cluster.input, namespace), *unexplained_deployments(cluster.input, namespace)]
+    failed_lists = failed_list_findings(cluster.headers, [Activity.LISTS_WORKLOADS])
+    findings += (finding for finding in failed_lists if finding.weight is Weight.UNKNOWN)
     findings += (*workloads_without_pods(cluster.input, namespace), *supplied_pods(cluster.input))
     return [caveat_of(finding, cluster.allowed_caveats) for finding in findings]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.reports.model import Arguments, ClusterSummary
@@ -11,6 +11,12 @@ from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
 
 _MANIFEST_FLAGS: Final = frozenset({"-f", "-k", "-R"})
 _CHANGE_FLAGS: Final = frozenset({"--changes", "--fail-mode", "--rollout", *(f"--{kind}" for kind in CHANGE_SYNTAXES)})
+_COMMANDS_BY_FLAG: Final = {
+    "--survive": ("plan",),
+    "--headroom": ("plan", "capacity"),
+    "--ignore-pending": ("plan", "simulate"),
+}
+"""The recorded options that only some commands accept."""
 
 
 def follow_up_command(
@@ -33,6 +39,7 @@ def follow_up_command(
         is_about_input: Leave out the manifests and changes, because the command is about the cluster as it is.
     """
     options = [["-f", file] for file in manifests] if cluster.arguments is None else cluster.arguments
+    options = list(_accepted_by(words[0], options))
     if is_about_input:
         options = [option for option in options if option[0] not in _MANIFEST_FLAGS | _CHANGE_FLAGS]
     if "--replace-pool" in words and (reopened := _with_open_pool(options, words[-1])) is not None:
@@ -55,6 +62,14 @@ def object_words(kind: str, namespace: str, name: str, cluster: ClusterSummary) 
     if any(option[0] in {"-n", *_MANIFEST_FLAGS, *_CHANGE_FLAGS} for option in options):
         return [f"{namespace}/{reference}"]
     return [reference, "-n", namespace]
+
+
+def _accepted_by(command: str, options: Arguments) -> Iterator[list[str]]:
+    for flag, *value in options:
+        if flag == "--catalogue" and command != "plan":
+            yield ["--instance-types", *value]  # it has the types that a change names
+        elif flag not in _COMMANDS_BY_FLAG or command in _COMMANDS_BY_FLAG[flag]:
+            yield [flag, *value]
 
 
 def _with_open_pool(options: Arguments, pool: str) -> Arguments | None:

@@ -18,6 +18,7 @@ from kschedctl.apiserver.state import AdmissionInputs
 from kschedctl.autoscaling.results import ScaleUp
 from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster
 from kschedctl.errors import Place
+from kschedctl.objects.core import PodDisruptionBudgetStatus
 from kschedctl.objects.dra import DeviceClass, ResourceClaim
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import Condition, TopLevel
@@ -159,6 +160,7 @@ class ApiState(Store):
         instance_types: The node types that a change can name, in addition to those that run.
         pool_moves: The replacements of node pools.
         replacement_nodes: The nodes that they add. Forks know these too.
+        reported_pdb_statuses: The statuses in the input of the PDBs whose rule has changed since.
         cordoned_nodes: The nodes that changes have cordoned or drained. Forks know these too.
         later_phases: Each applies some more changes, once the cluster has settled.
         real_node_statuses: The statuses of the nodes from which a plan has subtracted its headroom.
@@ -170,6 +172,7 @@ class ApiState(Store):
         self.autoscaling = AutoscalingSettings(LoadedCluster(()))
         self.order = EventOrder()
         self.replacement_nodes: frozenset[str] = frozenset()
+        self.reported_pdb_statuses: Mapping[str, PodDisruptionBudgetStatus] = {}
         self.cordoned_nodes: frozenset[str] = frozenset()
         self.instance_types: InstanceTypeFile | None = None
         self.snapshot_time: float | None = None

@@ -17,6 +17,7 @@ from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
 from kschedctl.simulation.api_state import ApiState, AppliedWorkload, ShutdownMode
+from kschedctl.simulation.disruption_budgets import update_pdb
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import put_node, shutdown_mode
 from kschedctl.simulation.pvc_binding import is_claim_unchanged, sync_volume
@@ -53,7 +54,11 @@ def apply_object(world: ApiState, obj: TopLevel, rollout: RolloutMode = RolloutM
         case PodDisruptionBudget() | ResourceQuota() | HorizontalPodAutoscaler():
             # The API server ignores a manifest's status.
             live_object = world.find(type(obj), obj.name, obj.namespace)
-            world.put(replace(obj, status=(live_object or type(obj)()).status))
+            stored = replace(obj, status=(live_object or type(obj)()).status)
+            if isinstance(stored, PodDisruptionBudget):
+                update_pdb(world, stored)
+            else:
+                world.put(stored)
         case _ if isinstance(obj, WORKLOAD_TYPES):
             _apply_workload(world, obj, rollout)
         case _:

@@ -6,6 +6,7 @@ from collections.abc import Collection, Container, Mapping
 from math import ceil
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.objects.core import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kschedctl.objects.extensions import CustomResourceDefinition
@@ -185,7 +186,7 @@ class DisruptionBudgets:
         self._synced_pdbs.add(pdb_state)
         api_state = self._api_state
         pdb = pdb_state.source
-        status = pdb_state.source.status
+        status = api_state.reported_pdb_statuses.get(pdb_state.name, pdb.status)
         pods = _PodCounts.for_selector(api_state, pdb.namespace, pdb_state.selector, api_state.uncreated_pods)
         status_counts = pods.status_counts(api_state, pdb)
         loaded = api_state.loaded
@@ -214,6 +215,17 @@ class DisruptionBudgets:
         allowed = pdb_state.healthy - pdb_state.desired_healthy + allowed_correction
         pdb_state.disruptions_allowed = max(allowed, 0) if is_synced else 0
         return pdb_state
+
+
+def update_pdb(api_state: ApiState, pdb: PodDisruptionBudget) -> None:
+    """Store a PDB. If its rule has changed, the disruption controller rewrites the status, which preemption reads."""
+    old = api_state.find(PodDisruptionBudget, pdb.name, pdb.namespace)
+    api_state.put(pdb)
+    if old is None or old.spec == pdb.spec or old.status != pdb.status or not pdb.status.is_reported:
+        return
+    api_state.reported_pdb_statuses = {pdb.full_name: old.status, **api_state.reported_pdb_statuses}
+    (state,) = DisruptionBudgets(api_state).by_names([pdb.full_name])
+    api_state.put(replace(pdb, status=state.status()))
 
 
 def is_healthy(pod: Pod) -> bool:

@@ -207,9 +207,8 @@ class ObjectCollector(CollectedObjects):
             self._add_array(raw_object)
             return
         if not isinstance(raw_object, Mapping):
-            self.report_problem(
-                object_path, f"expected an object with apiVersion and kind, got {describe(raw_object)}"
-            )
+            content = "plain text" if isinstance(raw_object, str) else describe(raw_object)  # it may be a token
+            self.report_problem(object_path, f"expected an object with apiVersion and kind, got {content}")
             return
         if implied_type is not None and not raw_object.get("kind"):
             raw_object = {**raw_object, "apiVersion": implied_type.api_version, "kind": implied_type.kind}

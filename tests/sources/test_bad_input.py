@@ -48,7 +48,7 @@ CASES = [
     (
         "a scalar",
         b"hello\n",
-        'in, line 1: expected an object with apiVersion and kind, got the string "hello"',
+        "in, line 1: expected an object with apiVersion and kind, got plain text",
     ),
     ("a list of scalars", b"- 1\n", "in, line 1: expected an object with apiVersion and kind, got a list"),
     ("a JSON array", b"[1, 2]", "in, line 1: expected an object with apiVersion and kind, got a list"),

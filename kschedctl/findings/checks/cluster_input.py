@@ -7,10 +7,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.findings.checks.failed_lists import failed_list_findings
 from kschedctl.findings.checks.kinds import KIND_ABSENT
 from kschedctl.findings.finding import CheckResult, Finding, Weight, unknown_if
-from kschedctl.findings.kind_roles import Activity
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.findings.unread_kinds import uncollected_claim
@@ -132,9 +130,7 @@ def missing_displaced_pods(created: CreatedPods) -> Iterator[Finding]:
 
 
 def unexplained_deployments(cluster: ClusterInput, namespace: str | None) -> Iterator[Finding]:
-    """Report that workloads may lack pods, if a list failed or the input has no ReplicaSet to show it."""
-    failed_lists = failed_list_findings(cluster.headers, [Activity.LISTS_WORKLOADS])
-    yield from (finding for finding in failed_lists if finding.weight is Weight.UNKNOWN)
+    """Report that Deployments may lack pods, if the input has no ReplicaSet to show it."""
     if ReplicaSet not in cluster.absent and ReplicaSet not in cluster.gaps:
         return
     deployments = (obj for obj in cluster.objects if type(obj) is Deployment and namespace in (None, obj.namespace))

@@ -188,19 +188,13 @@ def _manifest_needs(applied: AppliedObjects) -> Iterator[Need]:
 
 
 def _change_activities(settled: SettledCluster) -> Iterator[Activity]:
-    from kschedctl.whatif.disruption.drain import DrainSimulation  # only simulations need it
-
     api_state = settled.result.api_state
     spec = settled.result.spec
     if not (spec.manifests or spec.changes or settled.further.changes or settled.is_preparation):
         yield Activity.LISTS_WORKLOADS
     if api_state.autoscaling.enabled:
         yield Activity.SCALES_NODES
-    # Only a plan chooses the nodes to drain by itself.
-    is_shrinking = (
-        settled.further.drains and settled.further.changes and not isinstance(settled.result, DrainSimulation)
-    )
-    if api_state.pool_moves or is_shrinking:
+    if api_state.pool_moves or settled.further.shrinks:
         yield Activity.RETIRES_NODES
     workloads = (obj for obj in settled.cluster.objects if isinstance(obj, _SCALABLE_TYPES))
     versions = ((old, api_state.ownership.workload(workload_key(old))) for old in workloads)

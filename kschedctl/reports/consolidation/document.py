@@ -152,19 +152,20 @@ def _cause_blocks(report: Consolidation) -> Iterator[Block]:
         *uncreated_problems(without_reported(not_created, report.cluster.caveats)),
         *pending_problems(report.lacking),
     ]
+    fixes = [fix for fix in report.fixes if fix.scope == "question"]
     yield FactList(cause_facts(problems))
-    yield FactList.from_pairs([*waiting_rows, *step_rows(problems)])
+    yield FactList.from_pairs([*waiting_rows, *step_rows(problems, fixes)])
     if report.blocker:
         yield FactList.from_pairs([(CAUSE_LABEL, report.blocker)])
-        if report.right_sizing and not report.failed:
-            step = "Leave that recommendation out, or find a fix with kschedctl check and the same --right-size"
+        if report.right_sizing and not (report.failed or fixes):
+            step = "Leave that recommendation out, or find a fix with check, on the same input and changes"
             yield FactList.from_pairs([("next step", step)])
     if report.failed:
         cause_text = f"The loss of {failure_phrase(report.failed, report.rooms)} leaves pods unscheduled"
         simulate_command = failure_command(
             report.failed, {node.zone for node in report.rooms}, report.cluster, report.fail_mode
         )
-        yield FactList.from_pairs([(CAUSE_LABEL, cause_text), ("next step", simulate_command)])
+        yield FactList.from_pairs([(CAUSE_LABEL, cause_text), *([] if fixes else [("next step", simulate_command)])])
     is_explained = autoscaler_causes or report.possible or report.lacking or report.blocker or report.failed
     if report.stays and not is_explained:
         yield FactList.from_pairs(

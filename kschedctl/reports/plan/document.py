@@ -176,7 +176,7 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
     if unplaceable_groups := [pending_group for pending_group in report.homeless if not pending_group.already_pending]:
         steps = [] if report.fixes_for_question else [("next step", _catalog_advice(report, unplaceable_groups))]
         yield FactList.from_pairs([*_catalog_type_rows(report), *steps])
-    if report.failed:
+    if report.failed and not report.fixes_for_question:
         simulate_command = failure_command(
             report.failed, {node_capacity.zone for node_capacity in report.rooms}, report.cluster, report.fail_mode
         )

@@ -6,8 +6,10 @@ from collections.abc import Iterator
 
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.document import CAUSE_LABEL, GIVES_UP_LABEL, Block, FactList, Headline, KeyFigure, wide_only
+from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.plan.model import NodePlan, PoolOption, PoolReplacement
 from kschedctl.reports.prices import format_price
+from kschedctl.reports.suggest.sentences import question_rows
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import capitalized
@@ -109,10 +111,13 @@ def _failure_rows(report: NodePlan, pool: PoolReplacement) -> Iterator[tuple[str
     if pool.options[0].fits:
         yield CAUSE_LABEL, f"It costs more than {format_price(report.max_cost or 0)} per hour"
         yield "next step", "Raise --max-cost, or add cheaper node types to the catalog"
+    elif rows := question_rows(report.fixes_for_question):
+        yield from rows
     elif pool.options[1:]:
         yield "next step", f"If these pods can use pool {pool.pool}, add a node type that suits them to the catalog"
     else:
-        yield "next step", f"To compare node types and counts, run kschedctl plan --replace-pool {pool.pool}"
+        command = follow_up_command(["plan", "--replace-pool", pool.pool], report.cluster, has_changes=True)
+        yield "next step", f"Compare other node types and counts: {command}"
 
 
 def _option_row(option: PoolOption, pool: PoolReplacement, *, has_prices: bool) -> Row:

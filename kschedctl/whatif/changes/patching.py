@@ -17,6 +17,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.apply import apply_object
+from kschedctl.simulation.disruption_budgets import update_pdb
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.sources.auxiliary_objects import auxiliary_problems
 from kschedctl.sources.line_map import path_text
@@ -59,8 +60,10 @@ def patch_object(
         )
     world.documents = {**world.documents, key_of(new): (patched.new, is_complete)}
     is_bound_pod = isinstance(new, Pod) and new.spec.node_name
-    if is_bound_pod or isinstance(new, Namespace | PodDisruptionBudget | ResourceQuota):
+    if is_bound_pod or isinstance(new, Namespace | ResourceQuota):
         world.put(new)
+    elif isinstance(new, PodDisruptionBudget):
+        update_pdb(world, new)
     elif isinstance(new, PersistentVolumeClaim) and not new.spec.volume_name:
         world.sync_claim(new)  # unlike an apply, a patch can remove what controllers wrote
     else:

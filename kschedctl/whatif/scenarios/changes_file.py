@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -40,10 +40,29 @@ def load_changes(path: str, context: ChangeContext) -> list[ChangesFile]:
         InputError: The file has one problem.
         InputErrors: It has several.
     """
-    documents = load_documents(path)
+    documents = list(change_documents(path))
     if not documents:
         raise InputError(EMPTY_INPUT_MESSAGE, place=Place(file=path))
     return [_parse_document(document, replace(context, directory=Path(path).parent)) for document in documents]
+
+
+class _ArrayItem(Document):
+    """A document within an array, which is how one JSON value holds several."""
+
+    index: int
+
+    def place(self, *path: str | int) -> Place:
+        return self.position.place((self.index, *path))
+
+
+def change_documents(path: str) -> Iterator[Document]:
+    """Yield the documents of a file of changes, including those of an array."""
+    for document in load_documents(path):
+        items = document.data if isinstance(document.data, list) else []
+        if any(isinstance(item, dict) and item.get("kind") == _HEADER["kind"] for item in items):
+            yield from (_ArrayItem(item, document.position, index) for index, item in enumerate(items))
+        else:
+            yield document
 
 
 def _parse_document(document: Document, context: ChangeContext) -> ChangesFile:
