@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from typer._click import Parameter
 
 _Options = Mapping[str, Any]
+MAY_BE_EMPTY: Final = ("--catalogue", "--base", "--base-kustomize")
+"""The inputs that a command can do without. Scripts pass an unset variable for them."""
 _PATH_METAVAR: Final = re.compile(r"FILE|PATH|DIR|SCENARIO|MODULE|SNAPSHOT|BEFORE|AFTER")
 
 
@@ -120,7 +122,7 @@ def _path_arguments(parameters: Sequence[Parameter], options: _Options) -> Itera
 
 def _check_path(flag: str, argument: str) -> None:
     """Reject what pathlib mishandles: it takes an empty path for the working directory, and crashes on a loop."""
-    if not argument:
+    if not argument and flag not in MAY_BE_EMPTY:
         subject = flag if flag.startswith("-") else "an argument"
         raise UsageError(
             f"{subject} requires a path, but the value is empty", hint="Check for an unset shell variable."

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+from kschedctl.commands.output_files import MAY_BE_EMPTY
 
 from commands.output_files import OUTPUT_OPTIONS, takes_path
 from commands.program import root_command
@@ -227,7 +228,8 @@ def unreadable_paths(key):
     for name, content in files.items():
         Path(name + suffix).write_bytes(content)
     os.symlink(f"loop{suffix}", f"loop{suffix}")
-    empty = [] if key[0] == "render" else [""]  # there it means the repository's root, or no base
+    # For `render`, an empty path is the repository's root.
+    empty = [] if key[0] == "render" or key[1] in MAY_BE_EMPTY else [""]
     return [*empty, *(name + suffix for name in ("absent", "loop", "free.json/below", LONG_NAME, *files))]
 
 
