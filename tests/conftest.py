@@ -70,6 +70,7 @@ def pytest_addoption(parser):
         "--regenerate", action="store_true", help="rewrite stored outputs and schemas instead of comparing"
     )
     parser.addoption("--worlds", type=int, help="number of random clusters for the tests of equivalent-pod caches")
+    parser.addoption("--law-seed", type=int, default=0, help="try the laws on other clusters, questions and changes")
     parser.addoption("--full", action="store_true", help="also run the slow tests, and every sample at its full size")
     parser.addoption("--corpus", type=Path, metavar="DIR", help="also replay the recordings in this directory")
 

@@ -1,0 +1,152 @@
+"""Every command asks about the changed cluster, and looks up its subject there."""
+
+import pytest
+
+from tests.laws.answers import assert_same_answer, assert_same_verdict
+from tests.laws.changes import KINDS, Change, as_entries, cpu_patches, pool_of, random_changes
+from tests.laws.clusters import WEB, as_manifest
+from tests.laws.files import write_objects, write_scenario, write_sweep
+from tests.laws.questions import QUESTIONS, ask
+from tests.laws.transitions import SPARE, TRANSITIONS, large_deployment
+from tests.laws.trial import assume, law
+from tests.support import manifests as m
+
+POD_COMMANDS = ["explain", "preempt", "capacity"]
+FINISHED_KINDS = ["cordon", "uncordon", "taint", "label", "remove-node", "delete", "replace-pool", "right-size"]
+"""Their transitions leave no pod to schedule, or finish before the next change. Other changes happen together."""
+
+NODE_QUESTIONS = {
+    "drain": lambda nodes: f"drain {nodes}",
+    "upgrade": lambda nodes: f"drain {nodes} --replace",
+    "shrink": lambda nodes: f"plan --shrink --keep {nodes}",
+    "drainable": lambda nodes: f"gate {write_scenario({'drainable': nodes})}",
+    "upgradable": lambda nodes: f"gate {write_scenario({'upgradable': nodes})}",
+    "headroom": lambda nodes: f"gate {write_scenario({'headroom': [{'nodes': nodes, 'cpu': '40%'}]})}",
+    "onNodes": lambda nodes: f"gate {write_scenario({'onNodes': [{'workload': WEB, 'nodes': nodes}]})}",
+    "loseNodes": lambda nodes: f"sweep {write_sweep({'loseNodes': nodes})} --jobs 1",
+}
+WORKLOAD_QUESTIONS = {
+    "explain": lambda name: f"explain shop/deployment/{name}",
+    "preempt": lambda name: f"preempt shop/deployment/{name}",
+    "capacity": lambda name: f"capacity shop/deployment/{name}",
+    "explain-selector": lambda name: f"explain -n shop -l app={name}",
+    "check-selector": lambda name: f"check -n shop -l app={name}",
+    "drain-selector": lambda name: f"drain n3 --pod-selector app={name}",
+    "schedulable": lambda name: f"gate {write_scenario({'schedulable': [f'shop/deployment/{name}']})}",
+    "growth": lambda name: f"gate {write_scenario({'growth': f'shop/deployment/{name}=100%'})}",
+}
+
+
+def assert_change_equals_its_result(question, kind, *later_changes):
+    transition = TRANSITIONS[kind]
+    before = transition.before
+    after = transition.after
+    expected = ask(f"{question} {after.options}", *later_changes, cluster=after.write("after.json"))
+    changed = ask(f"{question} {before.options}", transition.change, *later_changes, cluster=before.write())
+    assert changed.outcome == expected.outcome
+
+
+@law(quick=40)
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("name", QUESTIONS)
+def test_change_gives_the_answer_of_a_cluster_that_already_has_it(trial, name, kind):
+    assert_change_equals_its_result(QUESTIONS[name], kind)
+
+
+@law(quick=10)
+@pytest.mark.parametrize("second", KINDS)
+@pytest.mark.parametrize("first", FINISHED_KINDS)
+def test_second_change_builds_on_the_first(trial, first, second):
+    change = random_changes(trial.rng, SPARE.objects())[second]
+    assert_change_equals_its_result(trial.rng.choice(list(QUESTIONS.values())), first, change)
+
+
+@law(quick=8)
+@pytest.mark.parametrize(
+    ("kind", "nodes"),
+    [
+        ("add-node", "*"),
+        ("add-node", "pool/general"),
+        ("label", "disk=hdd"),
+        ("label", "disk=ssd"),
+        ("remove-node", "n3"),
+        ("replace-pool", "n3"),
+        ("replace-pool", "zone/a"),
+    ],
+)
+@pytest.mark.parametrize("name", NODE_QUESTIONS)
+def test_nodes_are_selected_after_the_changes(trial, name, kind, nodes):
+    assert_change_equals_its_result(NODE_QUESTIONS[name](nodes), kind)
+
+
+@law(quick=6)
+@pytest.mark.parametrize("kind", ["add-object", "delete", "right-size", "patch", "strategic-patch", "json-patch"])
+@pytest.mark.parametrize("name", WORKLOAD_QUESTIONS)
+def test_workloads_are_selected_after_the_changes(trial, name, kind):
+    assert_change_equals_its_result(WORKLOAD_QUESTIONS[name]("filler"), kind)
+
+
+@law(quick=2)
+@pytest.mark.parametrize("kind", ["label", "add-node", "remove-node", "replace-pool"])
+@pytest.mark.parametrize("label", ["disk", m.HOSTNAME])
+def test_sweep_finds_domains_after_the_changes(trial, label, kind):
+    assert_change_equals_its_result(f"sweep {write_sweep({'loseDomains': label})} --jobs 1", kind)
+
+
+@law(quick=2)
+@pytest.mark.parametrize("kind", KINDS)
+def test_change_on_an_axis_equals_a_change_of_the_whole_sweep(trial, kind):
+    transition = TRANSITIONS[kind]
+    transition.before.write()
+    axis = {"changes": [{"name": kind, "changes": as_entries([transition.change])}]}
+    options = f"--jobs 1 {transition.before.options}"
+    on_axis = ask(f"sweep {write_sweep(axis, {'loseNodes': '*'})} {options}")
+    assert on_axis.outcome == ask(f"sweep sweep.json {options}", transition.change).outcome
+
+
+@law(quick=4)
+@pytest.mark.parametrize("kind", ["patch", "strategic-patch", "json-patch"])
+@pytest.mark.parametrize("name", [name for name, question in QUESTIONS.items() if " -f " in question])
+def test_patch_of_a_manifest_equals_the_edited_manifest(trial, name, kind):
+    SPARE.write()
+    edited = large_deployment("new")
+    edited["spec"]["template"]["spec"] |= m.pod_spec(5000)
+    write_objects("edited.json", [edited])
+    expected = ask(QUESTIONS[name].replace("new.json", "edited.json").replace("release.json", "edited.json"))
+    assert ask(QUESTIONS[name], cpu_patches("new", 5000)[kind]).verdict == expected.verdict
+
+
+@law(quick=3)
+@pytest.mark.parametrize("kind", ["patch", "strategic-patch", "json-patch", "right-size", "priority"])
+@pytest.mark.parametrize("command", POD_COMMANDS)
+def test_deployed_manifest_is_changed_like_its_workload(trial, command, kind):
+    changes = trial.changes(kind)
+    deployed = write_objects("deployed.json", [as_manifest(trial.cluster.web)])
+    assume(ask("simulate --ignore-pending", *changes).verdict == "yes")
+    assert ask(f"{command} -f {deployed}", *changes).outcome == ask(f"{command} {WEB}", *changes).outcome
+
+
+@law(seeds=8)
+def test_commands_agree_on_the_size_of_a_replaced_pool(trial):
+    pool = pool_of(trial.cluster.objects)
+    count = trial.rng.choice([3, 5])
+    move = Change("replace-pool", f"{pool}={count}")
+    demand = trial.rng.choice(["", "--grow 50%", "-f release.json"])
+    simulation = ask(f"simulate --ignore-pending {demand}", move)
+    assert_same_verdict(simulation, ask(f"plan --ignore-pending {demand}", move))
+    assume(simulation.verdict == "yes")
+    assert ask(f"drain pool/{pool} --replace {demand}", move).figures == [count]
+    assert len(ask(NODE_QUESTIONS["loseNodes"](f"pool/{pool}"), move).report["trials"]) == count
+
+
+@law()
+@pytest.mark.parametrize("kind", ["scale", "grow", "priority", "patch", "strategic-patch", "json-patch"])
+def test_change_of_a_new_workload_keeps_the_base(trial, kind):
+    """The PDB of `web` blocks drains in the base revision too, so the release is not to blame."""
+    SPARE.write()
+    base = write_objects("base.json", [m.pdb("web", maxUnavailable=0)])
+    write_objects("new.json", [m.deployment("new", 1, m.pod_spec(100))])
+    values = {"scale": "2", "grow": "100%", "priority": "high"}
+    change = Change(kind, f"shop/deployment/new={values[kind]}") if kind in values else cpu_patches("new", 200)[kind]
+    question = f"gate drainable.json -f {base} -f new.json --base {base}"
+    assert_same_answer(ask(question), ask(question, change))

@@ -1,0 +1,72 @@
+"""Every no names what is blocked, and has a fix if another command has one for the same failure."""
+
+import pytest
+
+from tests.laws.answers import assert_passes, assert_same_answer
+from tests.laws.changes import Change, cpu_patches
+from tests.laws.clusters import WEB
+from tests.laws.files import write_objects
+from tests.laws.questions import QUESTIONS, ask, options_of
+from tests.laws.transitions import FULL, SPARE
+from tests.laws.trial import assume, law
+from tests.support import manifests as m
+
+TINY_PODS = m.manifest(
+    "v1", "LimitRange", "tiny", "shop", spec={"limits": [{"type": "Container", "max": {"cpu": "1"}}]}
+)
+FAILURES = {
+    "no-capacity": [Change("scale", f"{WEB}=4")],
+    "quota": [Change("add-object", m.quota({"pods": "2"})), Change("scale", f"{WEB}=3")],
+    "limit-range": [Change("add-object", TINY_PODS), Change("scale", f"{WEB}=3")],
+    "stuck-rollout": [cpu_patches("web", 30_000)["strategic-patch"]],
+    "pdb": [Change("patch", m.pdb("web", maxUnavailable=0)), Change("drain", "n2")],
+    "small-pool": [Change("replace-pool", "general=1")],
+}
+"""Changes that block `web` in the cluster with a spare node. `simulate` or `drain` has a fix for each."""
+
+
+def assert_diagnosed(answer):
+    assert answer.report["blocked"]
+    if "--save-fix" in options_of(answer.command) or answer.command.startswith("compare"):
+        assert answer.report["fixes"]
+
+
+@law(quick=6)
+@pytest.mark.parametrize("failure", FAILURES)
+@pytest.mark.parametrize("name", QUESTIONS)
+def test_no_after_a_failed_change_has_a_cause_and_a_fix(trial, name, failure):
+    SPARE.write()
+    for file in ("new.json", "release.json"):
+        write_objects(file, [m.deployment("new", 1, m.pod_spec(100))])
+    answer = ask(QUESTIONS[name], *FAILURES[failure], fixes=True)
+    assert answer.verdict == "no" or name != "simulate"
+    if answer.verdict == "no":
+        assert_diagnosed(answer)
+
+
+@law(quick=2)
+@pytest.mark.parametrize("name", QUESTIONS)
+def test_no_in_a_full_cluster_has_a_cause_and_a_fix(trial, name):
+    answer = ask(QUESTIONS[name], cluster=FULL.write(), fixes=True)
+    if answer.verdict == "no":
+        assert_diagnosed(answer)
+
+
+@law(seeds=2, quick=2)
+@pytest.mark.parametrize("name", [name for name in QUESTIONS if name != "compare"])
+def test_no_names_a_blocked_workload(trial, name):
+    answer = ask(f"{QUESTIONS[name]} {trial.autoscale}", *trial.some_changes(2))
+    assume(answer.verdict == "no")
+    assert answer.report["blocked"]
+
+
+@law(seeds=12)
+def test_verified_fix_passes_after_the_same_changes(trial):
+    question = trial.question(accepting="--save-fix")
+    changes = trial.some_changes(2)
+    without_search = ask(question, *changes)
+    assume(without_search.verdict == "no")
+    answer = ask(f"{question} --save-fix fix.yaml", *changes, fixes=True)
+    assert_same_answer(answer, without_search)
+    assume(answer.report["fixes"] and answer.report["fixes"][0]["proof"] == "passes")
+    assert_passes(ask(f"{question} --changes fix.yaml", *changes))
