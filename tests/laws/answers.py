@@ -40,7 +40,9 @@ class Answer:
     @property
     def figures(self) -> list:
         """The numbers that the command was asked for."""
-        match self.stdout and self.report:
+        if self.verdict == "error":
+            return []
+        match self.report:
             case {"kind": "Capacity", "sets": number} | {"growth": {"percent": number}}:
                 return [number]
             case {"kind": "NodePlan" | "Consolidation", "nodes": nodes}:
@@ -49,8 +51,8 @@ class Answer:
                 return [len(nodes)]
             case {"kind": "SweepReport", "trials": trials}:
                 return [len(trials), sum(trial["passed"] for trial in trials)]
-            case {"kind": "SideBySide", "sides": sides}:
-                return [side["wanted"] - side["placed"] for side in sides]
+            case {"kind": "SideBySide", "sides": [_, changed_side]}:
+                return [changed_side["wanted"] - changed_side["placed"]]
         return []
 
     @property

@@ -11,6 +11,7 @@ from kschedctl.whatif.scenarios.scenario import scenario_schema
 from tests.laws.clusters import WEB, find
 from tests.laws.files import write_unique
 from tests.support import manifests as m
+from tests.support.autoscaled_nodes import node_group_name
 
 KINDS = sorted({*CHANGE_SYNTAXES, *scenario_schema()["properties"]["changes"]["items"]["properties"]})
 OPTION_KINDS = sorted(CHANGE_SYNTAXES)
@@ -69,6 +70,7 @@ def random_changes(rng: Random, objects: list[dict]) -> dict[str, Change]:
     """Return one change of each kind. They act on `web` and on few nodes, so that two of them often meet."""
     node = rng.choice(["n2", "n3"])
     pool = pool_of(objects)
+    node_group = node_group_name(pool)
     pod = f"shop/pod/{find(objects, 'Pod', 'web')[0]['metadata']['name']}"
     node_count = rng.choice([2, 3, 5])
     replicas = rng.choice([1, 4, 9])
@@ -93,7 +95,7 @@ def random_changes(rng: Random, objects: list[dict]) -> dict[str, Change]:
         Change("delete", "shop/pdb/web", api.Delete("shop/pdb/web")),
         Change("evict", pod, api.EvictPod(pod)),
         Change("add-object", extra, api.AddObject(extra)),
-        Change("pool-limit", {"nodeGroup": pool, "maxSize": 6}, api.SetPoolLimit(pool, 6)),
+        Change("pool-limit", {"nodeGroup": node_group, "maxSize": 6}, api.SetPoolLimit(node_group, 6)),
         Change("autoscale", True, api.CountNewNodes()),
     ]
     return {change.kind: change for change in changes} | cpu_patches("web", rng.choice([300, 2600]))

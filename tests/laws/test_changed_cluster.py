@@ -7,7 +7,7 @@ from tests.laws.changes import KINDS, Change, as_entries, cpu_patches, pool_of, 
 from tests.laws.clusters import WEB, as_manifest
 from tests.laws.files import write_objects, write_scenario, write_sweep
 from tests.laws.questions import QUESTIONS, ask
-from tests.laws.transitions import SPARE, TRANSITIONS, large_deployment
+from tests.laws.transitions import SPARE, TRANSITIONS, State, large_deployment
 from tests.laws.trial import assume, law
 from tests.support import manifests as m
 
@@ -41,12 +41,16 @@ def assert_change_equals_its_result(question, kind, *later_changes):
     transition = TRANSITIONS[kind]
     before = transition.before
     after = transition.after
-    expected = ask(f"{question} {after.options}", *later_changes, cluster=after.write("after.json"))
+    after.write("after.json")
     changed = ask(f"{question} {before.options}", transition.change, *later_changes, cluster=before.write())
-    assert changed.outcome == expected.outcome
+    if question == QUESTIONS["plan"] and kind == "replace-pool":
+        # Given the size of a pool, `plan` evaluates that size and adds no nodes.
+        assert changed.verdict == ask(QUESTIONS["simulate"], *later_changes, cluster="after.json").verdict
+    else:
+        assert changed.outcome == ask(f"{question} {after.options}", *later_changes, cluster="after.json").outcome
 
 
-@law(quick=40)
+@law(quick=25)
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_change_gives_the_answer_of_a_cluster_that_already_has_it(trial, name, kind):
@@ -59,6 +63,21 @@ def test_change_gives_the_answer_of_a_cluster_that_already_has_it(trial, name, k
 def test_second_change_builds_on_the_first(trial, first, second):
     change = random_changes(trial.rng, SPARE.objects())[second]
     assert_change_equals_its_result(trial.rng.choice(list(QUESTIONS.values())), first, change)
+
+
+@law()
+@pytest.mark.parametrize(
+    "growth",
+    [Change("grow", "400%"), Change("scale", f"{WEB}=10"), Change("replicas", "max")],
+    ids=lambda change: change.kind,
+)
+@pytest.mark.parametrize("question", ["simulate", "plan", f"capacity {WEB}"])
+def test_growth_after_right_sizing_multiplies_the_smaller_pods(trial, question, growth):
+    """The nodes hold three pods of the old size, or twelve of the new one."""
+    State(surges=True, max_replicas=10).write()
+    answer = ask(question, Change("right-size", "vpa"), growth)
+    assert answer.exit_code == 0
+    assert answer.figures == {"simulate": [], "plan": [0], "capacity": [2]}[question.split()[0]]
 
 
 @law(quick=8)

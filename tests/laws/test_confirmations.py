@@ -136,6 +136,8 @@ def test_check_finds_the_outages_that_fail_a_gate(trial, event):
     options = "--fail-mode gone --autoscale" if trial.cluster.autoscaler else "--fail-mode gone"
     assume(event != "zone-loss" or all(change.kind != "fail-domain" for change in changes))
     risks = ask(f"check {options}", *changes).report["risks"]
+    if event != "drain":  # `survives` is about replacement pods, and a bare pod has none
+        risks = [risk for risk in risks if risk["workload"]["kind"] != "Pod"]
     likelihoods = {risk["likelihood"] for risk in risks if risk["event"] == event and risk["effect"] != "interrupted"}
     assume(not likelihoods or "certain" in likelihoods)
     gate = ask(f"gate {write_scenario(OUTAGES[event])} --ignore-pending {options}", *changes)

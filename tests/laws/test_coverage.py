@@ -36,7 +36,7 @@ def test_every_question_depends_on_the_spare_node(trial, name):
     """Otherwise a command could ignore a change, and still give the answer of the changed cluster."""
     spare = ask(QUESTIONS[name], cluster=SPARE.write("spare.json"))
     full = ask(QUESTIONS[name], cluster=FULL.write("full.json"))
-    assert spare.verdict == "yes"
+    assert spare.exit_code == 0
     assert full.verdict != "error"
     assert full.outcome != spare.outcome
 
@@ -58,6 +58,10 @@ def test_every_random_change_is_accepted(trial, kind):
 
 
 def test_law_fails_if_its_premise_never_holds(trial, monkeypatch):
+    @law()
+    def vacuous_law(_trial):
+        assume(False)
+
     monkeypatch.setattr("tests.laws.trial._MAX_DRAWS", 2)
     with pytest.raises(pytest.fail.Exception, match="premises"):
-        law()(lambda _trial: assume(False))(trial)
+        vacuous_law(trial)

@@ -5,9 +5,8 @@ import pytest
 from tests.laws.answers import assert_passes, assert_same_answer
 from tests.laws.changes import Change, cpu_patches
 from tests.laws.clusters import WEB
-from tests.laws.files import write_objects
-from tests.laws.questions import QUESTIONS, ask, options_of
-from tests.laws.transitions import FULL, SPARE
+from tests.laws.questions import QUESTIONS, ask
+from tests.laws.transitions import FULL, State, write_release
 from tests.laws.trial import assume, law
 from tests.support import manifests as m
 
@@ -18,7 +17,7 @@ FAILURES = {
     "no-capacity": [Change("scale", f"{WEB}=4")],
     "quota": [Change("add-object", m.quota({"pods": "2"})), Change("scale", f"{WEB}=3")],
     "limit-range": [Change("add-object", TINY_PODS), Change("scale", f"{WEB}=3")],
-    "stuck-rollout": [cpu_patches("web", 30_000)["strategic-patch"]],
+    "stuck-rollout": [Change("cordon", "n3"), cpu_patches("web", 3500)["strategic-patch"]],
     "pdb": [Change("patch", m.pdb("web", maxUnavailable=0)), Change("drain", "n2")],
     "small-pool": [Change("replace-pool", "general=1")],
 }
@@ -27,7 +26,7 @@ FAILURES = {
 
 def assert_diagnosed(answer):
     assert answer.report["blocked"]
-    if "--save-fix" in options_of(answer.command) or answer.command.startswith("compare"):
+    if not answer.command.startswith("sweep"):  # it refers to `simulate` instead of searching in every scenario
         assert answer.report["fixes"]
 
 
@@ -35,17 +34,17 @@ def assert_diagnosed(answer):
 @pytest.mark.parametrize("failure", FAILURES)
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_no_after_a_failed_change_has_a_cause_and_a_fix(trial, name, failure):
-    SPARE.write()
-    for file in ("new.json", "release.json"):
-        write_objects(file, [m.deployment("new", 1, m.pod_spec(100))])
+    State(surges=failure == "stuck-rollout").write()
+    write_release(m.deployment("new", 1, m.pod_spec(100)))
     answer = ask(QUESTIONS[name], *FAILURES[failure], fixes=True)
     assert answer.verdict == "no" or name != "simulate"
     if answer.verdict == "no":
+        assert "web" in {workload for workload, _ in answer.causes}
         assert_diagnosed(answer)
 
 
 @law(quick=2)
-@pytest.mark.parametrize("name", QUESTIONS)
+@pytest.mark.parametrize("name", [name for name in QUESTIONS if name != "shrink"])  # no workload fails there
 def test_no_in_a_full_cluster_has_a_cause_and_a_fix(trial, name):
     answer = ask(QUESTIONS[name], cluster=FULL.write(), fixes=True)
     if answer.verdict == "no":
@@ -53,9 +52,14 @@ def test_no_in_a_full_cluster_has_a_cause_and_a_fix(trial, name):
 
 
 @law(seeds=2, quick=2)
-@pytest.mark.parametrize("name", [name for name in QUESTIONS if name != "compare"])
+@pytest.mark.parametrize(
+    "name", [name for name in QUESTIONS if name != "compare"]
+)  # pending pods are no failure there
 def test_no_names_a_blocked_workload(trial, name):
-    answer = ask(f"{QUESTIONS[name]} {trial.autoscale}", *trial.some_changes(2))
+    changes = trial.some_changes(2)
+    if name == "shrink":  # it also says no if a healthy cluster needs all its nodes
+        assume(ask(f"simulate --ignore-pending {trial.autoscale}", *changes).verdict == "no")
+    answer = ask(f"{QUESTIONS[name]} {trial.autoscale}", *changes)
     assume(answer.verdict == "no")
     assert answer.report["blocked"]
 

@@ -32,15 +32,19 @@ def pending_workload(cpu=1, **fields):
     return on_nodes(m.deployment("waiting", 1, m.pod_spec(cpu, **fields)), "")
 
 
+def refused_workload(**fields):
+    *controllers, _pod = pending_workload(**fields)
+    return [controller | {"status": {"replicas": 0, "observedGeneration": 1}} for controller in controllers]
+
+
 STUCK_WORKLOADS = {
     "size": pending_workload(6000),
     "selector": pending_workload(nodeSelector={"disk": "none"}),
     "scheduler": pending_workload(schedulerName="absent"),
     "gate": pending_workload(schedulingGates=[{"name": "example.com/wait"}]),
     "pvc": pending_workload(volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "absent"}}]),
-    # Admission refuses the pods of these two, so they do not exist.
-    "priority-class": pending_workload(priorityClassName="absent")[:-1],
-    "quota": [*pending_workload()[:-1], m.quota({"pods": "0"})],
+    "priority-class": refused_workload(priorityClassName="absent"),
+    "quota": [*refused_workload(), m.quota({"pods": "0"})],
 }
 
 
@@ -115,7 +119,8 @@ def test_stuck_workload_in_another_namespace_keeps_the_answer(trial, name):
 
 @law(seeds=2)
 def test_pod_that_karpenter_may_serve_keeps_the_check_of_another_namespace(trial):
-    assume(trial.cluster.autoscaler == "karpenter")
+    while trial.cluster.autoscaler != "karpenter":
+        trial.draw()
     for pool in find(trial.cluster.objects, "NodePool"):  # allow instance types that the input does not describe
         pool["spec"]["template"]["spec"]["requirements"] = []
         del pool["spec"]["limits"]

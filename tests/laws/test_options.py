@@ -10,7 +10,7 @@ from tests.laws.changes import Change, cpu_patches
 from tests.laws.clusters import WEB
 from tests.laws.files import write, write_objects
 from tests.laws.questions import QUESTIONS, ask, options_of
-from tests.laws.transitions import FULL, SPARE
+from tests.laws.transitions import FULL, SPARE, State, write_release
 from tests.laws.trial import law
 from tests.support import manifests as m
 
@@ -55,8 +55,9 @@ def test_quota_counts_in_a_manifest_as_in_a_change(trial, name):
 @law(quick=3)
 @pytest.mark.parametrize("name", accepting("--rollout"))
 def test_rollout_mode_applies_to_a_patch(trial, name):
-    """In a full cluster, a rolling update of `web` is stuck, while two recreated pods share one node."""
-    FULL.write()
+    """In a full cluster, a rolling update of `web` is stuck, while recreating its pods frees capacity."""
+    State(nodes=2, surges=True).write()
+    write_release(m.deployment("new", 1, m.pod_spec(2000)))
     patch = cpu_patches("web", 1100)["strategic-patch"]
     assert_heeded("--rollout", ask(QUESTIONS[name], patch), ask(f"{QUESTIONS[name]} --rollout recreate", patch))
 
@@ -64,9 +65,8 @@ def test_rollout_mode_applies_to_a_patch(trial, name):
 @law(quick=2)
 @pytest.mark.parametrize("name", [name for name, question in QUESTIONS.items() if " -f " in question])
 def test_rollout_mode_applies_to_a_manifest(trial, name):
-    FULL.write()
-    for file in ("new.json", "release.json"):
-        write_objects(file, [m.deployment("web", 2, m.pod_spec(1100))])
+    State(nodes=2, surges=True).write()
+    write_release(m.deployment("web", 2, m.pod_spec(1100)))
     assert_heeded("--rollout", ask(QUESTIONS[name]), ask(f"{QUESTIONS[name]} --rollout recreate"))
 
 

@@ -71,11 +71,12 @@ def test_printed_commands_run_and_keep_the_changes(trial, question):
 
 @law(quick=2)
 @pytest.mark.parametrize("piped_file", ["cluster.json", "new.json"])
-def test_printed_command_reads_stdin_again(trial, run, piped_file):
+def test_printed_command_reads_stdin_again(trial, run, monkeypatch, piped_file):
     SPARE.write()
     write_objects("new.json", [large_deployment("new", 2)])
     question = "explain -f new.json -c cluster.json --no-fixes".replace(piped_file, "-")
     content = Path(piped_file).read_bytes()
+    monkeypatch.setenv("COLUMNS", "1000")
     screen = run(*question.split(), stdin=content).out
     (command,) = printed_commands(screen)
     assert "-c" in shlex.split(command)

@@ -33,7 +33,7 @@ def test_exit_code_schema_headline_and_view_agree(trial, name):
     printed = run(f"{command} -o {form}")
     assert printed.exit_code == answer.exit_code
     assert printed.stdout == run(f"view {write('report.json', answer.stdout)} -o {form}").stdout
-    if form != "markdown":
+    if form != "markdown" and name != "compare":  # its mark rates the difference between the sides
         # A no from `explain` is only a warning if it concerns one more replica of a healthy workload.
         assert printed.stdout[0] in MARKS[answer.verdict] + ("!" if name.startswith("explain") else "")
 

@@ -10,7 +10,7 @@ from tests.laws.changes import Change, cpu_patches
 from tests.laws.clusters import WEB, hpa
 from tests.laws.files import write_objects
 from tests.support import manifests as m
-from tests.support.autoscaled_nodes import cluster_autoscaler
+from tests.support.autoscaled_nodes import cluster_autoscaler, node_group_name
 from tests.support.recommendations import scan, vpa
 from tests.support.running_workloads import on_nodes
 
@@ -23,6 +23,12 @@ def large_deployment(name: str, replicas: int = 1) -> dict:
     return m.deployment(name, replicas, m.pod_spec(LARGE_CPU, nodeSelector=_SSD))
 
 
+def write_release(manifest: dict) -> None:
+    """Replace the manifests of every question."""
+    write_objects("new.json", [manifest])
+    write_objects("release.json", [manifest])
+
+
 @dataclass(frozen=True)
 class State:
     """A cluster in which `web` runs on the first nodes, and `on_n3` has the objects of another workload."""
@@ -32,6 +38,7 @@ class State:
     n3_spec: dict = field(default_factory=dict)
     n3_labels: dict = field(default_factory=dict)
     on_n3: list[dict] = field(default_factory=list)
+    surges: bool = False
     max_replicas: int | None = None
     max_new_nodes: int | None = None
     options: str = ""
@@ -39,7 +46,10 @@ class State:
     def objects(self) -> list[dict]:
         names = [f"n{number}" for number in range(1, self.nodes + 1)]
         nodes = [self._node(name) for name in names]
-        objects = [*nodes, *on_nodes(large_deployment("web", self.replicas), *names[: self.replicas]), *self.on_n3]
+        web = large_deployment("web", self.replicas)
+        if not self.surges:  # `replace-pool` and `plan --shrink` would keep the spare node for the next rollout
+            web["spec"]["strategy"] = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
+        objects = [*nodes, *on_nodes(web, *names[: self.replicas]), *self.on_n3]
         objects += [m.manifest("v1", "Namespace", name) for name in (m.NAMESPACE, "default", "kube-system")]
         objects += [m.pdb("web", maxUnavailable=1), vpa("web", "900m")]
         objects += [m.priority_class("low", -5), m.priority_class("high", 1000)]
@@ -59,8 +69,7 @@ class State:
 
     def write(self, name: str = "cluster.json") -> str:
         """Write the cluster, and a release that needs the spare node."""
-        write_objects("new.json", [large_deployment("new")])
-        write_objects("release.json", [large_deployment("new")])
+        write_release(large_deployment("new"))
         return write_objects(name, self.objects())
 
 
@@ -119,7 +128,7 @@ _TRANSITIONS = [
     Transition(replace(_AUTOSCALED, options=""), Change("autoscale", True), _AUTOSCALED),
     Transition(
         replace(_AUTOSCALED, max_new_nodes=0),
-        Change("pool-limit", {"nodeGroup": "general-a", "maxSize": 3}),
+        Change("pool-limit", {"nodeGroup": node_group_name("general-a"), "maxSize": 3}),
         _AUTOSCALED,
     ),
 ]

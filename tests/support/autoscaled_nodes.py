@@ -44,6 +44,11 @@ def _node_pool(name, nodes, spare):
     return m.manifest("karpenter.sh/v1", "NodePool", name, spec=spec)
 
 
+def node_group_name(pool):
+    """Return the name of an EKS node group in Cluster Autoscaler's status."""
+    return f"eks-{pool}-12c4a7e8-0b1d-4f6a-9c3e-5d7f8a9b0c1d"
+
+
 def cluster_autoscaler(nodes, spare):
     """Give each pool and zone an EKS node group that may grow by `spare` nodes."""
     sizes = {}
@@ -53,7 +58,7 @@ def cluster_autoscaler(nodes, spare):
         sizes[group] = sizes.get(group, 0) + 1
     groups = [
         {
-            "name": f"eks-{name}-12c4a7e8-0b1d-4f6a-9c3e-5d7f8a9b0c1d",
+            "name": node_group_name(name),
             "health": {
                 "status": "Healthy",
                 "nodeCounts": {"registered": {"total": size, "ready": size}},
