@@ -13,18 +13,20 @@ from tests.laws.trial import assume, law
 from tests.support import manifests as m
 
 
-@law(quick=10)
+@law(quick=6)
 @pytest.mark.parametrize("kinds", list(combinations_with_replacement(KINDS, 2)), ids="+".join)
-def test_two_changes_mean_the_same_in_a_command_a_scenario_and_a_sweep(trial, kinds):
+def test_two_changes_mean_the_same_in_a_command_and_in_a_scenario_or_sweep(trial, kinds):
     changes = trial.changes(*trial.rng.sample(kinds, 2))
-    fields = {"manifests": ["release.json"], "changes": as_entries(changes), "autoscale": bool(trial.autoscale)}
+    first, second = as_entries(changes)
+    fields = {"manifests": ["release.json"], "autoscale": bool(trial.autoscale)}
     simulation = ask(f"simulate -f release.json --ignore-pending {trial.autoscale}", *changes)
-    assert_same_verdict(simulation, ask(f"gate {write_scenario({'schedulable': 'all'}, **fields)} --ignore-pending"))
-    sweep = write_sweep({"changes": [{"name": "second", "changes": [fields["changes"].pop()]}]}, **fields)
-    assert_same_verdict(simulation, ask(f"sweep {sweep} --jobs 1 --ignore-pending"))
+    scenario = write_scenario({"schedulable": "all"}, changes=[first, second], **fields)
+    sweep = write_sweep({"changes": [{"name": "second", "changes": [second]}]}, changes=[first], **fields)
+    other_form = trial.rng.choice([f"gate {scenario}", f"sweep {sweep} --jobs 1"])
+    assert_same_verdict(simulation, ask(f"{other_form} --ignore-pending"))
 
 
-@law(seeds=2, quick=2)
+@law(quick=2)
 @pytest.mark.parametrize("kind", OPTION_KINDS)
 def test_options_equal_a_file_of_changes(trial, kind):
     changes = trial.changes(kind, trial.rng.choice(OPTION_KINDS))

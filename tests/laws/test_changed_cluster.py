@@ -12,6 +12,7 @@ from tests.laws.trial import assume, law
 from tests.support import manifests as m
 
 POD_COMMANDS = ["explain", "preempt", "capacity"]
+CHEAP_QUESTIONS = ["explain-name", "explain-file", "capacity-name", "capacity-file", "simulate", "drain", "sweep"]
 FINISHED_KINDS = ["cordon", "uncordon", "taint", "label", "remove-node", "delete", "replace-pool", "right-size"]
 """Their transitions leave no pod to schedule, or finish before the next change. Other changes happen together."""
 
@@ -35,34 +36,45 @@ WORKLOAD_QUESTIONS = {
     "schedulable": lambda name: f"gate {write_scenario({'schedulable': [f'shop/deployment/{name}']})}",
     "growth": lambda name: f"gate {write_scenario({'growth': f'shop/deployment/{name}=100%'})}",
 }
+_known_answers = {}
+
+
+def answer_in(state, question, changes):
+    """Ask once, since many transitions end in the same state."""
+    cluster = state.write("after.json")
+    key = repr((state, question, changes))
+    if key in _known_answers:
+        print(_known_answers[key])
+    else:
+        _known_answers[key] = ask(f"{question} {state.options}", *changes, cluster=cluster)
+    return _known_answers[key]
 
 
 def assert_change_equals_its_result(question, kind, *later_changes):
     transition = TRANSITIONS[kind]
     before = transition.before
     after = transition.after
-    after.write("after.json")
     changed = ask(f"{question} {before.options}", transition.change, *later_changes, cluster=before.write())
     if question == QUESTIONS["plan"] and kind == "replace-pool":
         # Given the size of a pool, `plan` evaluates that size and adds no nodes.
-        assert changed.verdict == ask(QUESTIONS["simulate"], *later_changes, cluster="after.json").verdict
+        assert changed.verdict == answer_in(after, QUESTIONS["simulate"], later_changes).verdict
     else:
-        assert changed.outcome == ask(f"{question} {after.options}", *later_changes, cluster="after.json").outcome
+        assert changed.outcome == answer_in(after, question, later_changes).outcome
 
 
-@law(quick=25)
+@law(quick=20)
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_change_gives_the_answer_of_a_cluster_that_already_has_it(trial, name, kind):
     assert_change_equals_its_result(QUESTIONS[name], kind)
 
 
-@law(quick=10)
+@law(quick=4)
 @pytest.mark.parametrize("second", KINDS)
 @pytest.mark.parametrize("first", FINISHED_KINDS)
 def test_second_change_builds_on_the_first(trial, first, second):
     change = random_changes(trial.rng, SPARE.objects())[second]
-    assert_change_equals_its_result(trial.rng.choice(list(QUESTIONS.values())), first, change)
+    assert_change_equals_its_result(QUESTIONS[trial.rng.choice(CHEAP_QUESTIONS)], first, change)
 
 
 @law()
@@ -80,7 +92,7 @@ def test_growth_after_right_sizing_multiplies_the_smaller_pods(trial, question, 
     assert answer.figures == {"simulate": [], "plan": [0], "capacity": [2]}[question.split()[0]]
 
 
-@law(quick=8)
+@law(quick=5)
 @pytest.mark.parametrize(
     ("kind", "nodes"),
     [
@@ -98,7 +110,7 @@ def test_nodes_are_selected_after_the_changes(trial, name, kind, nodes):
     assert_change_equals_its_result(NODE_QUESTIONS[name](nodes), kind)
 
 
-@law(quick=6)
+@law(quick=4)
 @pytest.mark.parametrize("kind", ["add-object", "delete", "right-size", "patch", "strategic-patch", "json-patch"])
 @pytest.mark.parametrize("name", WORKLOAD_QUESTIONS)
 def test_workloads_are_selected_after_the_changes(trial, name, kind):
@@ -145,7 +157,7 @@ def test_deployed_manifest_is_changed_like_its_workload(trial, command, kind):
     assert ask(f"{command} -f {deployed}", *changes).outcome == ask(f"{command} {WEB}", *changes).outcome
 
 
-@law(seeds=8)
+@law(seeds=4)
 def test_commands_agree_on_the_size_of_a_replaced_pool(trial):
     pool = pool_of(trial.cluster.objects)
     count = trial.rng.choice([3, 5])

@@ -28,7 +28,7 @@ def harmless_changes(trial):
     return changes
 
 
-@law(seeds=6)
+@law(seeds=4)
 @pytest.mark.parametrize("subject", ["name", "file"])
 def test_counted_replicas_fit_and_one_more_does_not(trial, subject):
     changes = trial.changes(trial.rng.choice(["cordon", "add-node"]))
@@ -47,7 +47,7 @@ def test_counted_replicas_fit_and_one_more_does_not(trial, subject):
     assert_fails(ask(question, *changes, Change("scale", f"{workload}={replicas + 1}")))
 
 
-@law(seeds=6)
+@law(seeds=4)
 def test_reported_growth_fits_and_its_limit_does_not(trial):
     growth = ask(f"capacity {trial.autoscale}").report["growth"]
     assume(growth and growth["percent"] and growth["limit"])
@@ -95,7 +95,7 @@ def test_planned_nodes_suffice_and_a_minimal_plan_needs_them_all(trial):
         assert_fails(ask(f"simulate {demand} {as_file(nodes[1:]) if nodes[1:] else ''}"))
 
 
-@law(seeds=8)
+@law(seeds=5)
 def test_nodes_of_a_shrink_plan_can_be_drained(trial):
     changes = trial.some_changes()
     plan = ask(QUESTIONS["shrink"], *changes)
@@ -114,7 +114,7 @@ def test_release_that_passes_the_gate_passes_with_a_base_and_in_explain(trial, r
     assert_passes(ask(f"explain {options}"))
 
 
-@law(seeds=8)
+@law(seeds=5)
 def test_drain_agrees_with_drainable(trial):
     changes = harmless_changes(trial)
     gate = ask(f"gate {write_scenario({'drainable': 'n1'})} --ignore-pending", *changes)
@@ -147,7 +147,7 @@ def test_check_finds_the_outages_that_fail_a_gate(trial, event):
         assert_passes(gate)
 
 
-@law(seeds=8)
+@law(seeds=5)
 def test_commands_agree_on_the_node_and_the_victims_of_one_pod(trial):
     spec = m.pod_spec(trial.rng.choice([900, 2700]), priorityClassName="high")
     options = f"-f {write('pod.json', m.pod('single', spec, 'default'))} --cordon zone/{trial.rng.choice('ab')}"

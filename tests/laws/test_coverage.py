@@ -30,7 +30,7 @@ def test_every_public_change_class_has_a_random_example():
     assert {value for value in classes if api.Change in value.__mro__[1:]} == covered
 
 
-@law(quick=3)
+@law()
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_every_question_depends_on_the_spare_node(trial, name):
     """Otherwise a command could ignore a change, and still give the answer of the changed cluster."""
@@ -41,7 +41,7 @@ def test_every_question_depends_on_the_spare_node(trial, name):
     assert full.outcome != spare.outcome
 
 
-@law(quick=3)
+@law()
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_transition_changes_an_answer(trial, kind):
     transition = TRANSITIONS[kind]
@@ -50,7 +50,7 @@ def test_every_transition_changes_an_answer(trial, kind):
     assert {ask(question).exit_code, ask(question, transition.change).exit_code} == {0, 1}
 
 
-@law(quick=3)
+@law()
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_random_change_is_accepted(trial, kind):
     """Otherwise the laws would only compare errors."""

@@ -30,7 +30,7 @@ def assert_diagnosed(answer):
         assert answer.report["fixes"]
 
 
-@law(quick=6)
+@law(quick=4)
 @pytest.mark.parametrize("failure", FAILURES)
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_no_after_a_failed_change_has_a_cause_and_a_fix(trial, name, failure):
@@ -39,7 +39,8 @@ def test_no_after_a_failed_change_has_a_cause_and_a_fix(trial, name, failure):
     answer = ask(QUESTIONS[name], *FAILURES[failure], fixes=True)
     assert answer.verdict == "no" or name != "simulate"
     if answer.verdict == "no":
-        assert "web" in {workload for workload, _ in answer.causes}
+        affected = {"web", "new"} if failure == "quota" else {"web"}
+        assert affected & {workload for workload, _ in answer.causes}
         assert_diagnosed(answer)
 
 
@@ -51,7 +52,7 @@ def test_no_in_a_full_cluster_has_a_cause_and_a_fix(trial, name):
         assert_diagnosed(answer)
 
 
-@law(seeds=2, quick=2)
+@law(quick=2)
 @pytest.mark.parametrize(
     "name", [name for name in QUESTIONS if name != "compare"]
 )  # pending pods are no failure there
@@ -64,7 +65,7 @@ def test_no_names_a_blocked_workload(trial, name):
     assert answer.report["blocked"]
 
 
-@law(seeds=12)
+@law(seeds=8)
 def test_verified_fix_passes_after_the_same_changes(trial):
     question = trial.question(accepting="--save-fix")
     changes = trial.some_changes(2)

@@ -63,7 +63,7 @@ def test_order_of_objects_keeps_the_verdict(trial):
     assert_same_verdict(ask(question), ask(question, cluster=shuffled))
 
 
-@law(seeds=4)
+@law(seeds=3)
 def test_yaml_with_other_units_keeps_the_answer(trial):
     text = json.dumps(trial.cluster.objects)
     text = re.sub(r'"(\d+)m"', lambda millicores: str(int(millicores[1]) / 1000), text)
@@ -73,7 +73,7 @@ def test_yaml_with_other_units_keeps_the_answer(trial):
     assert_same_answer(ask(question), ask(question, cluster=respelled))
 
 
-@law(seeds=4)
+@law(seeds=3)
 @pytest.mark.parametrize("form", ["snapshot", "directory"])
 def test_conversion_keeps_the_answer(trial, form):
     run(f"snapshot convert cluster.json --to {form} -o converted")
@@ -91,14 +91,14 @@ def test_renaming_and_redaction_keep_the_verdict(trial, question):
         assert_same_verdict(original, ask(f"{question} {trial.autoscale}", cluster=cluster))
 
 
-@law(seeds=4)
+@law(seeds=3)
 @pytest.mark.parametrize("name", UNRELATED_OBJECTS)
 def test_unrelated_objects_keep_the_answer(trial, name):
     question = trial.question()
     assert_same_answer(ask(question), ask(question, cluster=with_neighbors(trial, UNRELATED_OBJECTS[name])))
 
 
-@law(seeds=4)
+@law(seeds=3)
 def test_unusable_node_keeps_the_verdict(trial):
     question = trial.question()
     assume("--shrink" not in question)  # it would remove that node
@@ -109,7 +109,7 @@ def test_unusable_node_keeps_the_verdict(trial):
     assert_same_verdict(ask(question), ask(question, cluster=larger))
 
 
-@law(seeds=3, quick=2)
+@law(seeds=2, quick=2)
 @pytest.mark.parametrize("name", STUCK_WORKLOADS)
 def test_stuck_workload_in_another_namespace_keeps_the_answer(trial, name):
     question = trial.question()

@@ -34,7 +34,7 @@ def assert_heeded(option, without, given):
     assert has_effect or any(option in message for message in messages)
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_option_that_names_something_absent_is_an_error(trial, name):
     SPARE.write()
@@ -43,7 +43,7 @@ def test_option_that_names_something_absent_is_an_error(trial, name):
     assert [option for option in options if ask(f"{question} {option} absent").verdict != "error"] == []
 
 
-@law(quick=3)
+@law()
 @pytest.mark.parametrize("name", accepting("--filename"))
 def test_quota_counts_in_a_manifest_as_in_a_change(trial, name):
     SPARE.write()
@@ -52,7 +52,7 @@ def test_quota_counts_in_a_manifest_as_in_a_change(trial, name):
     assert ask(f"{question} -f {write_objects('quota.json', [NO_PODS])}").outcome == changed.outcome
 
 
-@law(quick=3)
+@law()
 @pytest.mark.parametrize("name", accepting("--rollout"))
 def test_rollout_mode_applies_to_a_patch(trial, name):
     """In a full cluster, a rolling update of `web` is stuck, while recreating its pods frees capacity."""
@@ -62,7 +62,7 @@ def test_rollout_mode_applies_to_a_patch(trial, name):
     assert_heeded("--rollout", ask(QUESTIONS[name], patch), ask(f"{QUESTIONS[name]} --rollout recreate", patch))
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("name", [name for name, question in QUESTIONS.items() if " -f " in question])
 def test_rollout_mode_applies_to_a_manifest(trial, name):
     State(nodes=2, surges=True).write()
@@ -70,7 +70,7 @@ def test_rollout_mode_applies_to_a_manifest(trial, name):
     assert_heeded("--rollout", ask(QUESTIONS[name]), ask(f"{QUESTIONS[name]} --rollout recreate"))
 
 
-@law(quick=3)
+@law()
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_scheduler_configuration_applies_after_a_change(trial, name):
     SPARE.write()
@@ -80,7 +80,7 @@ def test_scheduler_configuration_applies_after_a_change(trial, name):
     assert ask(question, Change("taint", "n3 hold:NoSchedule")).outcome == ask(question).outcome
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("name", accepting("--since"))
 def test_since_reports_its_search_after_a_no(trial, name):
     FULL.write()
@@ -88,7 +88,7 @@ def test_since_reports_its_search_after_a_no(trial, name):
     assert "earlier.json" in answer.stdout or "--since" in answer.stdout + answer.stderr
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("name", accepting("--namespace"))
 def test_namespace_applies_to_changes(trial, name):
     SPARE.write()
@@ -96,7 +96,7 @@ def test_namespace_applies_to_changes(trial, name):
     assert_same_answer(ask(question, Change("scale", "deploy/web=3")), ask(question, Change("scale", f"{WEB}=3")))
 
 
-@law(seeds=2, quick=3)
+@law()
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_changes_and_options_that_change_nothing_keep_the_answer(trial, name):
     annotated = m.manifest("apps/v1", "Deployment", "web", m.NAMESPACE)

@@ -20,7 +20,9 @@ _SSD = {"disk": "ssd"}
 
 
 def large_deployment(name: str, replicas: int = 1) -> dict:
-    return m.deployment(name, replicas, m.pod_spec(LARGE_CPU, nodeSelector=_SSD))
+    # With a surge, `replace-pool` and `plan --shrink` would keep the spare node for the next rollout.
+    strategy = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
+    return m.deployment(name, replicas, m.pod_spec(LARGE_CPU, nodeSelector=_SSD), strategy=strategy)
 
 
 def write_release(manifest: dict) -> None:
@@ -47,8 +49,8 @@ class State:
         names = [f"n{number}" for number in range(1, self.nodes + 1)]
         nodes = [self._node(name) for name in names]
         web = large_deployment("web", self.replicas)
-        if not self.surges:  # `replace-pool` and `plan --shrink` would keep the spare node for the next rollout
-            web["spec"]["strategy"] = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
+        if self.surges:
+            del web["spec"]["strategy"]
         objects = [*nodes, *on_nodes(web, *names[: self.replicas]), *self.on_n3]
         objects += [m.manifest("v1", "Namespace", name) for name in (m.NAMESPACE, "default", "kube-system")]
         objects += [m.pdb("web", maxUnavailable=1), vpa("web", "900m")]
