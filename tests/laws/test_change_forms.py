@@ -6,14 +6,15 @@ import pytest
 
 from tests.laws.answers import assert_same_answer, assert_same_verdict
 from tests.laws.changes import KINDS, OPTION_KINDS, Change, as_entries, as_file, cpu_patches
-from tests.laws.clusters import WEB, as_manifest
+from tests.laws.clusters import WEB
 from tests.laws.files import with_changes, write_objects, write_scenario, write_sweep
 from tests.laws.questions import ask
-from tests.laws.trial import assume, law
+from tests.laws.transitions import State, large_deployment
+from tests.laws.trial import law
 from tests.support import manifests as m
 
 
-@law(quick=6)
+@law(quick=3)
 @pytest.mark.parametrize("kinds", list(combinations_with_replacement(KINDS, 2)), ids="+".join)
 def test_two_changes_mean_the_same_in_a_command_and_in_a_scenario_or_sweep(trial, kinds):
     changes = trial.changes(*trial.rng.sample(kinds, 2))
@@ -57,13 +58,12 @@ def test_patch_equals_applying_the_edited_manifest(trial, question):
     assert_same_verdict(ask(f"{question} -f {edited}"), ask(question, patch))
 
 
-@law(seeds=4, quick=2)
-@pytest.mark.parametrize("has_hpa", [False, True])
-def test_scale_equals_an_edit_of_the_replicas(trial, has_hpa):
-    assume(trial.cluster.has_hpa == has_hpa)
-    replicas = trial.rng.choice([1, 5, 12])
-    edited = as_manifest(trial.cluster.web)
-    edited["spec"]["replicas"] = replicas
+@law(quick=2)
+@pytest.mark.parametrize("replicas", [1, 3, 4])
+@pytest.mark.parametrize("hpa_maximum", [None, 2, 4])
+def test_scale_equals_an_edit_of_the_replicas(trial, hpa_maximum, replicas):
+    State(max_replicas=hpa_maximum).write()
+    edited = large_deployment("web", replicas)
     patch = m.manifest("apps/v1", "Deployment", "web", m.NAMESPACE, spec={"replicas": replicas})
     question = "simulate --ignore-pending"
     scaled = ask(question, Change("scale", f"{WEB}={replicas}"))
