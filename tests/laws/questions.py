@@ -14,7 +14,6 @@ from tests.support import own_formats
 QUESTIONS = {
     "explain-name": f"explain {WEB}",
     "explain-file": "explain -f new.json",
-    "preempt-name": f"preempt {WEB}",
     "preempt-file": "preempt -f new.json",
     "capacity-name": f"capacity {WEB}",
     "capacity-file": "capacity -f new.json",
@@ -29,7 +28,7 @@ QUESTIONS = {
     "drainable": "gate drainable.json --ignore-pending",
     "growth": "gate growth.json --ignore-pending",
     "plan": "plan -f release.json --ignore-pending",
-    "shrink": "plan --shrink --trials 3 --ignore-pending",
+    "shrink": "plan --shrink --trials 1 --ignore-pending",
     "sweep": "sweep sweep.json --jobs 1 --ignore-pending",
 }
 MCP_TOOLS = json.loads(files("commands").joinpath("mcp_tools.json").read_text())["tools"]

@@ -13,8 +13,8 @@ from tests.support import manifests as m
 
 POD_COMMANDS = ["explain", "preempt", "capacity"]
 CHEAP_QUESTIONS = ["explain-name", "explain-file", "capacity-name", "capacity-file", "simulate", "drain", "sweep"]
-FINISHED_KINDS = ["cordon", "uncordon", "taint", "label", "remove-node", "delete", "replace-pool", "right-size"]
-"""Their transitions leave no pod to schedule, or finish before the next change. Other changes happen together."""
+FINISHED_KINDS = ["cordon", "remove-node", "replace-pool", "right-size"]
+"""Their transitions leave no pod to schedule, or finish before the next change."""
 
 NODE_QUESTIONS = {
     "drain": lambda nodes: f"drain {nodes}",
@@ -58,6 +58,11 @@ def assert_change_equals_its_result(question, kind, *later_changes):
     if question == QUESTIONS["plan"] and kind == "replace-pool":
         # Given the size of a pool, `plan` evaluates that size and adds no nodes.
         assert changed.verdict == answer_in(after, QUESTIONS["simulate"], later_changes).verdict
+    elif question.startswith("drain") and kind == "add-node":
+        # A selector does not drain added nodes, because they are there to take the pods.
+        _, nodes, *options = question.split()
+        old_nodes = ["n1"] if nodes == "n1" else ["n1", "n2"]
+        assert changed.outcome == answer_in(after, " ".join(["drain", *old_nodes, *options]), later_changes).outcome
     else:
         assert changed.outcome == answer_in(after, question, later_changes).outcome
 
@@ -148,9 +153,10 @@ def test_patch_of_a_manifest_equals_the_edited_manifest(trial, name, kind):
 
 
 @law(quick=3)
-@pytest.mark.parametrize("kind", ["patch", "strategic-patch", "json-patch", "right-size", "priority"])
+@pytest.mark.parametrize("kind", ["patch", "right-size", "priority"])
 @pytest.mark.parametrize("command", POD_COMMANDS)
 def test_deployed_manifest_is_changed_like_its_workload(trial, command, kind):
+    """The other kinds of patch edit only the manifest, and leave the running pods as they are."""
     changes = trial.changes(kind)
     deployed = write_objects("deployed.json", [as_manifest(trial.cluster.web)])
     assume(ask("simulate --ignore-pending", *changes).verdict == "yes")

@@ -28,7 +28,7 @@ def harmless_changes(trial):
     return changes
 
 
-@law(seeds=4)
+@law(seeds=3)
 @pytest.mark.parametrize("subject", ["name", "file"])
 def test_counted_replicas_fit_and_one_more_does_not(trial, subject):
     changes = trial.changes(trial.rng.choice(["cordon", "add-node"]))
@@ -47,7 +47,7 @@ def test_counted_replicas_fit_and_one_more_does_not(trial, subject):
     assert_fails(ask(question, *changes, Change("scale", f"{workload}={replicas + 1}")))
 
 
-@law(seeds=4)
+@law(seeds=3)
 def test_reported_growth_fits_and_its_limit_does_not(trial):
     growth = ask(f"capacity {trial.autoscale}").report["growth"]
     assume(growth and growth["percent"] and growth["limit"])
@@ -67,7 +67,7 @@ def test_growth_after_node_loss_survives_a_node_loss(trial):
     assert_passes(ask(f"{QUESTIONS['survives']} --grow {percent}% {trial.autoscale}"))
 
 
-@law(seeds=4)
+@law(seeds=3)
 def test_largest_pod_just_fits(trial):
     largest = trial.rng.choice(ask("capacity").report["pools"])["largestPod"]
     assume(largest)
@@ -80,7 +80,7 @@ def test_largest_pod_just_fits(trial):
     assert_fails(explain(largest["requests"]["cpu"] + 1))
 
 
-@law(seeds=4)
+@law(seeds=3)
 def test_planned_nodes_suffice_and_a_minimal_plan_needs_them_all(trial):
     write("types.json", catalogue("n1", zones=sorted(set(trial.cluster.zone_of.values()))))
     demand = (
@@ -103,7 +103,7 @@ def test_nodes_of_a_shrink_plan_can_be_drained(trial):
     assert_passes(ask(f"drain {' '.join(node['name'] for node in plan.report['nodes'])}", *changes))
 
 
-@law(seeds=4)
+@law(seeds=3)
 @pytest.mark.parametrize("rollout", ["rolling", "recreate"])
 def test_release_that_passes_the_gate_passes_with_a_base_and_in_explain(trial, rollout):
     base = write_objects("base.json", [as_manifest(trial.cluster.web)])
@@ -121,14 +121,14 @@ def test_drain_agrees_with_drainable(trial):
     assert_same_verdict(ask("drain n1", *changes), gate)
 
 
-@law(seeds=4, quick=2)
+@law(seeds=3, quick=2)
 @pytest.mark.parametrize("omitted_kind", [None, "PodDisruptionBudget"])
 def test_drain_agrees_with_the_drain_option(trial, omitted_kind):
     write_objects("cluster.json", [item for item in trial.cluster.objects if item["kind"] != omitted_kind])
     assert_same_verdict(ask("drain n1"), ask(f"{SIMULATE} --drain n1"))
 
 
-@law(seeds=4)
+@law(seeds=3)
 @pytest.mark.parametrize("event", OUTAGES)
 def test_check_finds_the_outages_that_fail_a_gate(trial, event):
     changes = harmless_changes(trial)

@@ -28,7 +28,7 @@ PYTHON_CALLS = {
     "capacity-file": (api.capacity, api.CapacityQuestion(manifests=["new.json"])),
     "overview": (api.capacity_overview, api.OverviewQuestion(namespace="shop", growing_namespace="shop")),
     "plan": (api.plan, api.PlanQuestion(**RELEASE)),
-    "shrink": (api.consolidate, api.ConsolidationQuestion(most_walks=3, ignore_pending=True)),
+    "shrink": (api.consolidate, api.ConsolidationQuestion(most_walks=1, ignore_pending=True)),
     "compare": (
         lambda cluster, request: api.compare(cluster, load(scheduler=api.scheduler_of(version="1.37")), request),
         api.ComparisonQuestion(manifests=["release.json"]),

@@ -60,7 +60,7 @@ def test_printed_simulation_keeps_options_that_affect_the_answer(trial, option):
 
 
 @law(quick=3)
-@pytest.mark.parametrize("question", [*QUESTIONS.values(), "explain -n shop", "explain -A"])
+@pytest.mark.parametrize("question", [*QUESTIONS.values(), "explain -n shop", "explain -A", f"preempt {WEB}"])
 def test_printed_commands_run_and_keep_the_changes(trial, question):
     TRANSITIONS["delete"].before.write()
     changes = [Change("scale", f"{WEB}=4"), Change("scale", "shop/deployment/filler=3")]
