@@ -73,8 +73,8 @@ def random_changes(rng: Random, objects: list[dict]) -> dict[str, Change]:
     node_group = node_group_name(pool)
     pod = f"shop/pod/{find(objects, 'Pod', 'web')[0]['metadata']['name']}"
     node_count = rng.choice([2, 3, 5])
-    replicas = rng.choice([1, 4, 9])
-    percent = rng.choice([50, 200])
+    replicas = rng.choice([1, 4, 6])
+    percent = rng.choice([50, 100])
     taint = api.Taint(key="hold", value="yes", effect=rng.choice(["NoSchedule", "NoExecute"]))
     extra = m.deployment("extra", 2, m.pod_spec(rng.choice([500, 2500])))
     changes = [

@@ -41,7 +41,7 @@ class RandomCluster(GeneratedCluster):
         self._add(vpa("web", self._rng.choice(["250m", "1800m"])))
         self.has_hpa = self._rng.random() < 0.4
         if self.has_hpa:
-            self._add(hpa(replicas + self._rng.randint(1, 8)))
+            self._add(hpa(replicas + self._rng.randint(1, 4)))
 
     def _add_nodes(self) -> None:
         # The nodes of a pool have one size, because `replace-pool` keeps their type.

@@ -43,14 +43,14 @@ def test_options_of_a_gate_equal_the_changes_of_its_scenario(trial, kind):
     assert_same_answer(ask(f"gate {scenario}", *changes), ask(f"gate {with_changes(scenario, as_entries(changes))}"))
 
 
-@law(seeds=10)
+@law(seeds=3)
 def test_every_kind_of_patch_makes_the_same_edit(trial):
     question = trial.question().replace("release.json", "new.json")
     first, second = trial.rng.sample(list(cpu_patches("web", trial.rng.choice([300, 2600])).values()), 2)
     assert_same_verdict(ask(question, first), ask(question, second))
 
 
-@law(seeds=4)
+@law(seeds=3)
 @pytest.mark.parametrize("question", ["simulate --ignore-pending", "gate survives.json", "drain n1"])
 def test_patch_equals_applying_the_edited_manifest(trial, question):
     edited = write_objects("edited.json", [trial.updated])

@@ -61,6 +61,7 @@ def test_reported_growth_fits_and_its_limit_does_not(trial):
 
 @law(seeds=3)
 def test_growth_after_node_loss_survives_a_node_loss(trial):
+    assume("job" not in trial.cluster.features)  # it may fail with its node, however much capacity is left
     pools = ask(f"capacity {trial.autoscale}").report["pools"]
     percent = min((pool["growthAfterNodeLoss"] or {}).get("percent") or 0 for pool in pools)
     assume(percent)

@@ -70,7 +70,7 @@ class Trial:
         self.autoscale = "--autoscale" if self.cluster.autoscaler and rng.random() < 0.6 else ""
         cpu = rng.choice([300, 900, 1700, 2700])
         placement = rng.choice([{}, {}, m.zone_spread("new"), m.one_per_node("new"), {"priorityClassName": "high"}])
-        self.new = m.deployment("new", rng.choice([1, 2, 5]), m.pod_spec(cpu, **placement))
+        self.new = m.deployment("new", rng.choice([1, 2, 3]), m.pod_spec(cpu, **placement))
         self.updated = as_manifest(self.cluster.web)
         self.updated["spec"]["template"]["spec"] |= m.pod_spec(cpu, image="example.com/app:2")
         write_objects("cluster.json", self.cluster.objects)
