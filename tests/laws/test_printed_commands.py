@@ -44,7 +44,10 @@ def test_printed_simulation_has_the_same_release_namespace_and_changes(trial, ki
     screen = run(command_line(f"explain {options} --no-fixes -o wide", *changes)).stdout
     commands = [command for command in printed_commands(screen) if command.startswith("simulate")]
     assume(commands)
-    assert repeat(commands[0]).report == ask(f"simulate {options}", *changes).report
+    printed = repeat(commands[0]).report
+    meant = ask(f"simulate {options}", *changes).report
+    # The summary of the cluster lists the options as they were spelled.
+    assert printed | {"cluster": None} == meant | {"cluster": None}
 
 
 @law(quick=2)
