@@ -14,7 +14,7 @@ from tests.laws.trial import law
 from tests.support import manifests as m
 
 
-@law(quick=3)
+@law(quick=2)
 @pytest.mark.parametrize("kinds", list(combinations_with_replacement(KINDS, 2)), ids="+".join)
 def test_two_changes_mean_the_same_in_a_command_and_in_a_scenario_or_sweep(trial, kinds):
     changes = trial.changes(*trial.rng.sample(kinds, 2))

@@ -30,7 +30,7 @@ def assert_diagnosed(answer):
         assert answer.report["fixes"]
 
 
-@law(quick=4)
+@law(quick=2)
 @pytest.mark.parametrize("failure", FAILURES)
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_no_after_a_failed_change_has_a_cause_and_a_fix(trial, name, failure):

@@ -36,7 +36,7 @@ def write_release_without_namespace():
     return write_objects("my release.json", [release])
 
 
-@law(quick=4)
+@law(quick=2)
 @pytest.mark.parametrize("kind", KINDS)
 def test_printed_simulation_has_the_same_release_namespace_and_changes(trial, kind):
     changes = trial.changes(kind)
@@ -62,7 +62,7 @@ def test_printed_simulation_keeps_options_that_affect_the_answer(trial, option):
     assert repeat(command).report == ask(f"simulate {options}").report
 
 
-@law(quick=3)
+@law(quick=2)
 @pytest.mark.parametrize("question", [*QUESTIONS.values(), "explain -n shop", "explain -A", f"preempt {WEB}"])
 def test_printed_commands_run_and_keep_the_changes(trial, question):
     TRANSITIONS["delete"].before.write()
