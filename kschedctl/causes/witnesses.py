@@ -17,6 +17,7 @@ from kschedctl.causes.owners import in_workload
 from kschedctl.causes.reasons import STATUS_TAINTS
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.suspect import WITNESSES, value_text
+from kschedctl.objects.json_patch import to_document, value_at
 from kschedctl.objects.mismatch import Distance, Mismatch
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
@@ -24,6 +25,7 @@ from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.selectors import required_node_affinity
+from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
@@ -82,7 +84,21 @@ class Witnesses:
         """Blame a node's side of a comparison if a pod that runs there fails it too."""
         if (own := self.failing_alike(mismatch, node)) is None:
             return mismatch
+        if self._is_simulated_outage(mismatch, node):
+            # The pod did fit here, but no one has edited the node. A fork may restore it before values are looked up.
+            assert mismatch.has is not None
+            has = replace(mismatch.has, value=value_text(value_at(to_document(node), mismatch.has.path)))
+            return replace(mismatch, has=has, distance=Distance.CHANGED)
         return _with_changed_side(mismatch, mismatch.required if own.required is UNSET else own.required)
+
+    def _is_simulated_outage(self, mismatch: Mismatch, node: Node) -> bool:
+        """Return whether a mismatch is a cordon or a failure's taint that the node does not have in the input."""
+        if (loaded := self.store.find(Node, node.name)) is None:
+            return False
+        if mismatch.key == CORDON_TAINT and node.spec.unschedulable:
+            return not loaded.spec.unschedulable
+        added_keys = {taint.key for taint in node.spec.taints} - {taint.key for taint in loaded.spec.taints}
+        return mismatch.key in added_keys and mismatch.key.startswith(STATUS_TAINTS)
 
     def judged_for_pool(self, mismatch: Mismatch, node: Node) -> Mismatch:
         """Blame a pool's value of a label or taint, if a pod runs on its node thanks to another value.

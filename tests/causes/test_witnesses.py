@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support import karpenter as k
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.causes import NO_REQUESTS
@@ -152,4 +153,23 @@ def test_typed_pod_is_no_witness(report_for):
         "gate -f r.json --no-fixes", [*own_nodes(disk=""), typed], [m.deployment("web", 1, ON_OWN_NODES)]
     )
 
+    assert changed(report) == []
+
+
+@pytest.mark.parametrize("command", ["drain d1", "simulate --drain d1", "check"])
+def test_simulated_outage_is_no_change(report_for, command):
+    report = report_for(f"{command} --no-fixes", [own_nodes()[0], *IN_POOL])
+
+    assert changed(report) == []
+
+
+def test_toleration_does_not_show_that_a_pool_limit_has_changed(ask):
+    template = m.pod_spec(3500, tolerations=[{"key": "cpu", "operator": "Exists"}])
+    cluster = [*k.managed("a", "a"), k.pool(limits={"cpu": "1"}), k.node_class(), *running(template, "a")]
+
+    _, report = ask(
+        "simulate -c c.json -f r.json --autoscale --no-fixes", c=cluster, r=m.deployment("web", 2, template)
+    )
+
+    assert "/spec/limits/cpu" in [setting["path"] for setting in report["blocked"][0]["cause"]["settings"]]
     assert changed(report) == []

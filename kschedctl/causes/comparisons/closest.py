@@ -276,7 +276,11 @@ class _Search:
         pool = pools.node_pool(self._facts, reason)
         taints = pool.spec.template.spec.taints if pool else ()
         if pool and own_node and own_node.metadata.labels.get(NODE_POOL) == pool.name:
-            judged = [self._witnesses.judged_for_pool(mismatch, own_node) for mismatch in mismatches]
+            # A running pod shows what labels and taints its pool gave, but nothing about limits or the node class.
+            judged = [
+                self._witnesses.judged_for_pool(mismatch, own_node) if _selects_node(mismatch) else mismatch
+                for mismatch in mismatches
+            ]
             return _Candidate(judged, taints, is_eligible=True, is_reserved=False)
         # A pool with labels that the pod finds nowhere else is meant for it, whatever its taints.
         is_selected = any(map(_is_label, best.lasting)) and not any(map(_is_label, mismatches))
