@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockedWorkload
 from kschedctl.causes.blocked_cluster import BlockedCluster
 from kschedctl.causes.chain.follow import with_chains
+from kschedctl.causes.pods.replicas_together import with_existing_constraint
 
 _MAX_TRACED_PODS: Final = 100
 """Each pod without a controller is a workload, so a list can have thousands."""
@@ -17,6 +18,8 @@ _MAX_TRACED_PODS: Final = 100
 
 def blocked_workloads(found: Iterable[BlockedWorkload], cluster: BlockedCluster) -> list[BlockedWorkload]:
     """Return what a command has found, in the same order, with the root causes and their settings."""
+    ownership = cluster.session.cluster.objects.ownership
+    found = (with_existing_constraint(entry, ownership) for entry in found)
     entries = [
         cluster.traced(entry if index < _MAX_TRACED_PODS else replace(entry, pod=None))
         for index, entry in enumerate(found)

@@ -6,7 +6,6 @@ from collections.abc import Container, Sequence
 from functools import cache
 from typing import Final
 
-from msgspec import to_builtins
 from msgspec.structs import replace
 
 from kschedctl.advice.answers import CommandAnswer, answered
@@ -16,10 +15,8 @@ from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.question import FailedPart, Review, TrialInputs
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS
+from kschedctl.causes.pods.replicas_together import spread_candidates
 from kschedctl.causes.stages.controllers import ReplicasTogether
-from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.node import Node
 from kschedctl.operations.apply_changes import with_changes_applied
@@ -30,7 +27,6 @@ from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.operations.risk_causes import Diagnoser
 from kschedctl.operations.risks import ClusterRisks, FoundRisk, Selects
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import RiskEvent
@@ -39,7 +35,6 @@ from kschedctl.whatif.scenarios.baseline import by_workload
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.replica_sets import HASH_LABEL
 
 _MAX_PARTS: Final = 3
 _MAX_SPREAD_WORKLOADS: Final = 10
@@ -134,16 +129,20 @@ def _among(keys: Container[WorkloadKey]) -> Selects:
 
 
 def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk], topology_key: str) -> list[Fix]:
-    """Add a spread constraint to the Deployments whose pods it spreads without giving them another risk."""
+    """Give each Deployment the first candidate that spreads its pods without giving it another risk."""
     cluster = risks.cluster
     store = risks.settled.api_state
     workloads = map(store.ownership.workload, dict.fromkeys(risk.workload for risk in group))
     deployments = [workload for workload in workloads if isinstance(workload, Deployment)][:_MAX_SPREAD_WORKLOADS]
-    steps = {workload_key(deployment): _spread_step(deployment, topology_key) for deployment in deployments}
     definitions = Definitions(ManifestSet(), store.loaded, admission=FixAdmission(cluster.session, ManifestSet()))
-    steps = {key: step for key, step in steps.items() if not definitions.refuses(step.changes)}
+    untried = {
+        workload_key(deployment): [
+            step for step in spread_candidates(deployment, topology_key) if not definitions.refuses(step.changes)
+        ]
+        for deployment in deployments
+    }
     events = [RiskEvent.NOW, RiskEvent.ROLLOUT, RiskEvent.NODE_LOSS, RiskEvent.DRAIN, group[0].event]
-    while steps:
+    while steps := {key: candidates[0] for key, candidates in untried.items() if candidates}:
         changed = with_changes_applied(cluster, [step.changes[0] for step in steps.values()])
         settled = simulate(changed.session, risks.settled.session.scheduler.options, SimulationSpec())
         after = ClusterRisks(changed, settled, _among(steps), risks.fail_mode, is_review=True)
@@ -151,25 +150,6 @@ def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk], topology_key:
             left = frozenset(risk.workload for risk in group) - steps.keys()
             answer = CommandAnswer(passes=not left, remaining=left)
             return [answered(tuple(steps.values()), steps, definitions, answer, "question")]
-        steps = {key: step for key, step in steps.items() if key not in at_risk}
+        for key in at_risk:
+            del untried[key][0]
     return []
-
-
-def _spread_step(deployment: Deployment, topology_key: str) -> ChangeStep:
-    constraint = {
-        "maxSkew": 1,
-        "topologyKey": topology_key,
-        "whenUnsatisfiable": "DoNotSchedule",
-        "nodeTaintsPolicy": "Honor",
-        "labelSelector": to_builtins(deployment.spec.selector),
-        "matchLabelKeys": [HASH_LABEL],
-    }
-    key = workload_key(deployment)
-    path = "/spec/template/spec/topologySpreadConstraints"
-    has_others = bool(deployment.spec.template.spec.topology_spread_constraints)
-    operation = {"op": "add", "path": path + "/-" * has_others, "value": constraint if has_others else [constraint]}
-    text = f"Add a topology spread constraint on {topology_key}"
-    patch = JsonPatch(Reference(*key).path, (operation,))
-    return ChangeStep(
-        FixKind.SPREAD_ADD, text, changes=(patch,), subject=str(key), workloads=frozenset([key]), places=(str(key),)
-    )

@@ -1,0 +1,106 @@
+"""Why all replicas of a Deployment run in one node or zone, and the constraints that would spread them.
+
+Without `matchLabelKeys`, a spread constraint counts the pods of the old revision too. A rollout can then put every new
+pod into the same domain, which is the only one left once the old pods are gone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec import to_builtins
+from msgspec.structs import replace
+
+from kschedctl.causes.base import BlockedWorkload, Remark
+from kschedctl.causes.stages.controllers import ReplicasTogether
+from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.causes.suspect import value_text
+from kschedctl.objects.apps import Deployment
+from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, to_document
+from kschedctl.objects.phrases import format_names
+from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
+from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.workloads import Ownership, workload_key
+from kschedctl.workloads.deployment import is_rolling_update
+from kschedctl.workloads.replica_sets import HASH_LABEL
+
+_CONSTRAINTS: Final = ("spec", "template", "spec", "topologySpreadConstraints")
+_STRICT_FIELDS: Final = {"maxSkew": 1, "whenUnsatisfiable": DO_NOT_SCHEDULE, "nodeTaintsPolicy": "Honor"}
+
+
+def with_existing_constraint(entry: BlockedWorkload, ownership: Ownership) -> BlockedWorkload:
+    """Add to the cause why the constraint that a Deployment already has can leave its replicas together."""
+    cause = entry.cause
+    if not isinstance(cause, ReplicasTogether):
+        return entry
+    deployment = ownership.workload(entry.workload)
+    if not isinstance(deployment, Deployment) or (index := _constraint_index(deployment, cause.topology_key)) is None:
+        return entry
+    constraint = deployment.spec.template.spec.topology_spread_constraints[index]
+    if is_rolling_update(deployment) and HASH_LABEL not in constraint.match_label_keys:
+        weakness = "also counts the pods of the old revision during a rollout"
+    elif constraint.when_unsatisfiable != DO_NOT_SCHEDULE:
+        weakness = "is only a preference (ScheduleAnyway)"
+    else:
+        weakness = "applies only when a pod is scheduled"
+    remark = Remark(
+        "ExistingConstraint",
+        f"the spread constraint of {entry.workload} {weakness}",
+        hint=f"Check that the pods can use nodes with another {cause.topology_key}, and that those have free capacity",
+    )
+    return replace(entry, cause=cause.with_remarks(remark))
+
+
+def spread_candidates(deployment: Deployment, topology_key: str) -> Iterator[ChangeStep]:
+    """Yield the changes that may spread the replicas over a topology key, the smallest first.
+
+    An existing constraint is edited. `kubectl apply` merges constraints by that key, so a second one would be lost.
+    """
+    document = to_document(deployment)
+    if (index := _constraint_index(deployment, topology_key)) is None:
+        new_constraint = {
+            "topologyKey": topology_key,
+            **_STRICT_FIELDS,
+            "labelSelector": to_builtins(deployment.spec.selector),
+            "matchLabelKeys": [HASH_LABEL],
+        }
+        fields_text = _fields_text({**_STRICT_FIELDS, "matchLabelKeys": [HASH_LABEL]})
+        text = f"Add a topology spread constraint on {topology_key} with {fields_text}"
+        yield _step(deployment, text, [add_with_parents(document, new_constraint, *_CONSTRAINTS, "-")])
+        return
+    constraint = document["spec"]["template"]["spec"]["topologySpreadConstraints"][index]
+    label_keys = constraint.get("matchLabelKeys", [])
+    per_revision: dict[str, object] = {} if HASH_LABEL in label_keys else {"matchLabelKeys": [*label_keys, HASH_LABEL]}
+    stricter = {name: value for name, value in _STRICT_FIELDS.items() if constraint.get(name) != value}
+    if per_revision and is_rolling_update(deployment):
+        step = _edit_step(deployment, index, topology_key, per_revision)
+        yield replace(step, consequence="the rollout restarts the pods, and each revision is spread separately")
+    if stricter:
+        yield _edit_step(deployment, index, topology_key, {**per_revision, **stricter})
+
+
+def _constraint_index(deployment: Deployment, topology_key: str) -> int | None:
+    """Return the position of the constraint on a key. Of two, take the one that is enforced."""
+    constraints = deployment.spec.template.spec.topology_spread_constraints
+    indexes = (index for index, constraint in enumerate(constraints) if constraint.topology_key == topology_key)
+    return max(indexes, key=lambda index: constraints[index].when_unsatisfiable == DO_NOT_SCHEDULE, default=None)
+
+
+def _edit_step(deployment: Deployment, index: int, topology_key: str, fields: dict[str, object]) -> ChangeStep:
+    operations = [add_op(value, *_CONSTRAINTS, index, name) for name, value in fields.items()]
+    return _step(deployment, f"Set {_fields_text(fields)} for the spread over {topology_key}", operations)
+
+
+def _fields_text(fields: dict[str, object]) -> str:
+    return format_names([f"{name}: {value_text(value)}" for name, value in fields.items()], len(fields))
+
+
+def _step(deployment: Deployment, text: str, operations: Sequence[Operation]) -> ChangeStep:
+    key = workload_key(deployment)
+    patch = JsonPatch(Reference(*key).path, tuple(operations))
+    return ChangeStep(
+        FixKind.SPREAD_ADD, text, changes=(patch,), subject=str(key), workloads=frozenset([key]), places=(str(key),)
+    )
