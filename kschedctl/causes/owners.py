@@ -9,9 +9,10 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kschedctl.admission.refused_fields import WORKLOAD_FIELDS
+from kschedctl.apiserver.partial_document import is_omitted
 from kschedctl.causes.inherited import FieldSources
 from kschedctl.causes.suspect import value_text
-from kschedctl.objects.json_patch import pointer, pointer_tokens, split_pointer, to_document, value_at
+from kschedctl.objects.json_patch import pointer, pointer_tokens, to_document, value_at
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
@@ -84,7 +85,7 @@ class SettingOwners:
             return setting
         document = self._document(owner)
         if document is not None and setting.value is None and setting.path:
-            setting = replace(setting, value=_text(value_at(document, setting.path), setting.path))
+            setting = replace(setting, value=_value_text(owner.kind, document, setting.path))
         return self._located(setting)
 
     def _located(self, setting: Setting) -> Setting:
@@ -129,14 +130,19 @@ def _with_value_in(pod: Pod, path: str, setting: Setting) -> Setting:
     """Take the value from a pod, for an owner whose own fields are not in the input."""
     if setting.value is not None or not setting.path or path.startswith(WORKLOAD_FIELDS):
         return setting
-    return replace(setting, value=_text(value_at(to_document(pod), path), path))
+    return replace(setting, value=_value_text("Pod", to_document(pod), path))
 
 
-def _text(value: Any, path: str) -> str | None:
-    tokens = split_pointer(path)
-    if tokens[-1] == "volumes" or (value is None and not _PARTLY_READ.isdisjoint(tokens)):
+def _value_text(kind_name: str, document: Any, path: str) -> str | None:
+    """Return the value of a field, an empty string if it is not set, or None if the input does not show which."""
+    tokens = pointer_tokens(path)
+    if tokens[-1] == "volumes":
         return None
-    return value_text(value)
+    if (value := value_at(document, path)) is not None:
+        return value_text(value)
+    kind = find_kind(kind_name)
+    is_unread = not _PARTLY_READ.isdisjoint(tokens) or (kind is not None and is_omitted(kind.type, tokens))
+    return None if is_unread else ""
 
 
 def in_workload(setting: Setting, workload: NamedObject) -> Setting | None:

@@ -1,8 +1,11 @@
 """A cause names the fields that it rests on, and only fields that their objects have."""
 
+import json
+
 import pytest
 
 from tests.support import manifests as m
+from tests.support.cases import container
 from tests.support.causes import SPEC
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -71,3 +74,32 @@ def test_number_of_pods_is_the_field_that_the_kind_has(report_for, kind, fields,
     workload = m.workload(kind, "web", spec, **fields) | ({"apiVersion": "batch/v1"} if kind == "Job" else {})
     reported = settings(report_for, [holder], [workload])
     assert {path for owner, path in reported if owner == kind and not path.startswith(SPEC)} == expected
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"envFrom": [{"configMapRef": {"name": "wanted"}}]},
+        {"env": [{"name": "A", "valueFrom": {"configMapKeyRef": {"name": "wanted", "key": "a"}}}]},
+    ],
+)
+def test_reference_in_an_unread_field_has_its_value(ask, fields):
+    deployment = m.deployment("web", 1, container(**fields))
+    base = [deployment, m.manifest("v1", "ConfigMap", "wanted", m.NAMESPACE)]
+
+    _, report = ask("gate -c c.json -f r.json --base b.json --no-fixes", c=[m.node("a1")], r=[deployment], b=base)
+
+    settings = report["blocked"][0]["cause"]["settings"]
+    assert [setting["value"] for setting in settings if setting["path"].endswith("Ref/name")] == ["wanted"]
+
+
+def test_capacity_shows_the_cause_and_advice_of_simulate(run_on):
+    limits = [{"type": "Container", "defaultRequest": {"cpu": "6"}}]
+    cluster = [m.node("a1"), m.manifest("v1", "LimitRange", "defaults", m.NAMESPACE, spec={"limits": limits})]
+    release = [m.deployment("web", 1, container(resources={}))]
+
+    cause = json.loads(run_on("simulate", cluster, release, "--no-fixes", "-o", "json")[1])["pending"][0]["cause"]
+    screen = " ".join(run_on("capacity", cluster, release, "--no-fixes")[1].split())
+
+    assert cause["text"] in screen
+    assert cause["nextStep"] in screen

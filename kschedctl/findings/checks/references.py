@@ -183,7 +183,8 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
         keys = dict.fromkeys(
             WorkloadKey(kind, "" if kind.endswith("Class") else namespace, name) for namespace, kind, name in parts
         )
-        yield _CHECK_BY_KIND.get(reference.partition("/")[0], CONFIG_MISSING).finding(
+        kind, _, name = reference.partition("/")
+        yield _CHECK_BY_KIND.get(kind, CONFIG_MISSING).finding(
             text.replace("{}", format_names(list(map(str, keys)))),
             keys,
             weight=weight,
@@ -192,5 +193,5 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
                 missing_reference.workload for missing_reference in group if weight is Weight.BLOCKER
             ),
             next_step=problem.next_step(next(iter(keys)), workload),
-            settings=[Setting(path=path)] if path and weight is not Weight.NOTE else (),
+            settings=[Setting(path=path, value=name)] if path and weight is not Weight.NOTE else (),
         )

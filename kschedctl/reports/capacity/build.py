@@ -52,6 +52,7 @@ def capacity_report(
         blocked_by_quota=fill_result.blocked_by_quota,
         blocked_by=blocked_by(fill_result.reason),
         quota_increases=quota_increases(capacity_result.exceeded_quotas),
+        cause=fill_result.inspected.cause if isinstance(fill_result.inspected, Explanation) else None,
         reasons=blocking_reasons(capacity_result),
         nodes=_node_capacities(request, capacity_result),
         daemons=[

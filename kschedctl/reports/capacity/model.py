@@ -12,6 +12,7 @@ from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy
+from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
@@ -103,6 +104,7 @@ class Capacity(DiagnosedReport, frozen=True, kw_only=True):
     quota_increases: Annotated[
         list[QuotaIncrease], doc("The ResourceQuota limits that are too low for the target, or else for one set.")
     ] = []
+    cause: Annotated[RootCause | None, doc("The setting behind `reasons`. Null if there are none.")] = None
     reasons: Annotated[list[ReasonGroup], doc("Why nodes reject the next pod, most common first.")]
     nodes: Annotated[list[NodeCapacity], doc("Every node, sorted by how many pods fit, descending.")]
     daemons: Annotated[list[DaemonsFirst], doc("DaemonSets from the manifests, which were scheduled first.")] = []

@@ -8,7 +8,8 @@ from kschedctl.objects.phrases import count_of_total, plural
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
 from kschedctl.reports.cause.build import cause_of_reasons
-from kschedctl.reports.cause.chains import only_root, root_cause
+from kschedctl.reports.cause.chains import only_root, root_cause, title_of
+from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.suggest.sentences import action_rows, question_rows
 from kschedctl.simulation.stages import BlockCode
@@ -75,9 +76,16 @@ def target_text(target_result: Target) -> str:
 
 def limit_text(report: Capacity) -> str:
     """Say what stops the next pod."""
-    if cause := cause_of_reasons(report.reasons):
+    for entry in report.blocked_workloads if report.reasons else ():
+        if entry.stage == "schedule" and title_of(entry.workload) == report.blocking:
+            return entry.cause.text
+    if cause := _cause(report):
         return cause.full_text
     return report.message + (", counting the pods that fit" if report.sets and report.blocked_by_quota else "")
+
+
+def _cause(report: Capacity) -> RootCause | None:
+    return report.cause or cause_of_reasons(report.reasons)  # a report of an earlier release has only the reasons
 
 
 def notes(report: Capacity) -> list[tuple[str, str]]:
@@ -113,7 +121,7 @@ def _next_step_rows(report: Capacity) -> list[tuple[str, str]]:
         return action_rows(root_cause(root), [])
     if step := _quota_or_nodes_step(report, missed_target):
         return [("next step", step)]
-    return action_rows(cause_of_reasons(report.reasons), [])
+    return action_rows(_cause(report), [])
 
 
 def _quota_or_nodes_step(report: Capacity, missed_target: Target | None) -> str:
