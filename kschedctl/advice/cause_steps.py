@@ -23,7 +23,7 @@ from kschedctl.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.causes.steps.step import ChangeStep, Steps, pod_patches
 from kschedctl.causes.suspect import Suspect
 from kschedctl.errors import UsageError
-from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch, pointer_tokens
+from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch, pointer_tokens, remove_op
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.whatif.changes.known_fields import known_document
@@ -112,7 +112,7 @@ def _is_managed(definitions: Definitions, key: WorkloadKey) -> bool:
 
 
 def _template_patch(question: WholeQuestion, key: WorkloadKey, pod_patch: Iterable[Operation]) -> list[Operation]:
-    """Set fields of a pod template. Adding a parent that exists would overwrite its other fields."""
+    """Set or remove fields of a pod template. Adding a parent that exists would overwrite its other fields."""
     document = question.what_changed.document(key)
     definitions = question.definitions
     if definitions.file_of(Reference(*key)) is None and (live := definitions.live_object(Reference(*key))):
@@ -120,10 +120,12 @@ def _template_patch(question: WholeQuestion, key: WorkloadKey, pod_patch: Iterab
     is_built_in = key.kind in (kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
     operations = []
     for operation in pod_patch if document and is_built_in else ():
-        tokens = pointer_tokens(operation["path"])
-        value = operation["value"]
-        data = list(value) if isinstance(value, tuple) else value
-        operations.append(add_with_parents(document, data, *template_path(key.kind), *tokens))
+        tokens = (*template_path(key.kind), *pointer_tokens(operation["path"]))
+        if operation["op"] == "remove":
+            operations.append(remove_op(*tokens))
+        else:
+            value = operation["value"]
+            operations.append(add_with_parents(document, list(value) if isinstance(value, tuple) else value, *tokens))
         document = apply_patch(document, operations[-1:])
     return operations
 

@@ -15,11 +15,11 @@ from kschedctl.advice.harms import judged
 from kschedctl.advice.question import FailedPart, PodToFix
 from kschedctl.advice.trials import MIN_RUNS, Trials
 from kschedctl.advice.workload_changes import change_step, in_workload_objects
-from kschedctl.causes.steps.edits import ObjectPatch, Reference
-from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk
+from kschedctl.causes.rollouts import without_surge
+from kschedctl.causes.steps.edits import ObjectPatch
+from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Loss, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps, pod_patches
 from kschedctl.objects.apps import Deployment, Job
-from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.pod_requests import host_ports
 from kschedctl.simulation.apply import with_live_state
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
@@ -32,13 +32,6 @@ _EVICTING_KINDS: Final = (FixKind.MOVE, FixKind.EVICT, FixKind.SCALE_DOWN)
 _MAX_PODS_TO_PLACE: Final = 500
 """Counting the nodes for more pods would take too long."""
 _MAX_NODES_FOR_RIVALS: Final = 32
-
-
-def without_surge(workload: Reference) -> ObjectPatch:
-    """Return the patch that makes a Deployment or DaemonSet delete an old pod before it creates a new one."""
-    strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
-    field = "updateStrategy" if workload.kind == "DaemonSet" else "strategy"
-    return ObjectPatch(workload, (add_op(strategy, "spec", field),))
 
 
 class Confirmation:
@@ -174,7 +167,8 @@ class Confirmation:
             note = "the StatefulSet must be recreated, and its replicas end up on different storage"
             first = replace(first, risk=Risk.DISRUPTIVE, consequence=note)
         elif pod_patches(fix.steps) and first.kind != FixKind.GATE and stops_all_pods:
-            first = replace(first, risk=Risk.DISRUPTIVE, consequence="stops all running pods at once")
+            loss = Loss.JOB_PROGRESS if isinstance(self._workload, Job) else Loss.OUTAGE
+            first = replace(first, risk=Risk.DISRUPTIVE, consequence="stops all running pods at once", loss=loss)
         elif first.kind == FixKind.NEW_NODE and host_ports(self.blocked.pod.spec) and self._is_rolling_out:
             first = replace(first, risk=Risk.TRADE_OFF, consequence=HOST_PORT_MOVES)
         return replace(fix, steps=(first, *others))
@@ -203,7 +197,8 @@ class Confirmation:
             FixKind.ROLLOUT,
             "Set maxSurge: 0 and maxUnavailable: 1",
             (without_surge(self.blocked.target.target),),
-            consequence="its only replica is down during rollouts, which causes an outage" if replicas == 1 else note,
+            consequence="its only replica is down during rollouts" if replicas == 1 else note,
+            loss=Loss.OUTAGE if replicas == 1 else None,
         )
 
     def _with_enough_nodes(self, fix: Fix, with_one: Fix) -> Fix:

@@ -24,6 +24,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import ZONE
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.attachments import waiting_for_volumes
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
@@ -284,17 +285,26 @@ class Failures(Struct, frozen=True, dict=True):
 
     def improves_on(self, earlier: Failures, step: ChangeStep) -> bool:
         """Return whether a step got further. It may uncover what fails at a later stage."""
+        if step.kind == FixKind.ROLLOUT and self._wait_for_volumes(step.workloads):
+            return False  # the rollout ends, but its new pods now compete for the volume
         if not self.any_left or step.kind == FixKind.QUOTA:  # a rollout asks a quota for more at each step
             return True
         if step.kind in (FixKind.PDB, FixKind.SCALE_UP):
             needs_quota = any(pod.blocked_by_quota and step.scaled == pod.workload for pod in self.pods)
             return needs_quota or self._blocking_pdbs < earlier._blocking_pdbs
         if step.workloads:
-            if step.evidence:
+            # A rollout can be stuck although no pod lacks a node.
+            if step.evidence or step.workloads.isdisjoint(pod.workload for pod in earlier.pods):
                 return self.blocked < earlier.blocked and self.blocked.isdisjoint(step.workloads)
             lacking = {pod.workload for pod in self.pods}
             return lacking < {pod.workload for pod in earlier.pods} and lacking.isdisjoint(step.workloads)
         return self._deficit < earlier._deficit
+
+    def _wait_for_volumes(self, workloads: frozenset[WorkloadKey]) -> bool:
+        return any(
+            waiting_for_volumes(result.session, (pod for pod in result.tasks if pod.workload in workloads))
+            for result in self.results
+        )
 
     @property
     def _blocking_pdbs(self) -> set[str]:

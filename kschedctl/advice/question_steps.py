@@ -11,14 +11,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.confirmation import without_surge
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.causes.pools.lost_groups import retired_pools
+from kschedctl.causes.rollouts import without_surge
 from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk
+from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Loss, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.apps import DaemonSet, Deployment
 from kschedctl.objects.json_patch import add_op
@@ -212,7 +212,7 @@ def pool_selector_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 
 def deadlock_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     """Try `surge_steps` before new nodes, which would only be needed during rollouts, unless it causes an outage."""
-    return (steps for steps in surge_steps(trials, failures) if not steps[0].consequence)
+    return (steps for steps in surge_steps(trials, failures) if not steps[0].loss)
 
 
 def surge_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
@@ -234,7 +234,8 @@ def surge_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
                 FixKind.ROLLOUT,
                 f"Set maxSurge: 0 and maxUnavailable: 1 in {format_names(list(map(str, keys)))}",
                 changes=tuple(JsonPatch(patch.target.path, patch.operations) for patch in patches),
-                consequence=single_replicas and f"{replica_text} stops first, which causes an outage",
+                consequence=single_replicas and f"{replica_text} stops first",
+                loss=Loss.OUTAGE if single_replicas else None,
                 workloads=frozenset(keys),
             ),
         )

@@ -35,6 +35,7 @@ from kschedctl.advice.question_steps import (
     uncordon_steps,
 )
 from kschedctl.advice.reserved_nodes import reserved_node_step
+from kschedctl.advice.start_steps import node_name_steps, old_revision_steps, recreate_steps
 from kschedctl.advice.suspect_steps import culprit_candidates, slip_steps, undo_steps
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, RUNS_FOR_ORDERS, Trials
 from kschedctl.advice.workload_steps import nodes_may_help, workload_repairs, workload_steps
@@ -60,6 +61,8 @@ _GENERATORS: Final[tuple[_Generator, ...]] = (
     quota_steps,
     limit_range_steps,
     stale_pod_steps,
+    old_revision_steps,
+    recreate_steps,
     uncordon_steps,
     pool_selector_steps,
     binding_mode_steps,
@@ -70,6 +73,7 @@ _GENERATORS: Final[tuple[_Generator, ...]] = (
     node_steps,
     undo_steps,
     workload_steps,
+    node_name_steps,
     surge_steps,
     headroom_steps,
     cause_steps,

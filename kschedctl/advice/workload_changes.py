@@ -20,7 +20,7 @@ from kschedctl.causes.steps.edits import (
     PodPatch,
     Reference,
 )
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.kinds import FixKind, Loss
 from kschedctl.causes.steps.step import ChangeStep, changes_of, pod_patches
 from kschedctl.objects.apps import CronJob, DaemonSet
 from kschedctl.objects.json_patch import Operation, add_op, apply_patch, to_document
@@ -72,6 +72,7 @@ def change_step(fix: Fix, target: PatchTarget, definitions: Definitions) -> Chan
         subject=f"{name} {fix.steps[0].kind}",
         risk=fix.risk,
         consequence="; ".join(_consequences(fix, target, changes)),
+        loss=_loss(fix),
         change_in=_change_in(fix, target) or fix.steps[0].change_in,
         parts=fix.steps,
         harms=frozenset(fix.harms),
@@ -80,6 +81,15 @@ def change_step(fix: Fix, target: PatchTarget, definitions: Definitions) -> Chan
         evidence=tuple(evidence for step in fix.steps if step.changes for evidence in step.evidence),
         manual=tuple(change for change in changes if change in manual or change_target(change) in manual_targets),
     )
+
+
+def _loss(fix: Fix) -> Loss | None:
+    """Return the worst loss among the steps of a candidate and the pods that it evicts."""
+    losses = {step.loss for step in fix.steps}
+    evicts = not {FixKind.MOVE, FixKind.EVICT}.isdisjoint(fix.kinds)
+    if evicts and not all(pod.is_recreated for pod in fix.verification.evicted_pods):
+        losses.add(Loss.POD)
+    return next((loss for loss in (Loss.DATA, Loss.POD, Loss.JOB_PROGRESS, Loss.OUTAGE) if loss in losses), None)
 
 
 def _all_changes(fix: Fix, target: PatchTarget, definitions: Definitions) -> tuple[list[Change], list[Change]]:

@@ -30,14 +30,16 @@ class Remark(Struct, frozen=True):
     Attributes:
         code: The kind of fact.
         text: The fact as a clause.
-        hint: Advice that follows from it, and replaces the cause's.
+        hint: Advice that follows from it and cannot be simulated. It replaces the cause's.
         settings: The fields of further objects that are in the way.
+        candidates: Advice that can be simulated. It is given only if it passes its trial.
     """
 
     code: str
     text: str
     hint: str = ""
     settings: tuple[Setting, ...] = ()
+    candidates: tuple[ChangeStep, ...] = ()
 
 
 class BlockCause(Struct, frozen=True, kw_only=True):
@@ -110,7 +112,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
 
     def candidates(self) -> Iterator[ChangeStep]:
         """Yield the fixes to try before the general ones."""
-        return iter(())
+        return (step for remark in (*self.details(), *self.remarks) for step in remark.candidates)
 
     def facts(self) -> list[Remark]:
         """Return all that there is to say, the main fact first."""

@@ -112,13 +112,12 @@ WORDING: Final[Mapping[str, tuple[str, str]]] = {
     ),
     CauseCode.SPREAD_SKEW: (
         "one more pod on {any} would spread the replicas too unevenly across {domain} (maxSkew)",
-        "Give the {unit} with the fewest replicas a node that takes one. If its nodes are failed, cordoned or "
-        "tainted, set nodeTaintsPolicy: Honor in the constraint, so that they do not count",
+        "Give the {unit} with the fewest replicas a node that takes one",
     ),
     CauseCode.SPREAD_MIN_DOMAINS: (
         "the spread constraint's minDomains requires more {domain} than exist, so the existing ones take no more "
         "replicas",
-        "Add a {unit}, or lower minDomains in the spread constraint",
+        "Add a {unit} with nodes that the pod can use",
     ),
     CauseCode.SPREAD_LABEL: (
         "label {key}, the topologyKey of a spread constraint, is missing on {nodes}",
@@ -130,7 +129,7 @@ WORDING: Final[Mapping[str, tuple[str, str]]] = {
     ),
     CauseCode.VOLUME_NOT_FOUND: (
         "the PersistentVolume of {claim} is missing",
-        "Restore that PV. Recreate {claim} only if its data is not needed",
+        "Restore that PV. Only if its data is not needed, recreate {claim}",
     ),
     CauseCode.NO_MATCHING_VOLUME: (
         "no PersistentVolume is available for {claim} on {any}",

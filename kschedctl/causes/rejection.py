@@ -222,6 +222,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     def candidates(self) -> Iterator[ChangeStep]:
         """See `BlockCause.candidates`."""
+        yield from super().candidates()
         if self.origin.is_removable and self.origin.owner is not None:
             yield patch_step(
                 FixKind.SETTING, self.hint(), self.origin.owner, {"op": "remove", "path": self.origin.pointer}
@@ -248,11 +249,6 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
             return super().hint()
         need = "a pod slot" if self.code == CauseCode.TOO_MANY_PODS else f"{values['missing']} {values['key']}"
         step = f"Free {need} on that node: shrink or move the workload that fills it"
-        if self.code != CauseCode.TOO_MANY_PODS and (self.main.closest_free or 0) > 0:
-            step = (
-                f"Keep the {values['key']} request of DaemonSet {name} within {values['free']} on such "
-                f"nodes, or shrink or move the workload that fills the node (this pod lacks {values['missing']})"
-            )
         return f"{step}. A higher PriorityClass would preempt pods there, which may fit nowhere else"
 
 
@@ -300,8 +296,8 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
         if not (claims := sorted({origin.bound_claim for origin in self._origins if origin.bound_claim})):
             return self.traced_hint or f"Change {self.origin.requirement} to agree with {self.limit_text}"
         recreate = (
-            f"recreate PVC {' and '.join(claims)} with a StorageClass that has volumeBindingMode: "
-            "WaitForFirstConsumer. Deleting a PVC can delete its data: back it up first"
+            f"back up the data, which deleting a PVC can destroy, and recreate PVC {' and '.join(claims)} with a "
+            "StorageClass that has volumeBindingMode: WaitForFirstConsumer"
         )
         if others:
             return f"A bound volume cannot move. Make {others} allow a node that can reach it, or {recreate}"

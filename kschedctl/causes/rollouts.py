@@ -9,11 +9,12 @@ from typing import Final
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
-from kschedctl.causes.steps.edits import PodEviction, Reference
-from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.edits import ObjectPatch, PodEviction, Reference
+from kschedctl.causes.steps.kinds import FixKind, Loss, Risk
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment, ReplicaSet, StatefulSet
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -156,9 +157,24 @@ def _strategy_remark(old: OldPods) -> Remark:
         text = f"{title} may remove {old.max_unavailable} of {old.replicas} replicas first, so this may be temporary"
         return Remark("Strategy", text, "Check the whole rollout with kschedctl simulate")
     text = "maxUnavailable resolves to 0, so no ready old pod is removed" if old.max_unavailable == 0 else ""
-    downtime = " (causes downtime)" if old.replicas is not None and old.replicas <= len(old.pods) else ""
-    hint = f"To remove old pods first, set maxSurge: 0 and maxUnavailable: {len(old.pods)} on {title}{downtime}"
-    return Remark("Strategy", text, hint)
+    if old.workload.kind == "Deployment" and len(old.pods) == 1:
+        return Remark("Strategy", text)  # the search tries that strategy for every stuck Deployment
+    step = ChangeStep(
+        FixKind.ROLLOUT,
+        f"Set maxSurge: 0 and maxUnavailable: {len(old.pods)}",
+        (without_surge(Reference(*old.workload), len(old.pods)),),
+        consequence=f"{plural(len(old.pods), 'pod')} fewer during rollouts",
+        loss=Loss.OUTAGE if old.replicas is not None and old.replicas <= len(old.pods) else None,
+        fits_on=old.node,
+    )
+    return Remark("Strategy", text, candidates=(step,))
+
+
+def without_surge(workload: Reference, max_unavailable: int = 1) -> ObjectPatch:
+    """Return the patch that makes a Deployment or DaemonSet delete old pods before it creates new ones."""
+    strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0, "maxUnavailable": max_unavailable}}
+    field = "updateStrategy" if workload.kind == "DaemonSet" else "strategy"
+    return ObjectPatch(workload, (add_op(strategy, "spec", field),))
 
 
 def _surge_limits(workload: Workload | None) -> tuple[int | None, int | None]:

@@ -58,8 +58,8 @@ def with_findings(document: ReportDocument, caveats: Sequence[Caveat], answer: s
         headline = replace(simulated_headline, text=f"{simulated_headline.text}; {_summary_clauses_text(blockers)}")
         return with_leading_facts(replace(document, verdict=headline), rows)
     summary = capitalized(_summary_clauses_text(blockers))
-    headline = Headline(Tone.NO, summary, f"{summary}. If accepted: {simulated_headline.text}")
-    outcome_line = f"If accepted ({allow_flags(blockers)}): {simulated_headline.text}"
+    headline = Headline(Tone.NO, summary, f"{summary}. Apart from that: {simulated_headline.text}")
+    outcome_line = f"Apart from that: {simulated_headline.text}"
     if document.fits_screen:
         document = replace(document, blocks=[TextLines([outcome_line]), *document.blocks])
     else:

@@ -252,7 +252,7 @@ def test_daemon_set_pod_on_a_full_node_gets_priority_last():
     cluster = [m.node("a1"), owned("cache-0", m.pod_spec(3800, nodeName="a1"), "StatefulSet", "cache")]
     cluster.append(owned("agent-1", m.pod_spec(500, affinity=pinned_to("a1")), "DaemonSet", "agent"))
     step = result("explain", cluster)["cause"]["nextStep"]
-    assert step.index("within 200m") < step.index("PriorityClass")
+    assert step.index("Free 300m") < step.index("PriorityClass")
 
 
 def pending_on_local_volume(host):

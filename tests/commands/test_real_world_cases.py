@@ -118,7 +118,7 @@ _OTHERS = {
         ("simulate", "pod.yaml", "--rollout", "rolling"),
         [
             "backend-r1-a on n1: kube-scheduler places",
-            "or set maxSurge: 0 and maxUnavailable: 1",
+            "Next step: At the cost of an outage, set the strategy to Recreate",
         ],
     ),
     "21-quota-blocks-surge": (
@@ -138,8 +138,8 @@ _OTHERS = {
         ("simulate", "release.yaml"),
         [
             "OutOfmemory",
-            "Next step: Deployment/pinned: Unless the pods need that node",
-            "remove spec.nodeName",
+            "first check that the pods need no data or hardware",
+            "Remove spec.nodeName",
         ],
     ),
     "27-drain-empty-domain-still-counts": (

@@ -436,3 +436,17 @@ def test_spread_fix_of_check_separates_the_replicas(cluster):
         cluster.shell(command)
     cluster.settle(lambda: len(set(cluster.nodes_of("web"))) == len(cluster.pods("web")) == 2)
     cluster.expect(web=Pods(running=2))
+
+
+def test_spread_fix_edits_the_existing_constraint(cluster):
+    cluster.add_nodes("a1")
+    spread = m.zone_spread("web", topologyKey=m.HOSTNAME, whenUnsatisfiable="ScheduleAnyway")
+    cluster.apply(m.deployment("web", 2, m.pod_spec(500, **spread)))
+    cluster.expect(web=Pods(running=2))
+    cluster.add_nodes("a2")
+    (change,) = cluster.snapshot().predict("check", "-n", cluster.namespace).report["fixes"][0]["changes"]
+    for command in change["commands"]:
+        cluster.shell(command)
+    cluster.kubectl("rollout", "status", "deployment/web")
+    cluster.settle(lambda: len(set(cluster.nodes_of("web"))) == len(cluster.pods("web")) == 2)
+    assert len(cluster.pods("web")[0]["spec"]["topologySpreadConstraints"]) == 1

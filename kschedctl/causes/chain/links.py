@@ -10,6 +10,8 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.admission.webhook_rules import WEBHOOK_CONFIGURATIONS
 from kschedctl.causes.base import BlockedWorkload
@@ -29,10 +31,10 @@ from kschedctl.objects.storage import StorageClass
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.scheduler.volumes.claims import claim_class_name
 from kschedctl.scheduler.volumes.multi_attach import attach_conflicts
-from kschedctl.simulation.records import pvc_names
+from kschedctl.simulation.records import Records, pvc_names
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.stages import BlockCode, Stage
-from kschedctl.simulation.store import pod_key
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.simulation.store import Store, pod_key
 from kschedctl.whatif.stuck_revisions import stuck_revision
 from kschedctl.workloads import WorkloadKey, replica_count
 from kschedctl.workloads.readiness import is_ready
@@ -97,17 +99,23 @@ def _old_replica(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[Lin
         BlockCode.EARLIER_REPLICA,
     ):
         return
-    records = states.cluster.records
-    workload = states.ownership.workload(entry.workload)
-    loaded = records.store.ownership.workload(entry.workload)
+    for pod, outdated in outdated_replicas(entry.workload, states.cluster.records, states.store):
+        outdated = replace(outdated, next_step="")  # the search for fixes tests the deletion
+        root = states.cluster.traced(cause_of_reason(outdated, entry.workload).entry(1, pod))
+        yield LinkCandidate(entry.workload, "OldReplica", "podManagementPolicy: OrderedReady", entry=root)
+
+
+def outdated_replicas(key: WorkloadKey, records: Records, settled: Store) -> Iterator[tuple[Pod, BlockReason]]:
+    """Yield the pods of a StatefulSet that fail with an old revision, and that a simulation has not replaced."""
+    workload = settled.ownership.workload(key)
+    loaded = records.store.ownership.workload(key)
     if not (isinstance(workload, StatefulSet) and isinstance(loaded, StatefulSet)):
         return
     updated = workload if template_changed(loaded.spec.template, workload.spec.template) else None
     for pod in records.store.pods_of(loaded):
-        is_stuck = pod.spec.node_name and not is_ready(pod) and states.store.pod(pod_key(pod)) == pod
-        if is_stuck and (outdated := stuck_revision(records, pod, records.start_failure(pod), updated)):
-            root = states.cluster.traced(cause_of_reason(outdated, entry.workload).entry(1, pod))
-            yield LinkCandidate(entry.workload, "OldReplica", "podManagementPolicy: OrderedReady", entry=root)
+        is_stuck = pod.spec.node_name and not is_ready(pod) and settled.pod(pod_key(pod)) == pod
+        if is_stuck and (reason := stuck_revision(records, pod, records.start_failure(pod), updated)):
+            yield pod, reason
 
 
 def _disruption_budget(entry: BlockedWorkload, _: WorkloadStates) -> Iterator[LinkCandidate]:

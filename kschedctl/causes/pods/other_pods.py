@@ -26,7 +26,6 @@ from kschedctl.scheduler.plugins.explanations.spread import domain_name
 from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod
-from kschedctl.workloads.stateful_set_update import keeps_pending_pods
 
 _NOUNS: Final = {HOSTNAME: "node", ZONE: "zone", BETA_ZONE: "zone"}
 
@@ -74,12 +73,12 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
         """See `BlockCause.hint`."""
         new_node = "a node with another value" + " in a zone with the fewest replicas" * self.spreads_over_zones
         if self._is_spread:
-            return f"Lower minDomains to {len(self.values)}, or add {new_node}"
+            return f"Add {new_node}"
         change = f"set the topologyKey to {HOSTNAME}" if self.node_count >= self.needed else "make the rule preferred"
         rollout = "use strategy Recreate" if self.owner and self.owner.kind == "Deployment" else "delete them all"
         return (
-            f"Add {new_node}, or {change}. Running pods keep the old rule and repel new ones, so {rollout} for that "
-            "change (a short outage)"
+            f"Add {new_node}. Or, at the cost of an outage, {change}. Running pods keep the old rule and repel new "
+            f"ones, so {rollout} for that change"
         )
 
 
@@ -109,7 +108,6 @@ def too_few_domains(facts: PodFacts) -> TooFewDomains | None:
         code=code,
         owner=named(workload),
         field=f"spec.template.spec.{'topologySpreadConstraints' if is_spread else 'affinity.podAntiAffinity'}",
-        needs_pod_deletion=is_spread and isinstance(workload, StatefulSet) and keeps_pending_pods(workload),
         topology_key=key,
         values=values,
         node_count=len(facts.blocked_nodes),

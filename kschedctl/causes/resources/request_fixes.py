@@ -19,6 +19,8 @@ from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import is_pod_level_resource, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.workloads.controllers import is_daemon_set_pod
+from kschedctl.workloads.daemon_set import pinned_node
 
 _UNITS = ((2**30, "Gi"), (2**20, "Mi"), (2**10, "Ki"))
 _HUGEPAGES_PREFIXES = ("hugepages-",)
@@ -28,15 +30,30 @@ def resource_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
     """Change node settings, or lower each set of insufficient requests to fit the closest node."""
     yield from _node_setting_fixes(context, node_rows)
     for short_resources, node_row in _best_rows(context, node_rows):
+        rows_to_fit = [node_row, *_rows_of_pending_siblings(context)]
         steps = []
         for resource_name in short_resources:
-            max_request = int(_max_suggested_request(context, resource_name)[node_row])
+            max_request = int(_max_suggested_request(context, resource_name)[rows_to_fit].min())
             step = lower_request_step(context, resource_name, max_request)
-            if step is not None and max_request < context.free(resource_name)[node_row]:
+            if step is not None and max_request < context.free(resource_name)[rows_to_fit].min():
                 step = replace(step, consequence=f"{step.consequence}; leaves 10% of the node for system pods")
             steps.append(step)
         if all(steps):
             yield tuple(filter(None, steps))
+
+
+def _rows_of_pending_siblings(context: FixContext) -> Iterator[int]:
+    """Yield the nodes on which a DaemonSet has pending pods. Its one request must fit on all of them."""
+    pod = context.record.pod
+    if not is_daemon_set_pod(pod):
+        return
+    pods = context.cluster.pods
+    for pod_id in (pods.node < 0).nonzero()[0].tolist():
+        source = pods.records[pod_id].pod.source
+        if source and (source.namespace, source.metadata.controller) == (pod.namespace, pod.metadata.controller):
+            row = context.cluster.nodes.row_of.get(pinned_node(source) or "")
+            if row is not None and not source.spec.node_name:
+                yield row
 
 
 def _max_suggested_request(context: FixContext, resource_name: str) -> Ints:
@@ -78,10 +95,17 @@ def lower_request_step(context: FixContext, resource_name: str, max_request: int
         cost_factor=round(0.5 + 1.5 * (1 - max_request / request), 2),
         consequence=f"{percent}% less than {quantity_text(resource_name, old_amount)}, so check actual usage",
         dedup_key=resource_name,
-        risk=Risk.DISRUPTIVE
-        if _request_must_equal_limit(resource_name)
-        else risk_of_reduction(old_amount, new_amount),
+        risk=_risk_of_cut(context, resource_name, old_amount, new_amount),
     )
+
+
+def _risk_of_cut(context: FixContext, resource_name: str, old_amount: int, new_amount: int) -> Risk:
+    if _request_must_equal_limit(resource_name):
+        return Risk.DISRUPTIVE
+    # No new node helps a DaemonSet pod, and too little cpu only slows it, so up to half may go.
+    if resource_name == "cpu" and is_daemon_set_pod(context.record.pod) and 2 * new_amount >= old_amount:
+        return Risk.TRADE_OFF
+    return risk_of_reduction(old_amount, new_amount)
 
 
 def _node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:

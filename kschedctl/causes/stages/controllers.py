@@ -40,7 +40,6 @@ class NoController(StageCause, frozen=True, kw_only=True):
 class SingleReplica(StageCause, frozen=True, kw_only=True):
     """A workload is down until its only pod is replaced."""
 
-    usual_hint = "Run two replicas on different nodes"
     is_fixable = False
     field: str = "spec.replicas"
 

@@ -223,6 +223,6 @@ def _pdb_next_step(blocking_pdb: BlockingPdb, pdb_state: PdbState) -> str:
     if pdb_state.expected_pods == 1:
         return (
             f"{pdb_title} protects a single pod. If it is a primary, switch over to a replica on another node first. "
-            "Otherwise, run a second replica under a PDB that lets one go, or agree on downtime with its owner"
+            "Otherwise, agree on downtime with its owner"
         )
     return f"Ask the owner of {pdb_title} whether it can allow one disruption"

@@ -37,6 +37,7 @@ CAUSE_BY_RULE: Final[dict[str, type[StageCause]]] = {
     BlockCode.SCHEDULING_GATE: holds.SchedulingGated,
     BlockCode.OTHER_SCHEDULER: holds.OtherScheduler,
     BlockCode.KUBELET: start.KubeletRejects,
+    "pvc-never-bound": start.SchedulerBypassed,
     "multi-attach": start.MultiAttach,
 }
 """The keys are the codes of reasons and the ids of findings. Any other has only what its reason says."""

@@ -32,6 +32,15 @@ class Harm(StrEnum):
     """Another workload runs fewer pods."""
 
 
+class Loss(StrEnum):
+    """What a reader must know before making a step. The value is how the instruction names it."""
+
+    OUTAGE = "an outage"
+    DATA = "the volume's data"
+    JOB_PROGRESS = "the Job's progress"
+    POD = "a pod that nothing recreates"
+
+
 class Trait(Flag):
     """What sets some kinds of fix apart."""
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from kschedctl.causes.steps.edits import Edit, ObjectPatch, PodPatch, Reference
-from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, Trait
+from kschedctl.causes.steps.kinds import FixKind, Harm, Loss, Risk, Trait
 from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.workloads.workload import WorkloadKey
@@ -28,6 +28,7 @@ class ChangeStep(Struct, frozen=True):
         changes: All that it does, as `--changes` would.
         risk: Its risk, if that differs from its kind's.
         consequence: What to expect, if that differs from its kind's.
+        loss: The data or service that it gives up, unless `text` says so. Reports state it first.
         harms: What its trial shows that it costs.
         is_assumed: Whether its trial takes something for granted that the input puts in doubt.
         evidence: What shows that the settings which it changes are at fault.
@@ -52,6 +53,7 @@ class ChangeStep(Struct, frozen=True):
     changes: tuple[Change, ...] = ()
     risk: Risk | None = None
     consequence: str = ""
+    loss: Loss | None = None
     harms: frozenset[Harm] = frozenset()
     is_assumed: bool = False
     evidence: tuple[SuspectField, ...] = ()

@@ -231,8 +231,8 @@ def with_lost_location(origin: Origin, attempt: FailedAttempt) -> Origin:
     hint = f"If {format_names(zones)} stays down, restore PVC {origin.bound_claim} from a backup in another zone"
     if (owner := attempt.decision.pod.pod.metadata.controller) and owner.kind == "StatefulSet":
         hint += (
-            f". If another replica has the data, you can instead delete PVC {origin.bound_claim} and then the pod, "
-            "which loses this replica's data"
+            f". If another replica has the data, you can instead give up this one's: delete PVC "
+            f"{origin.bound_claim} and then the pod"
         )
     return replace(origin, hint=hint)
 

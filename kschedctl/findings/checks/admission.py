@@ -44,7 +44,8 @@ NAMESPACE_MISSING = register(
     Weight.BLOCKER,
     "The pod's namespace does not exist. Uncertain if the input is redacted or may lack some Namespaces.",
     "{} does not exist",
-    "Check the name, or add the Namespace to the manifests. If your deploy tool creates it, accept this finding",
+    "Check the name, or add the Namespace to the manifests. "
+    "If your deploy tool creates it, use --allow-caveat namespace-missing",
 )
 NAMESPACE_TERMINATING = register(
     "namespace-terminating",
@@ -159,10 +160,10 @@ _MESSAGES: Final = _MESSAGES_ABOUT_CULPRITS | {
 }
 _POD_KINDS: Final = frozenset(kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
 _DELETION_RISKS: Final = (
-    (("PersistentVolumeClaim", "PersistentVolume"), "which can delete its data"),
-    (("StatefulSet",), "which stops its pods (unless --cascade=orphan) and can delete PVCs under a retention policy"),
-    (_POD_KINDS - {"Pod"}, "which stops its pods"),
-    (("Pod",), "which stops it"),
+    (("PersistentVolumeClaim", "PersistentVolume"), "can destroy the volume's data"),
+    (("StatefulSet",), "stops the pods (unless --cascade=orphan) and can delete PVCs under a retention policy"),
+    (_POD_KINDS - {"Pod"}, "stops the pods"),
+    (("Pod",), "stops the pod"),
 )
 
 
@@ -328,5 +329,6 @@ def _message(objection: _Objection, subjects: Sequence[WorkloadKey]) -> str:
 def _recreation_step(keys: Sequence[WorkloadKey]) -> str:
     references = ("/".join(filter(None, (key.namespace, key.kind.lower(), key.name))) for key in keys)
     flags = " ".join(f"--delete {quote(reference)}" for reference in references)
-    risk = next((f", {text}" for kinds, text in _DELETION_RISKS if any(key.kind in kinds for key in keys)), "")
-    return f"If the change is intended, delete the live object first{risk}. To simulate that, add {flags}"
+    risks = (text for kinds, text in _DELETION_RISKS if any(key.kind in kinds for key in keys))
+    warning = next((f"A deletion {risk}. " for risk in risks), "")
+    return f"{warning}If the change is intended, delete the live object first. To simulate that, add {flags}"

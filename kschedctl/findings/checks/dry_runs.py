@@ -21,7 +21,7 @@ DRY_RUN_REJECTED = register(
     Weight.BLOCKER,
     "The API server rejected a manifest in a dry run.",
     "the API server rejects {}",
-    "Correct the manifest. If your deploy tool deletes and recreates the object, accept this finding",
+    "Correct the manifest. If your deploy tool deletes and recreates the object, use --allow-caveat dry-run-rejected",
 )
 DRY_RUN_POD_REJECTED = register(
     "dry-run-pod-rejected",

@@ -34,7 +34,7 @@ CONFIG_MISSING = register(
     "A ConfigMap or Secret that a new pod requires is in neither the cluster nor the release. A note if the input "
     "does not list that kind and no running pod uses it. Secrets are never listed.",
     "{} was not found",
-    "Correct the name, or create it before the pods. If a controller creates it, accept this finding",
+    "Correct the name, or create it before the pods. If a controller creates it, use --allow-caveat config-missing",
 )
 PVC_MISSING = register(
     "pvc-missing",

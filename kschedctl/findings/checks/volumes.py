@@ -45,8 +45,10 @@ MULTI_ATTACH = register(
     "Give each pod its own PVC, use a ReadWriteMany volume, or keep the pods that share it on one node",
 )
 RECREATE_STEP = (
-    "Set the Deployment's strategy to Recreate, so that the old pod releases the volume first (a short outage)"
+    "At the cost of an outage, set the Deployment's strategy to Recreate, so that the old pod releases the volume "
+    "first (not verified)"
 )
+"""For a conflict that no simulated rollout shows. The search for fixes tests that change for the others."""
 VOLUME_LIMITS_UNKNOWN = register(
     "volume-limits-unknown",
     Stage.SCHEDULE,
@@ -83,6 +85,7 @@ def _never_bound(pod_record: PodRecord, claim: str, workloads: Sequence[Workload
         "volumeBindingMode WaitForFirstConsumer, stays Pending and the pod never starts",
         [WorkloadKey("PersistentVolumeClaim", pod_record.namespace, claim)],
         blocks=workloads,
+        settings=[Setting(path="/spec/nodeName", value=pod_record.pod.node_name)],
     )
 
 
@@ -145,16 +148,18 @@ def shared_volume_of_pod(single_pod: SinglePod) -> Iterator[Finding]:
 def multi_attach(
     conflict: AttachConflict, *, may_resolve: bool = False, workloads: Sequence[WorkloadKey] = ()
 ) -> Finding:
-    """Return the finding for a conflict."""
+    """Return the finding for a conflict. It has `workloads` if their controllers were simulated."""
+    is_certain = conflict.is_certain and not may_resolve
+    is_in_rollout = are_revisions(conflict.pod, conflict.holder)
     return MULTI_ATTACH.finding(
         f"PVC {conflict.claim} is ReadWriteOnce and in use by {conflict.holder.full_name} on {conflict.holder_node}: "
         f"kube-scheduler places {conflict.pod.full_name} on {conflict.node}, "
         "where its volume cannot be attached until that pod terminates (Multi-Attach)",
         [WorkloadKey("PersistentVolumeClaim", conflict.pod.namespace, conflict.claim)],
-        weight=blocker_if(conflict.is_certain and not may_resolve),
+        weight=blocker_if(is_certain),
         blocks=workloads,
-        next_step=RECREATE_STEP if are_revisions(conflict.pod, conflict.holder) else "",
-        settings=[Setting(path="/spec/strategy")] if are_revisions(conflict.pod, conflict.holder) else (),
+        next_step=RECREATE_STEP if is_in_rollout and not (is_certain and workloads) else "",
+        settings=[Setting(path="/spec/strategy")] if is_in_rollout else (),
     )
 
 

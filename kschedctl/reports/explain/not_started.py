@@ -17,6 +17,7 @@ from kschedctl.reports.header import header_line
 from kschedctl.reports.model import PodSummary
 from kschedctl.reports.next_steps import SHARED_VOLUME_ROLLOUT
 from kschedctl.reports.node_names import NamedNode
+from kschedctl.reports.suggest.sentences import fix_rows
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts, with_findings
@@ -85,7 +86,8 @@ def not_started_document(reports: Sequence[Explanation], context: DocumentContex
         tables.append(_not_started_table(pods))
     if only_root(reports[0].blocked_workloads):
         fact_rows = record_rows(reports[0].records)
-    fact_rows += with_root_step(reports[0], [("next step", start_step(reports[0], not_started_state))])
+    steps = list(fix_rows(reports[0].fixes)) or [("next step", start_step(reports[0], not_started_state))]
+    fact_rows += with_root_step(reports[0], steps)
     fact_rows += since_rows(reports)
     fact_rows += caveat_facts(caveat for caveat in reports[0].cluster.caveats if caveat.may_change_answer)
     report_document = ReportDocument(

@@ -49,7 +49,6 @@ _CODE_LABELS: Final = {
 }
 CONSEQUENCES: Final = ("earlier-replica", "rollout-stuck")
 """The codes of shortfalls that follow from another pod's."""
-_WITHOUT_SURGE_STEP: Final = "or try maxSurge: 0 and maxUnavailable: 1, which frees an old pod's quota first"
 _IMAGE_HINT: Final = "Check the image name, registry access and imagePullSecrets"
 _START_HINTS: Final = {
     "ContainerCreating": "Check volume mounts, the pod network (CNI, free IP addresses) and image pulls",
@@ -125,8 +124,6 @@ def shortfall_document(report: Explanation, shortfall: ShortfallReport, context:
     if reason.code == "job-failed":
         verdict = f"{title} has failed"
     elif reason.stage == "create" and is_surge(shortfall):
-        may_need_less = shortfall.quota_increases and not (report.fixes_for_question or shortfall.too_large)
-        steps += [("", _WITHOUT_SURGE_STEP)] if may_need_less else []
         new_pods = f"{plural(shortfall.count, 'new pod')} {shortfall_state(report, shortfall)}"
         verdict = f"Rollout of {title} is stuck: {new_pods} ({plural(shortfall.ready, 'pod')} still ready)"
     else:

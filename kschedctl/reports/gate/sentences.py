@@ -19,10 +19,10 @@ from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.problems import note_rows, simulation_steps, stuck_rollouts
 from kschedctl.reports.simulate.sentences import rollout_state
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
-from kschedctl.reports.suggest.fixes import is_complete
+from kschedctl.reports.suggest.fixes import is_complete, without_spare_advice
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.upgrade.document import WITHOUT_SURGE_SETTING
-from kschedctl.reports.verdicts import allow_flags, note_steps, qualified, unevaluated_steps
+from kschedctl.reports.verdicts import note_steps, qualified, unevaluated_steps
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.whatif.scenarios.registry import expectation_types
 
@@ -104,14 +104,9 @@ def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
     workloads = None if about_all_pods else {finding.workload for finding in findings if finding.workload}
     # Say only how far the stuck rollouts got. A violation already quotes a rollout's own reason.
     rollout_rows = stuck_rollouts(simulation, workloads if findings else (), with_reasons=False)
-    unfixed = [
-        blocker
-        for blocker in scenario.blockers
-        if blocker.stage != "create" or not is_complete(scenario.fixes_for_question)
-    ]
+    blockers = without_spare_advice(scenario.blockers, scenario.fixes_for_question)
     return [
-        *(("next step", text) for text in dict.fromkeys(blocker.next_step for blocker in unfixed) if text),
-        *([("to accept", allow_flags(scenario.blockers))] if scenario.blockers else []),
+        *(("next step", text) for text in dict.fromkeys(blocker.next_step for blocker in blockers) if text),
         *(("rollout", text) for _, text in rollout_rows),
         *scale_up_facts(simulation.cluster),
         *_autoscaling_outlook(scenario),

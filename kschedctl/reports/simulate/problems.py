@@ -9,8 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.filter_wording import STEP_BY_OUTCOME, kueue_next_step
 from kschedctl.causes.reasons import main_reason
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.objects.phrases import lower_first, plural
+from kschedctl.objects.phrases import plural
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.cause.chains import changed_by, rooted, title_of
 from kschedctl.reports.document import CAUSE_LABEL, NEXT_STEP_LABEL
@@ -224,10 +223,7 @@ def simulation_steps(
     names = {name for group in pending for name in (group.workload, *group.other_workloads)}
     names |= {"", *(workloads or ())}
     problems = pod_problems(report, pending, None if workloads is None else names)
-    rows = list(step_rows(problems, fixes))
-    if fixes and volume_conflicts(report) and fixes[0].kinds == [FixKind.ROLLOUT]:
-        rows[0] = NEXT_STEP_LABEL, f"or {lower_first(rows[0][1])}"  # it follows the blocker's step
-    yield from rows
+    yield from step_rows(problems, fixes)
     yield from ((NEXT_STEP_LABEL, step) for step in caveat_steps(report.cluster.caveats) if report.fits)
 
 

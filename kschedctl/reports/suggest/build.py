@@ -18,7 +18,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import format_names, lower_first
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.well_known import ZONE
 from kschedctl.reports.suggest.fixes import Correction, FixChange, FixPlacement, FixReport, RemedyChange, RemedyNodes
@@ -169,7 +169,13 @@ def _change_report(change: Change, commands: list[str], definitions: Definitions
 
 def _with_places(steps: Sequence[ChangeStep]) -> str:
     places = sorted({place for step in steps for place in step.places})
-    return f"{steps[0].text} in {format_names(places)}" if places else steps[0].text
+    text = _instruction(steps[0])
+    return f"{text} in {format_names(places)}" if places else text
+
+
+def _instruction(step: ChangeStep) -> str:
+    """Put a loss first, so that no one acts on the instruction without having read it."""
+    return f"At the cost of {step.loss}, {lower_first(step.text)}" if step.loss else step.text
 
 
 def _step_report(steps: Sequence[ChangeStep], definitions: Definitions, scope: FixScope) -> RemedyChange:
@@ -187,7 +193,7 @@ def _step_report(steps: Sequence[ChangeStep], definitions: Definitions, scope: F
     effects = [first.effect, *(f"change it in {source}" for source in sources if source)]
     return RemedyChange(
         kind=first.kind.value,
-        text=first.text if scope == "workload" else _with_places(steps),
+        text=_instruction(first) if scope == "workload" else _with_places(steps),
         subject="" if steps[1:] else first.subject,
         risk=str(highest_risk(steps)),
         consequence="; ".join(filter(None, effects)),

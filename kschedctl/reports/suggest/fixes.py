@@ -109,6 +109,7 @@ FIXES_DOC: Final = doc(
 )
 
 
+_NOT_VERIFIED: Final = " (not verified)"
 ONE_POD_NOTE: Final = "verified for one pod only"
 OWN_FIXES_DOC: Final = doc("The fixes for this part of the report alone, the preferred one first.")
 
@@ -147,13 +148,10 @@ def is_complete(fixes: Sequence[FixReport]) -> bool:
 
 def not_verified(advice: str) -> str:
     """Mark advice that was not simulated."""
-    return advice and f"{advice} (not verified)"
+    return advice and f"{advice.removesuffix(_NOT_VERIFIED)}{_NOT_VERIFIED}"
 
 
 def without_spare_advice(caveats: Sequence[Caveat], fixes: Sequence[FixReport]) -> list[Caveat]:
-    """Drop the general advice about refusals, if the first fix makes the question pass."""
+    """Drop the general advice about blockers, if the first fix makes the question pass."""
     is_spare = is_complete(fixes) and fixes[0].risk != "disruptive"
-    return [
-        replace(caveat, next_step="") if is_spare and caveat.blocks and caveat.stage == "create" else caveat
-        for caveat in caveats
-    ]
+    return [replace(caveat, next_step="") if is_spare and caveat.blocks else caveat for caveat in caveats]

@@ -1,0 +1,102 @@
+"""The steps for pods that have a node but do not run there. No change for the scheduler helps them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kschedctl.advice.question import Failures
+from kschedctl.advice.trials import Trials
+from kschedctl.advice.workload_changes import patch_changes, pod_deletions
+from kschedctl.causes.chain.links import outdated_replicas
+from kschedctl.causes.owners import deployment_source
+from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.kinds import FixKind, Loss, Risk
+from kschedctl.causes.steps.step import ChangeStep, Steps
+from kschedctl.objects.apps import Deployment, StatefulSet
+from kschedctl.objects.json_patch import add_op, remove_op
+from kschedctl.objects.phrases import format_names
+from kschedctl.scheduler.volumes.multi_attach import are_revisions
+from kschedctl.simulation.attachments import waiting_for_volumes
+from kschedctl.simulation.records import loaded_records
+from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import WorkloadKey
+
+
+def recreate_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
+    """Set the strategy Recreate in the Deployments whose new pod waits for the volume of an old one."""
+    keys = dict.fromkeys(
+        rollout.workload
+        for _, result in failures.failing
+        for rollout in result.stuck_rollouts
+        if _waits_for_own_volume(rollout.workload, result) and _can_change_strategy_type(rollout.workload, failures)
+    )
+    if keys:
+        # The whole strategy is replaced, because the API server refuses Recreate beside rollingUpdate.
+        operation = add_op({"type": "Recreate"}, "spec", "strategy")
+        step = ChangeStep(
+            FixKind.ROLLOUT,
+            "Set the strategy to Recreate, without rollingUpdate,",
+            changes=tuple(JsonPatch(Reference(*key).path, (operation,)) for key in keys),
+            consequence="in every rollout, the old pod stops and releases the volume before the new one starts",
+            loss=Loss.OUTAGE,
+            workloads=frozenset(keys),
+            places=tuple(map(str, keys)),
+        )
+        yield (step,)
+
+
+def _waits_for_own_volume(key: WorkloadKey, result: SimulationResult) -> bool:
+    conflicts = waiting_for_volumes(result.session, (pod for pod in result.tasks if pod.workload == key))
+    return any(are_revisions(conflict.pod, conflict.holder) for conflict in conflicts.values())
+
+
+def _can_change_strategy_type(key: WorkloadKey, failures: Failures) -> bool:
+    """A deploy tool may apply on the server side, which keeps rollingUpdate. `surge_steps` has the fix for that."""
+    deployment = failures.definitions.live_object(Reference(*key))
+    return isinstance(deployment, Deployment) and not (deployment.metadata.controller or deployment_source(deployment))
+
+
+def old_revision_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
+    """Delete the failing pods of an old revision that their StatefulSet waits for."""
+    for key in sorted(key for key in failures.blocked if key.kind == "StatefulSet"):
+        records = loaded_records(failures.session.autoscaling.loaded)
+        result = failures.failing[0][1]
+        if pods := [pod for pod, _ in outdated_replicas(key, records, result.api_state)]:
+            names = format_names([pod.full_name for pod in pods])
+            timing = " after applying the template" if failures.definitions.file_of(Reference(*key)) else ""
+            step = ChangeStep(
+                FixKind.MOVE,
+                f"Delete {'pods' if pods[1:] else 'pod'} {names}{timing}",
+                changes=tuple(pod_deletions(pods)),
+                consequence="the rollout continues if the current template's containers start",
+                risk=Risk.SAFE,
+                is_assumed=True,
+                workloads=frozenset([key]),
+            )
+            yield (step,)
+
+
+def node_name_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
+    """Let the scheduler place the pods that `nodeName` sends to a node that rejects them or is drained."""
+    for _part, result in failures.failing[:1]:
+        returning = result.returning_pods if isinstance(result, DrainSimulation) else ()
+        for key in dict.fromkeys(pod.workload for pod in (*result.kubelet_rejected, *returning)):
+            workload = result.api_state.ownership.workload(key)
+            if not isinstance(workload, Deployment | StatefulSet) or workload.metadata.controller:
+                continue
+            spec = workload.spec.template.spec
+            if not spec.node_name or any(volume.host_path for volume in spec.volumes):
+                continue  # on another node, the pods would start without the data of their hostPath
+            operation = remove_op("spec", "template", "spec", "nodeName")
+            step = ChangeStep(
+                FixKind.SETTING,
+                "Remove spec.nodeName from the pod template",
+                changes=tuple(patch_changes(Reference(*key), [operation], failures.definitions)),
+                consequence=f"first check that the pods need no data or hardware of {spec.node_name}",
+                workloads=frozenset([key]),
+                places=(str(key),),
+                change_in=deployment_source(workload),
+            )
+            yield (step,)
