@@ -167,6 +167,8 @@ def _help_heading(param: Parameter) -> str:
 class KubectlStyleGroup(TyperGroup):
     """A command with subcommands. `sections` groups their names under headings in the help."""
 
+    equivalents: Mapping[str, str] = {}
+    """What to suggest for a word that is no command and no typo of one."""
     sections: Mapping[str, Iterable[str]] = {}
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
@@ -189,7 +191,9 @@ class KubectlStyleGroup(TyperGroup):
         command_names = self.list_commands(ctx)
         if command_name in command_names or command_name.startswith("-") or ctx.resilient_parsing:
             return super().resolve_command(ctx, args)
-        raise UnknownCommand(command_name, command_names, ctx)
+        if command_name in self.equivalents:
+            raise UnknownCommand(command_name, [f"{ctx.command_path} {self.equivalents[command_name]}"], ctx)
+        raise UnknownCommand(command_name, get_close_matches(command_name, command_names), ctx)
 
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
         """List the subcommands without truncating their summaries."""
@@ -207,7 +211,7 @@ class KubectlStyleGroup(TyperGroup):
 class UnknownCommand(typer.TyperException):
     """An unknown subcommand. `possibilities` lists similar names."""
 
-    def __init__(self, command_name: str, command_names: Sequence[str], ctx: Any) -> None:
+    def __init__(self, command_name: str, possibilities: Sequence[str], ctx: Any) -> None:
         super().__init__(f"unknown command {command_name!r}")
-        self.possibilities = get_close_matches(command_name, command_names, cutoff=0.5)
+        self.possibilities = possibilities
         self.ctx = ctx

@@ -34,5 +34,7 @@ def connect_to_cluster(options: ClusterOptions | LiveOptions, *, quiet: bool = F
         environment=os.environ,
     )
     if not quiet:
-        print_stderr(f"reading {connection}")
+        # On a terminal, the report follows with the server's address.
+        is_brief = connection.context and sys.stdout.isatty()
+        print_stderr(f"reading context {connection.context}" if is_brief else f"reading {connection}")
     return connection

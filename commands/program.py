@@ -29,7 +29,7 @@ COMMAND_SUMMARIES: Final = {
     "simulate": "Apply manifests and changes, then schedule all pending pods.",
     "drain": "Simulate draining nodes and report blockers.",
     "capacity": "Show how full each pool is, or how many more replicas fit.",
-    "gate": "Check the expectations in scenario files, typically in CI.",
+    "gate": "Check that a release fits, or run scenario files, in CI.",
     "snapshot": "Take, inspect, compare or redact cluster snapshots.",
     "plan": "Find the cheapest nodes to add, or nodes to remove.",
     "preempt": "Show which pods a pod would preempt.",
@@ -49,6 +49,19 @@ _COMMAND_SECTIONS: Final = {
     "Other commands": ("render", "view", "mcp", "completion"),
     "Scheduler research commands": ("compare", "config", "conformance"),
 }
+_EQUIVALENTS: Final = {
+    "version": "--version",
+    "help": "--help",
+    "why": "explain",
+    "describe": "explain",
+    "get": "explain",
+    "top": "capacity",
+    "scale": "simulate --scale",
+    "apply": "simulate -f",
+    "cordon": "simulate --cordon",
+    "delete": "simulate --delete",
+}
+"""What to suggest for the words that users know from kubectl and similar tools."""
 
 
 def _print_version(is_version_requested: bool) -> None:
@@ -81,6 +94,7 @@ def root_command() -> LazyGroup:
     assert isinstance(root_group, LazyGroup)
     root_group.summaries = COMMAND_SUMMARIES
     root_group.sections = _COMMAND_SECTIONS
+    root_group.equivalents = _EQUIVALENTS
     return root_group
 
 

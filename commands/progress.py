@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from kschedctl.observer import Observer
 
@@ -16,6 +16,8 @@ from .output import StderrObserver
 
 if TYPE_CHECKING:
     from rich.progress import Progress, TaskID
+
+_MAX_BARS: Final = 4
 
 
 @contextmanager
@@ -33,6 +35,7 @@ class _ProgressBars(StderrObserver):
         self._stack = stack
         self._process_id = os.getpid()
         self._task_id_by_label: dict[str, TaskID] = {}
+        self._shown_tasks: list[TaskID] = []
 
     @cached_property
     def _progress_bars(self) -> Progress:
@@ -48,5 +51,15 @@ class _ProgressBars(StderrObserver):
             return  # a fork has the display's locks, but not the thread that may hold them
         task_id = self._task_id_by_label.get(what)
         if task_id is None:
-            task_id = self._task_id_by_label[what] = self._progress_bars.add_task(what, total=total)
+            task_id = self._task_id_by_label[what] = self._progress_bars.add_task(what, total=total, visible=False)
         self._progress_bars.update(task_id, completed=done, total=total)
+        self._show_only_latest(task_id)
+
+    def _show_only_latest(self, task_id: TaskID) -> None:
+        """Hide the bar that has gone longest without an update. A live cluster has one for each of dozens of kinds."""
+        if task_id in self._shown_tasks:
+            self._shown_tasks.remove(task_id)
+        elif len(self._shown_tasks) == _MAX_BARS:
+            self._progress_bars.update(self._shown_tasks.pop(0), visible=False)
+        self._shown_tasks.append(task_id)
+        self._progress_bars.update(task_id, visible=True)

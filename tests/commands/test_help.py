@@ -122,6 +122,8 @@ def test_help_says_kubectl_whatif_when_run_as_kubectl_plugin(run, command, monke
     ("arguments", "similar", "help_of"),
     [
         (("expain",), "explain", "kschedctl"),
+        (("version",), "kschedctl --version", "kschedctl"),
+        (("top",), "kschedctl capacity", "kschedctl"),
         (("snapshot", "tak"), "take", "kschedctl snapshot"),
         (("config", "validat"), "validate", "kschedctl config"),
         (("explain", "--cluter", "x"), "--cluster", "kschedctl explain"),

@@ -158,3 +158,13 @@ def test_write_error_is_reported_unless_it_is_the_platforms_closed_pipe(
         assert stream.write(b"abc") == 3
         assert os.path.samestat(os.fstat(stream.fileno()), os.stat(os.devnull))
     assert len(errors) == is_reported
+
+
+def test_many_progress_bars_fit_a_terminal(monkeypatch):
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setattr(sys, "stderr", Terminal())
+    with progress_observer(ReportOptions()) as observer:
+        for index in range(30):
+            observer.progress(f"kind-{index}", 1, 2)
+    assert "kind-29" in sys.stderr.getvalue()
+    assert max(frame.count("kind-") for frame in sys.stderr.getvalue().split("\r")) == 4
