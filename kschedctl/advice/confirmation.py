@@ -17,7 +17,7 @@ from kschedctl.advice.trials import MIN_RUNS, Trials
 from kschedctl.advice.workload_changes import change_step, in_workload_objects
 from kschedctl.causes.rollouts import without_surge
 from kschedctl.causes.steps.edits import ObjectPatch
-from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Loss, Risk
+from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk, StepLoss
 from kschedctl.causes.steps.step import ChangeStep, Steps, pod_patches
 from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.pod_requests import host_ports
@@ -167,7 +167,7 @@ class Confirmation:
             note = "the StatefulSet must be recreated, and its replicas end up on different storage"
             first = replace(first, risk=Risk.DISRUPTIVE, consequence=note)
         elif pod_patches(fix.steps) and first.kind != FixKind.GATE and stops_all_pods:
-            loss = Loss.JOB_PROGRESS if isinstance(self._workload, Job) else Loss.OUTAGE
+            loss = StepLoss.JOB_PROGRESS if isinstance(self._workload, Job) else StepLoss.OUTAGE
             first = replace(first, risk=Risk.DISRUPTIVE, consequence="stops all running pods at once", loss=loss)
         elif first.kind == FixKind.NEW_NODE and host_ports(self.blocked.pod.spec) and self._is_rolling_out:
             first = replace(first, risk=Risk.TRADE_OFF, consequence=HOST_PORT_MOVES)
@@ -198,7 +198,7 @@ class Confirmation:
             "Set maxSurge: 0 and maxUnavailable: 1",
             (without_surge(self.blocked.target.target),),
             consequence="its only replica is down during rollouts" if replicas == 1 else note,
-            loss=Loss.OUTAGE if replicas == 1 else None,
+            loss=StepLoss.OUTAGE if replicas == 1 else None,
         )
 
     def _with_enough_nodes(self, fix: Fix, with_one: Fix) -> Fix:

@@ -13,7 +13,7 @@ from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
 from kschedctl.advice.change_commands import change_target
 from kschedctl.causes.comparisons.nodes import compare_labels
 from kschedctl.causes.nodes.managed_labels import is_managed_label
-from kschedctl.causes.steps.kinds import FixKind, Harm, Loss, Risk
+from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, StepLoss
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -82,7 +82,7 @@ def judged(
         return step
     clauses = dict.fromkeys(filter(None, [*(clause for _, clause in harms), step.effect]))
     if any(harm is Harm.DATA and clause for harm, clause in harms):  # it names the data that is left behind
-        step = replace(step, risk=Risk.DISRUPTIVE, loss=step.loss if step.kind is FixKind.DATA_LOSS else Loss.DATA)
+        step = replace(step, risk=Risk.DISRUPTIVE, loss=step.loss if step.kind is FixKind.DATA_LOSS else StepLoss.DATA)
     return replace(step, harms=frozenset(harm for harm, _ in harms), consequence="; ".join(clauses))
 
 

@@ -18,7 +18,7 @@ from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.causes.pools.lost_groups import retired_pools
 from kschedctl.causes.rollouts import without_surge
 from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Loss, Risk
+from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk, StepLoss
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.apps import DaemonSet, Deployment
 from kschedctl.objects.json_patch import add_op
@@ -235,7 +235,7 @@ def surge_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
                 f"Set maxSurge: 0 and maxUnavailable: 1 in {format_names(list(map(str, keys)))}",
                 changes=tuple(JsonPatch(patch.target.path, patch.operations) for patch in patches),
                 consequence=single_replicas and f"{replica_text} stops first",
-                loss=Loss.OUTAGE if single_replicas else None,
+                loss=StepLoss.OUTAGE if single_replicas else None,
                 workloads=frozenset(keys),
             ),
         )

@@ -20,7 +20,7 @@ from kschedctl.causes.steps.edits import (
     PodPatch,
     Reference,
 )
-from kschedctl.causes.steps.kinds import FixKind, Loss
+from kschedctl.causes.steps.kinds import FixKind, StepLoss
 from kschedctl.causes.steps.step import ChangeStep, changes_of, pod_patches
 from kschedctl.objects.apps import CronJob, DaemonSet
 from kschedctl.objects.json_patch import Operation, add_op, apply_patch, to_document
@@ -83,13 +83,16 @@ def change_step(fix: Fix, target: PatchTarget, definitions: Definitions) -> Chan
     )
 
 
-def _loss(fix: Fix) -> Loss | None:
+def _loss(fix: Fix) -> StepLoss | None:
     """Return the worst loss among the steps of a candidate and the pods that it evicts."""
     losses = {step.loss for step in fix.steps}
     evicts = not {FixKind.MOVE, FixKind.EVICT}.isdisjoint(fix.kinds)
     if evicts and not all(pod.is_recreated for pod in fix.verification.evicted_pods):
-        losses.add(Loss.POD)
-    return next((loss for loss in (Loss.DATA, Loss.POD, Loss.JOB_PROGRESS, Loss.OUTAGE) if loss in losses), None)
+        losses.add(StepLoss.POD)
+    return next(
+        (loss for loss in (StepLoss.DATA, StepLoss.POD, StepLoss.JOB_PROGRESS, StepLoss.OUTAGE) if loss in losses),
+        None,
+    )
 
 
 def _all_changes(fix: Fix, target: PatchTarget, definitions: Definitions) -> tuple[list[Change], list[Change]]:

@@ -10,7 +10,7 @@ from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
 from kschedctl.causes.steps.edits import ObjectPatch, PodEviction, Reference
-from kschedctl.causes.steps.kinds import FixKind, Loss, Risk
+from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.json_patch import add_op
@@ -164,7 +164,7 @@ def _strategy_remark(old: OldPods) -> Remark:
         f"Set maxSurge: 0 and maxUnavailable: {len(old.pods)}",
         (without_surge(Reference(*old.workload), len(old.pods)),),
         consequence=f"{plural(len(old.pods), 'pod')} fewer during rollouts",
-        loss=Loss.OUTAGE if old.replicas is not None and old.replicas <= len(old.pods) else None,
+        loss=StepLoss.OUTAGE if old.replicas is not None and old.replicas <= len(old.pods) else None,
         fits_on=old.node,
     )
     return Remark("Strategy", text, candidates=(step,))

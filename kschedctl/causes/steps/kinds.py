@@ -32,7 +32,7 @@ class Harm(StrEnum):
     """Another workload runs fewer pods."""
 
 
-class Loss(StrEnum):
+class StepLoss(StrEnum):
     """What a reader must know before making a step. The value is how the instruction names it."""
 
     OUTAGE = "an outage"

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from kschedctl.causes.steps.edits import Edit, ObjectPatch, PodPatch, Reference
-from kschedctl.causes.steps.kinds import FixKind, Harm, Loss, Risk, Trait
+from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, StepLoss, Trait
 from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.workloads.workload import WorkloadKey
@@ -53,7 +53,7 @@ class ChangeStep(Struct, frozen=True):
     changes: tuple[Change, ...] = ()
     risk: Risk | None = None
     consequence: str = ""
-    loss: Loss | None = None
+    loss: StepLoss | None = None
     harms: frozenset[Harm] = frozenset()
     is_assumed: bool = False
     evidence: tuple[SuspectField, ...] = ()

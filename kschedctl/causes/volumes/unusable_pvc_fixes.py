@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, ObjectReplacement, PodPatch
-from kschedctl.causes.steps.kinds import FixKind, Loss, Risk
+from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.volumes.claim_sources import claim_from_stateful_set, is_stateful_set_claim
 from kschedctl.causes.volumes.pvc_helpers import (
@@ -97,7 +97,7 @@ def delete_conflicting_claim(
             (ObjectReplacement(replacement_claim),),
             changes=(delete_claim(claim),),
             consequence=f"{reason}, and its data is lost; renaming the pod or the volume avoids that",
-            loss=Loss.DATA,
+            loss=StepLoss.DATA,
             risk=Risk.DISRUPTIVE,
             dedup_key=f"claim {claim.name}",
         )

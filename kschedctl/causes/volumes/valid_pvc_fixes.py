@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectCreation, ObjectPatch, ObjectReplacement, Reference
-from kschedctl.causes.steps.kinds import FixKind, Loss
+from kschedctl.causes.steps.kinds import FixKind, StepLoss
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.volumes.claim_sources import (
     ClaimSource,
@@ -67,7 +67,7 @@ def valid_claim_fixes(
             empty_claim = new_claim(claim.namespace, f"{claim.name}-new", storage_class.name, claim)
             fix_text = f"Replace PVC {claim.name} with an empty one of StorageClass {storage_class.name}"
             edits = ObjectCreation((empty_claim,)), claim_name_patch(context, claim_use, empty_claim.name)
-            yield ChangeStep(FixKind.NEW_CLAIM, fix_text, edits, loss=Loss.DATA)
+            yield ChangeStep(FixKind.NEW_CLAIM, fix_text, edits, loss=StepLoss.DATA)
     elif claim_source.template is None and not _is_used_by_other_pods(context, claim_use):
         step = delete_claim_and_data(context, claim)
         own_class = catalog.classes.get(claim_class_name(claim))
@@ -92,7 +92,7 @@ def _after_waiting_class(step: ChangeStep, storage_class: StorageClass) -> Chang
     return replace(
         step,
         text=f"Recreate {target} with {WAIT_FOR_FIRST_CONSUMER}, then {lower_first(step.text)}",
-        loss=Loss.DATA,
+        loss=StepLoss.DATA,
         edits=(ObjectPatch(target, operations), *step.edits),
         changes=(JsonPatch(target.path, operations), *step.changes),
     )
