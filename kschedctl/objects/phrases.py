@@ -83,5 +83,6 @@ def nodes_phrase(node_names: Sequence[str]) -> str:
 
 
 def lower_first(text: str) -> str:
-    """Continue a sentence with an instruction."""
-    return text[:1].lower() + text[1:]
+    """Continue a sentence with an instruction. A name such as PVC or NodePool keeps its capital."""
+    first_word = text.partition(" ")[0]
+    return text if any(map(str.isupper, first_word[1:])) else text[:1].lower() + text[1:]

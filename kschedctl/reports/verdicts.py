@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.findings.checks.earlier_state import CHANGED
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.document import (
     CAVEAT_LABEL,
@@ -161,10 +162,10 @@ def caveat_blocks(caveats: Iterable[Caveat]) -> list[Block]:
 
 
 def caveat_facts(caveats: Iterable[Caveat]) -> list[tuple[str, str]]:
-    """Return a row for each caveat, except the blockers, which are shown as the cause."""
+    """Return a row for each caveat, except the blockers, which are the cause. What `--since` found is a result."""
     return [
         (
-            CAVEAT_LABEL,
+            "since" if caveat.code == CHANGED.id else CAVEAT_LABEL,
             f"{caveat.message} (accepted)" if caveat.accepted and caveat.may_change_answer else caveat.message,
         )
         for caveat in caveats

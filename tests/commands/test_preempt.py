@@ -85,7 +85,7 @@ def test_other_output_formats_match_golden_files(run, golden, case, output):
 
 def test_quiet_prints_only_the_verdict(run):
     result = run(*preempt_args("cascade", "-q"))
-    assert result.out == "! default/trainer fits after preempting 4 pods on a\n"
+    assert result.out == "! default/trainer fits after preempting 4 pods on a, which violates PDB default/web\n"
 
 
 @pytest.mark.slow(keep=4)

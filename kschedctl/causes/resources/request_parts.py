@@ -8,7 +8,7 @@ from kschedctl.objects.containers import Container
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import container_requests, container_totals, parse_quantities, to_resource_units
 from kschedctl.objects.quantity import ZERO, Quantity
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.units import format_request
 
 _RequestParts = list[tuple[str, Quantity]]
 
@@ -83,4 +83,4 @@ def sum_requests(resource: str, containers: Sequence[Container]) -> Quantity:
 
 def quantity_text(resource: str, quantity: Quantity) -> str:
     """Format an amount of a resource."""
-    return format_resource_amount(resource, to_resource_units(resource, quantity))
+    return format_request(resource, to_resource_units(resource, quantity))[0]

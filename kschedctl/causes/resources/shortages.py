@@ -195,9 +195,10 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
         paths = ["/spec/replicas"] if is_scalable else []
         paths.append(pointer(*template_path(owner.kind)) + resource_setting(spec, "requests", resource).path)
         held_text, total_text = format_sums_with_units(resource, (sum(own_amounts), total))
+        share_text = f"all the {resource}" if sum(own_amounts) == total else f"{held_text} of the {total_text}"
         yield Remark(
             "LargestConsumer",
-            f"{owner} holds {held_text} of the {total_text} there ({pods})",
+            f"{owner} holds {share_text} there ({pods})",
             settings=tuple(Setting(object=named(owner), path=path) for path in paths),
         )
 

@@ -133,7 +133,7 @@ def _setting_texts(settings: Iterable[Setting]) -> Iterator[str]:
         text = f"{owner.namespace}/{owner.kind}/{owner.name}" if owner.namespace else f"{owner.kind} {owner.name}"
         text += " and others" * bool(others)
         if not setting.path:
-            yield f"{text} is not in the input"
+            yield f"{text} was not found"
             continue
         value = "" if setting.value is None else f": {setting.value}" if setting.value else " is not set"
         place = f" ({setting.file}{f':{setting.line}' if setting.line else ''})" if setting.file else ""
@@ -171,6 +171,8 @@ def _change_text(label: str, setting: Setting) -> str:
     if setting.before is None:
         verb = "was different" if setting.path else "existed"
         return f"{label} {verb} when the running pods were scheduled"
+    if not setting.path and setting.source != WITNESSES and bool(setting.value) != bool(setting.before):
+        return f"{label} {'is new' if setting.value else 'was deleted'} since {setting.source}"
     now = f"is {setting.value}" if setting.value else "is not set"
     before = f"was {setting.before}" if setting.before else "was not set"
     origin = "when the running pods were scheduled" if setting.source == WITNESSES else f"in {setting.source}"

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
+from kschedctl.objects.units import format_request, format_resource_amount
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeReport
 from kschedctl.scheduler.cache.arrays import Column, Ints
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode, is_redundant_cordon_taint
@@ -218,9 +218,9 @@ def _request_and_range_texts(subject: str, requested_amount: int, amounts: Seque
     """Format a request and a range with enough precision to distinguish them."""
     min_amount = min(amounts)
     max_amount = max(amounts)
-    request_text, max_text = format_distinct_amounts(subject, (requested_amount, max_amount))
+    request_text, max_text = format_request(subject, requested_amount, max_amount)
     if format_resource_amount(subject, min_amount) != max_text:
-        request_text, min_text, max_text = format_distinct_amounts(subject, (requested_amount, min_amount, max_amount))
+        request_text, min_text, max_text = format_request(subject, requested_amount, min_amount, max_amount)
         return request_text, min_text if min_amount == max_amount else f"{min_text} to {max_text}"
     return request_text, max_text
 

@@ -7,7 +7,11 @@ from typing import Final
 
 import numpy as np
 
-from kschedctl.objects.units import format_distinct_amounts, format_resource_amount, format_sums_with_units
+from kschedctl.objects.units import (
+    format_request,
+    format_resource_amount,
+    format_sums_with_units,
+)
 from kschedctl.reports.explain.model import NodeReport, Room, RoomVerdict
 from kschedctl.reports.explain.rejection_reasons import group_by_failures
 from kschedctl.scheduler.cycle.decision import Decision
@@ -110,7 +114,7 @@ def _shortage_text(shortage: Room) -> str | None:
     resource_name = shortage.resource
     node_noun = "otherwise eligible node" if shortage.others else "node"
     nodes_have = f"the only {node_noun} has" if shortage.nodes == 1 else f"the {shortage.nodes} {node_noun}s have"
-    request_text, largest_node_text = format_distinct_amounts(resource_name, (shortage.needs, shortage.largest_node))
+    request_text, largest_node_text = format_request(resource_name, shortage.needs, shortage.largest_node)
     # The request is included so that no free amount is rounded up to it.
     total_free_text, largest_free, _ = format_sums_with_units(
         resource_name, (shortage.free_in_all, shortage.largest_free, shortage.needs)
@@ -121,8 +125,9 @@ def _shortage_text(shortage: Room) -> str | None:
             unit_hint = decimal_quantity and (
                 f", which is {decimal_quantity}. Check the unit: {decimal_quantity}i is more than {decimal_quantity}"
             )
+            request = request_text if request_text.endswith("cores") else f"{request_text} {resource_name}"
             return (
-                f"The pod requests {request_text} {resource_name}, but the largest {node_noun} "
+                f"The pod requests {request}, but the largest {node_noun} "
                 f"has {largest_node_text} allocatable{unit_hint}"
             )
         case "LargerThanAnyNode":

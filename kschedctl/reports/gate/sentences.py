@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from kschedctl.objects.phrases import format_names, nodes_phrase, plural
+from kschedctl.reports.blocked import key_of_title
 from kschedctl.reports.document import Headline
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.drain.problems import drain_fixes
@@ -107,6 +108,7 @@ def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
     blockers = without_spare_advice(scenario.blockers, scenario.fixes_for_question)
     return [
         *(("next step", text) for text in dict.fromkeys(blocker.next_step for blocker in blockers) if text),
+        *_lost_pod_rows(simulation),
         *(("rollout", text) for _, text in rollout_rows),
         *scale_up_facts(simulation.cluster),
         *_autoscaling_outlook(scenario),
@@ -114,6 +116,15 @@ def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
         *(note_rows(simulation) if findings else ()),
         *_background_rows(scenario, simulation),
     ]
+
+
+def _lost_pod_rows(simulation: Simulation) -> list[tuple[str, str]]:
+    victims = (victim for victim in simulation.evictions if not victim.recreated)
+    pods = [victim.pod for victim in victims if key_of_title(victim.workload).kind == "Pod"]
+    if not pods:
+        return []
+    pronoun = "them" if pods[1:] else "it"
+    return [("lost", f"{format_names(pods)} would be preempted, and no controller recreates {pronoun}")]
 
 
 def _step_rows(

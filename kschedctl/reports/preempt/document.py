@@ -159,7 +159,9 @@ def _blocks(report: Preemption, *, is_group_printed: bool) -> Iterator[Block]:
     if report.cause is not None and report.group is None and (root is None or has_own_cause(root)):
         yield FactList(cause_facts([Problem(report.cause.lines(with_detail=False))]))
     yield FactList.from_pairs(setting_rows(report.blocked_workloads))
-    if (message_lines := report.problems or [report.message] * bool(report.message)) and not is_group_printed:
+    is_in_event = report.group is None and not report.eligible and report.message in (report.event or "")
+    message_lines = report.problems or ([report.message] if report.message and not is_in_event else [])
+    if message_lines and not is_group_printed:
         yield TextLines(message_lines)
     if report.group is not None and not is_group_printed:
         yield group_block(report.group)

@@ -33,6 +33,15 @@ MAX_NAMES: Final = 4
 
 def verdict(report: Preemption) -> str:
     """Return the headline."""
+    pdbs = sorted(
+        {f"{victim.namespace}/{pdb.name}" for victim in report.victims for pdb in victim.budgets if pdb.violated}
+    )
+    if not pdbs:
+        return _outcome_text(report)
+    return f"{_outcome_text(report)}, which violates {'PDBs' if pdbs[1:] else 'PDB'} {join_names(pdbs, 2)}"
+
+
+def _outcome_text(report: Preemption) -> str:
     pod_title = subject_text(report.pod)
     is_plural = bool(report.pod.equal_pods)
     fit_verb = "each fit" if is_plural else "fits"

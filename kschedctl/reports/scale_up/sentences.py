@@ -47,6 +47,8 @@ def scale_up_facts(cluster: ClusterSummary, *, name_pods: bool = True) -> Iterat
     node_lines = _truncate_lines(list(_node_lines(report.new_nodes)))
     if report.cost_per_hour is not None:
         node_lines.append(f"{format_price(report.cost_per_hour)} per hour in total")
+    if report.counted and report.verdict == "fits-with-new-nodes":
+        node_lines.append("This assumes that the cloud has the quota and capacity to launch them")
     if report.count_range:
         node_lines.append("The count depends on random choices, and on how long new nodes take to boot")
     yield from _label_first_line("new nodes", [*node_lines, *(note[:1].upper() + note[1:] for note in report.notes)])

@@ -54,7 +54,7 @@ from kschedctl.reports.suggest.fixes import without_spare_advice
 from kschedctl.reports.summary import cause_facts
 from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import with_findings
+from kschedctl.reports.verdicts import caveat_blocks, with_findings
 
 _POD_KIND: Final = "Pod"
 _MAX_ROWS: Final = 20
@@ -100,13 +100,19 @@ def _blocks(report: Simulation) -> Iterator[Block]:
     yield wide_only(FactList.from_pairs(sentences.completed_rollouts(report, is_brief=False)))
     yield FactList.from_pairs([*sentences.notes(report), *simulation_steps(report), *note_rows(report)])
     yield wide_only(FactList.from_pairs(sentences.background_notes(report)))
-    is_blocked = any(caveat.blocks for caveat in report.cluster.caveats)
-    yield from cluster_blocks(report.cluster, is_only_cause=report.only_already_pending and not is_blocked)
+    is_about_pending_pods = _is_about_pending_pods(report)
+    if is_about_pending_pods:
+        yield from caveat_blocks(report.cluster.caveats)
+    else:
+        is_blocked = any(caveat.blocks for caveat in report.cluster.caveats)
+        yield from cluster_blocks(report.cluster, is_only_cause=report.only_already_pending and not is_blocked)
     yield from group_blocks(report.groups)
     yield from pending_reasons(report.pending)
     yield from preemption_blocks(report.evictions)
     if report.workloads:
-        yield _workloads_table(report.workloads, report.pending)
+        table = _workloads_table(report.workloads, report.pending)
+        repeats_reasons = is_about_pending_pods and not any(workload.placed for workload in report.workloads)
+        yield wide_only(table) if repeats_reasons else table
     if report.pods:
         yield MediaSpecificBlock(FULL_MEDIA, lambda: _pods_table(report.pods))
     yield MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs([("order", report.order)]))
@@ -118,6 +124,11 @@ def _blocks(report: Simulation) -> Iterator[Block]:
     allocation = allocation_table(report.allocation, _total_allocatable(report))
     if allocation is not None:
         yield MediaSpecificBlock(_WIDE_MEDIA, lambda: allocation)
+
+
+def _is_about_pending_pods(report: Simulation) -> bool:
+    """Return whether the cluster's pending pods are the whole request, so that ignoring them would leave none."""
+    return bool(report.pending) and not report.changes and all(pod.origin == "pending" for pod in report.pods)
 
 
 def _total_allocatable(report: Simulation) -> dict[str, int]:

@@ -29,13 +29,13 @@ _ALWAYS_SHOWN: Final = ("cpu", "memory")
 
 
 def utilization_blocks(report: Simulation | Drain | Capacity | NodePlan | Consolidation) -> Iterator[Block]:
-    """Yield utilization before and after. If nothing changed, there are no bars."""
+    """Yield utilization before and after. If nothing changed, there is one column without bars."""
     loads = [load for load in report.load if load.resource in _ALWAYS_SHOWN or (load.after and load.after.requested)]
     if not loads:
         return
     exclusion_note = sentences.excluded_nodes_text(report.not_counted)
     has_changed = any(map(_has_changed, loads))
-    yield _totals_table(loads, [exclusion_note] if exclusion_note else [], draw_bars=has_changed)
+    yield _totals_table(loads, [exclusion_note] if exclusion_note else [], has_changed=has_changed)
     if has_changed:
         yield from _zone_and_pool_blocks(BRIEF_MEDIA, list(filter(_is_main_or_extended, loads)))
     yield from _zone_and_pool_blocks(FULL_MEDIA, loads)
@@ -77,11 +77,14 @@ def _has_changed(load: ResourceLoad) -> bool:
     return load_before is None or load_after is None or load_before.share != load_after.share
 
 
-def _totals_table(resource_loads: Sequence[ResourceLoad], notes: Sequence[str], *, draw_bars: bool) -> Table:
+def _totals_table(resource_loads: Sequence[ResourceLoad], notes: Sequence[str], *, has_changed: bool) -> Table:
     table = TableBuilder(resource_loads)
     table.add(Column("resource", CellKind.NAME), lambda load: load.resource)
-    table.add(Column("before", CellKind.SHARE), lambda load: _share_cell(load.before, draw_bars=draw_bars))
-    table.add(Column("after", CellKind.SHARE), lambda load: _share_cell(load.after, draw_bars=draw_bars))
+    if has_changed:
+        table.add(Column("before", CellKind.SHARE), lambda load: _share_cell(load.before, draw_bars=True))
+        table.add(Column("after", CellKind.SHARE), lambda load: _share_cell(load.after, draw_bars=True))
+    else:
+        table.add(Column("share", CellKind.SHARE), lambda load: _share_cell(load.after, draw_bars=False))
     table.add(
         Column("REQUESTED/ALLOCATABLE", CellKind.NAME, long_title="requested/allocatable"),
         lambda load: sentences.usage_text(load.resource, load.after),

@@ -170,6 +170,9 @@ def _object_change(
 
 def _comparable_data(api_object: TopLevel) -> dict[str, Any]:
     raw_object: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(api_object))
+    if isinstance(status := raw_object.get("status"), dict) and status.get("conditions"):
+        # Controllers reorder conditions when they update one.
+        status["conditions"].sort(key=lambda condition: condition.get("type", ""))
     return {name: value for name, value in raw_object.items() if name not in _TYPE_META_KEYS}
 
 

@@ -76,7 +76,7 @@ def _content_blocks(report: SnapshotInfo) -> Iterator[Block]:
             gap.resource for gap in report.missing if not gap.weakens and (gap.reason == "NotServed") == is_unserved
         ]
         if resources:
-            yield FactList.from_pairs([(label, ", ".join(resources))], is_separate=True)
+            yield FactList.from_pairs([(label, ", ".join(dict.fromkeys(resources)))], is_separate=True)
     if report.unstored:
         fact_text = f"{', '.join(report.unstored)}; take a new snapshot to include them"
         yield FactList.from_pairs([("not stored", fact_text)], is_separate=True)
@@ -92,7 +92,7 @@ def _one_line_summary(report: SnapshotInfo, now: datetime | None) -> str:
     summary_parts += [
         f"taken {_age_text(origin.taken_at, now)}" for origin in report.snapshots if origin.taken_at and now
     ]
-    gaps = [gap.resource for gap in report.missing if gap.weakens]
+    gaps = list(dict.fromkeys(gap.resource for gap in report.missing if gap.weakens))
     summary_parts += [f"{format_names(gaps)} missing"] if gaps else []
     return ", ".join(summary_parts)
 

@@ -152,6 +152,12 @@ def not_verified(advice: str) -> str:
 
 
 def without_spare_advice(caveats: Sequence[Caveat], fixes: Sequence[FixReport]) -> list[Caveat]:
-    """Drop the general advice about blockers, if the first fix makes the question pass."""
+    """Drop the general advice about blocked pods, if the first fix makes the question pass.
+
+    The advice about a rejected manifest stays. It says how to make the change, which the fix may only undo.
+    """
     is_spare = is_complete(fixes) and fixes[0].risk != "disruptive"
-    return [replace(caveat, next_step="") if is_spare and caveat.blocks else caveat for caveat in caveats]
+    return [
+        replace(caveat, next_step="") if is_spare and caveat.blocks and caveat.stage in ("create", "start") else caveat
+        for caveat in caveats
+    ]

@@ -45,7 +45,7 @@ def breakdown(*others: dict[str, Any], **spec: Any) -> list[str]:
                 "containers": [container("a", "60")],
                 "initContainers": [container("mesh", "40", restartPolicy="Always")],
             },
-            ["cpu 100000m: containers 60000m, sidecars 40000m"],
+            ["cpu 100 cores: containers 60000m, sidecars 40000m"],
             id="sidecars",
         ),
         pytest.param(
@@ -57,7 +57,7 @@ def breakdown(*others: dict[str, Any], **spec: Any) -> list[str]:
                     container("late", "50", restartPolicy="Always"),
                 ],
             },
-            ["cpu 115000m: containers 60000m, sidecars 55000m"],
+            ["cpu 115 cores: containers 60000m, sidecars 55000m"],
             id="what runs in the end needs most",
         ),
         pytest.param(
@@ -84,7 +84,7 @@ def breakdown(*others: dict[str, Any], **spec: Any) -> list[str]:
         ),
         pytest.param(
             {"containers": [container("a", limit="60"), container("b", "40")]},
-            ["cpu 100000m: containers 100000m, a sets no request, so its limit applies"],
+            ["cpu 100 cores: containers 100 cores, a sets no request, so its limit applies"],
             id="from limits",
         ),
     ],

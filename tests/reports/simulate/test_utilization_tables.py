@@ -31,12 +31,12 @@ def shares(row):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("unchanged", "drawn"), [(0, True), (1, True), (3, False)])
+@pytest.mark.parametrize(("unchanged", "drawn"), [(0, [True, True]), (1, [True, True]), (3, [False])])
 def test_all_rows_have_bars_if_any_changed(report, unchanged, drawn):
     load = [replace(row, after=row.before) for row in report.load[:unchanged]] + report.load[unchanged:]
     totals = shown(replace(report, load=load), OutputMedium.TABLE)[0]
 
-    assert [[share.draw_bar for share in shares(row)] for row in totals.rows] == [[drawn, drawn]] * 3
+    assert [[share.draw_bar for share in shares(row)] for row in totals.rows] == [drawn] * 3
 
 
 def test_wide_output_shows_all_resources_and_more_nodes(report):
