@@ -34,7 +34,7 @@ CONFIG_MISSING = register(
     "A ConfigMap or Secret that a new pod requires is in neither the cluster nor the release. A note if the input "
     "does not list that kind and no running pod uses it. Secrets are never listed.",
     "{} was not found",
-    "Correct the name, or create it before the pods. If a controller creates it, accept this finding",
+    "Correct the name, or create it before the pods. If a controller creates it, use --allow-caveat config-missing",
 )
 PVC_MISSING = register(
     "pvc-missing",
@@ -183,7 +183,8 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
         keys = dict.fromkeys(
             WorkloadKey(kind, "" if kind.endswith("Class") else namespace, name) for namespace, kind, name in parts
         )
-        yield _CHECK_BY_KIND.get(reference.partition("/")[0], CONFIG_MISSING).finding(
+        kind, _, name = reference.partition("/")
+        yield _CHECK_BY_KIND.get(kind, CONFIG_MISSING).finding(
             text.replace("{}", format_names(list(map(str, keys)))),
             keys,
             weight=weight,
@@ -192,5 +193,5 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
                 missing_reference.workload for missing_reference in group if weight is Weight.BLOCKER
             ),
             next_step=problem.next_step(next(iter(keys)), workload),
-            settings=[Setting(path=path)] if path and weight is not Weight.NOTE else (),
+            settings=[Setting(path=path, value=name)] if path and weight is not Weight.NOTE else (),
         )
