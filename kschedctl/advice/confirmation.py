@@ -130,8 +130,7 @@ class Confirmation:
         else:
             passes = False
         needs_preemption = question.is_about_one_pod and fix.verification.victims
-        needs_rollout = question.keeps_old_pods and fix.steps[-1].kind is FixKind.ROLLOUT
-        if passes and not (needs_preemption or needs_rollout):
+        if passes and not needs_preemption:
             return FixReach.QUESTION
         return FixReach.ONE_POD if blocked.has_twins else FixReach.CAUSE
 

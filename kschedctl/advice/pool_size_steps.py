@@ -20,7 +20,7 @@ _RUNS_FOR_SEARCH: Final = 6
 
 
 def pool_size_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Use the count that `plan` finds. If the move itself fits, try a spare node and then one for each zone."""
+    """Use the count that `plan` finds. If the move itself fits, try one or two spare nodes, or one for each zone."""
     changes = merge_replacements(failures.spec.changes)
     for change in changes:
         if not isinstance(change, ReplacePool) or trials.runs_left <= _RUNS_FOR_SEARCH:
@@ -34,7 +34,7 @@ def pool_size_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         trials.spend(_RUNS_FOR_SEARCH)
         current = len(search.members) if change.count is None else change.count
         needed = result.change.count or 0
-        spares = (1, len(search.pool.zones_for(result.pool_type)))
+        spares = (1, 2, len(search.pool.zones_for(result.pool_type)))
         counts = {needed} if needed > current else {current + spare for spare in spares}
         for count in sorted(counts) if result.fits else ():
             if count <= search.max_count(result.pool_type):

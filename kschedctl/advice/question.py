@@ -148,7 +148,6 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
         recorded_refusals: The workloads that the cluster shows to be refused, which a simulation may not reproduce.
         rival_count: How many pending pods compete in the trials without being a part of the question.
         is_about_one_pod: Whether the command tries one pod, and says no if that needs preemption.
-        keeps_old_pods: Whether it also says no if a rollout must first remove a running pod.
     """
 
     session: Session
@@ -168,7 +167,6 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
     recorded_refusals: frozenset[WorkloadKey] = frozenset()
     rival_count: int = 0
     is_about_one_pod: bool = False
-    keeps_old_pods: bool = False
 
     @cached_property
     def what_changed(self) -> WhatChanged:

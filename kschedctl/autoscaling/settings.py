@@ -55,6 +55,7 @@ class AutoscalingSettings(Struct, frozen=True):
         pool_limits: Overrides the limits of NodePools, for the same purpose.
         failed_domains: The labels of failed zones and other failure domains.
         obeys_records: Whether a pod gets no node if the autoscaler has recorded that it adds none.
+        unrelated_pods: The pending pods that the question is not about. They get nodes only if another pod needs one.
     """
 
     loaded: LoadedCluster
@@ -65,6 +66,7 @@ class AutoscalingSettings(Struct, frozen=True):
     pool_limits: Mapping[str, Mapping[str, str]] = {}
     failed_domains: frozenset[tuple[str, str]] = frozenset()
     obeys_records: bool = True
+    unrelated_pods: frozenset[tuple[str, str]] = frozenset()
 
     def is_in_failed_domain(self, labels: Mapping[str, str]) -> bool:
         """Return whether a node with these labels would be in a failed domain, where none can be added."""

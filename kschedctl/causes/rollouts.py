@@ -155,7 +155,7 @@ def _strategy_remark(old: OldPods) -> Remark:
         return Remark("Terminating", f"the {subject} already terminating, so waiting is enough", "Wait")
     if old.max_unavailable:
         text = f"{title} may remove {old.max_unavailable} of {old.replicas} replicas first, so this may be temporary"
-        return Remark("Strategy", text, "Check the whole rollout with kschedctl simulate")
+        return Remark("Strategy", text, "To check the whole rollout, run simulate on the same input")
     text = "maxUnavailable resolves to 0, so no ready old pod is removed" if old.max_unavailable == 0 else ""
     if old.workload.kind == "Deployment" and len(old.pods) == 1:
         return Remark("Strategy", text)  # the search tries that strategy for every stuck Deployment

@@ -340,6 +340,10 @@ class SettledCluster(Subject, frozen=True):
         moves = result.api_state.pool_moves
         drains_pool = any(move.removed for move in moves)
         removes_nodes |= drains_pool
+        # An export may have left the PDBs out. A handwritten cluster has those that its author wants.
+        evicts_from_export = result.api_state.has_requested_evictions and not all(
+            node.metadata.is_handwritten for node in result.api_state.loaded.nodes
+        )
         is_resizing = bool(result.simulator.informer.resizing_pods)
         yield CreatedPods(
             self.cluster,
@@ -347,7 +351,7 @@ class SettledCluster(Subject, frozen=True):
             [task.record for task in result.tasks if task.record is not None],
             Effects(
                 preempts=bool(result.evictions),
-                drains=extra_scope.drains or drains_pool or result.api_state.has_requested_evictions,
+                drains=extra_scope.drains or drains_pool or evicts_from_export,
                 new_nodes=extra_scope.new_nodes
                 or adds_nodes(spec.changes)
                 or any(move.changes_type for move in moves),

@@ -45,6 +45,7 @@ from kschedctl.operations.prepared import PreparedSimulation, checked_scale_up
 from kschedctl.operations.priority_overrides import with_priority_overrides
 from kschedctl.reports.capacity.build import capacity_report, target_report
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
+from kschedctl.reports.cause.build import cause_report
 from kschedctl.reports.explain.build import ReportHeader, explanation_and_symptom
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Caveat, ClusterSummary
@@ -179,9 +180,12 @@ def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: O
     )
     fixes = node_fixes(additions, (source.key for source in sources), summary.caveats, Store(()))
     report = replace(report, autoscalers=reaches, fixes=fixes)
+    blocked = list(_blocked_workloads(report, sources, filled, next_pod)) if report.verdict == "no" else []
+    if blocked and blocked[0].reasons:
+        report = replace(report, cause=cause_report(blocked[0].cause))
     simulated = SimulatedQuestion(
         spec=_spec_with_sets(prepared, sources, filled, target_sets or 1),
-        find_blocked=lambda: _blocked_workloads(report, sources, filled, next_pod),
+        find_blocked=lambda: blocked,
         final_session=filled.session,
         ask_again=lambda changed: _count(changed, question),
         supplies_nodes=bool(question.shapes),

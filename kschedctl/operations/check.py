@@ -111,6 +111,7 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
     def minds_node_loss(key: WorkloadKey, objects: Sequence[TopLevel]) -> bool:
         return RiskEvent.NODE_LOSS not in _accepted_events(key, objects, SILENT)
 
+    cluster = _with_unrelated_pods(cluster, selects)
     prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
     settled = simulate(cluster.session, prepared.scheduling, prepared.plan())
     risks = ClusterRisks(
@@ -128,12 +129,6 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
         raise UsageError("no workloads found", hint=hint)
     rows = _ranked_risks(risks, shortfalls, stuck, question, observer)
     groups = sorted(grouped(rows, lambda row: row[1].group), key=lambda group: _urgency(group[0], question))
-    # The pending pods of other workloads compete for the nodes, but a doubt about them is not part of this question.
-    settled.excused_workloads = {
-        pod.workload
-        for pod in settled.unscheduled
-        if not selects(pod.workload, [pod.pod, *risks.objects_of(pod.workload)])
-    }
     report = _check_report(prepared.checked(prepared.settled(settled)), risks, question, shortfalls, rows, groups)
     failing = _failing_risks(report, rows)
     report = replace(report, blocked_workloads=merged_entries([(blocked_report(risk.blocked) for risk in failing)]))
@@ -148,6 +143,22 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
         return report
     observer.progress("Searching for fixes", 0, None)
     return _with_fixes(report, open_groups, risks, question)
+
+
+def _with_unrelated_pods(cluster: Cluster, selects: Selects) -> Cluster:
+    """Tell the node autoscalers which pending pods are outside the selection."""
+    session = cluster.session
+    unrelated = set()
+    for record in session.pending() if cluster.autoscales else ():
+        if (pod := record.pod.source) is not None:
+            key = cluster.records.store.workload_of(pod)
+            workload = cluster.records.store.ownership.workload(key)
+            if not selects(key, [workload, pod] if workload else [pod]):
+                unrelated.add((pod.namespace, pod.name))
+    if not unrelated:
+        return cluster
+    settings = replace(session.autoscaling, unrelated_pods=frozenset(unrelated))
+    return cluster.with_session(session.with_autoscaling(settings))
 
 
 def _selected_shortfalls(stuck: StuckWorkloads, risks: ClusterRisks, selects: Selects) -> list[Explanation]:

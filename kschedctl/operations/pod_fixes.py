@@ -39,6 +39,7 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Caveat
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change, Delete, Scale
@@ -142,6 +143,7 @@ class _Asked(Struct, frozen=True, dict=True):
         return SimulationSpec(
             manifests=list(filter(self.applies, self.release.objects)),
             changes=[ResumeRollouts(tuple(resumed)), *changes],
+            rollout=self.cluster.rollout,
             count_excess_pods=True,
             measures_slack=self.cluster.options.orders != 1,
             pending_of=self.workloads.union(self.rivals),
@@ -155,10 +157,12 @@ class _Asked(Struct, frozen=True, dict=True):
         if self.refused:  # only a check reproduces some refusals
             release_caveats = self.cluster.caveats(SettledCluster(self.cluster.input, result, inputs.release))
             caveats += (caveat for caveat in release_caveats if set(caveat.workloads) & set(map(str, self.refused)))
-        return review_of_checks(caveats, is_blocked=not all(self._fit_beside_old_pods(inputs)))
+        # The command does not count the old pods that a rollout deletes.
+        are_replaced = bool(result.rollouts) or self.cluster.rollout is RolloutMode.RECREATE
+        return review_of_checks(caveats, is_blocked=not (are_replaced or all(self._fit_beside_old_pods(inputs))))
 
     def _fit_beside_old_pods(self, inputs: TrialInputs) -> Iterator[bool]:
-        """Try one new pod of each updated Deployment as the command does: before a rollout removes any old one."""
+        """Try one new pod of each applied Deployment as the command does if the running pods stay."""
         manifests = inputs.spec.manifests
         store = self.cluster.records.store
         others = [manifest for manifest in manifests if not isinstance(manifest, (Pod, *WORKLOAD_TYPES))]
@@ -229,7 +233,6 @@ def _confirmed(
         mismatches={blocked.workload: mismatches},
         rival_count=len(asked.rivals),
         is_about_one_pod=True,
-        keeps_old_pods=not request.is_from_cluster,
     )
     trials = Trials(question, _pod_count(request, blocked) + question.rival_count)
     trials.allow(candidates.limits.max_scheduled_pods if cluster.session.scheduler.transport is None else 0)

@@ -121,6 +121,10 @@ def _release_parts(
     main: Question, failed: Sequence[ExpectationResult], result: SimulationResult
 ) -> Iterator[FailedPart]:
     violations = [v for outcome in failed for v in outcome.findings if not (v.drained or v.failed or outcome.upgrade)]
+    # A PDB allows no eviction while its workload lacks the pods that the release asks for.
+    short_of_pods = {pod.workload for pod in result.simulator.newly_unscheduled}
+    by_pdbs = (violation for outcome in failed for violation in outcome.findings if violation.cause == "PDB")
+    violations += (violation for violation in by_pdbs if violation.workload in short_of_pods)
     counts_old_pods = any(violation.already_pending for violation in violations)
     workloads = {violation.workload for violation in violations}
     part = FailedPart(main, lambda pod: counts_old_pods or not pod.was_pending or pod.workload in workloads)

@@ -105,7 +105,6 @@ class SimulationResult:
         rollouts: The rollouts.
         notes: Remarks for the report.
         queue_result: The waiting times of a replay, if there was one.
-        excused_workloads: The workloads that the question is not about, and whose pods do not count for the verdict.
     """
 
     def __init__(self, simulator: Simulator, spec: SimulationSpec, base_session: Session) -> None:
@@ -117,7 +116,6 @@ class SimulationResult:
         self.session = simulator.session
         self.api_state = api_state
         self.effects = spec.model
-        self.excused_workloads: set[WorkloadKey] = set()
         self.tasks = simulator.tasks
         self.evictions = api_state.evictions
         self.lost_pods = api_state.lost_pods
@@ -167,12 +165,9 @@ class SimulationResult:
     @property
     def pods_in_verdict(self) -> list[TrackedPod]:
         """The tasks that count for the verdict."""
-        tasks = self.tasks
-        if self.excused_workloads:
-            tasks = [tracked_pod for tracked_pod in tasks if tracked_pod.workload not in self.excused_workloads]
         if not self.spec.ignore_pending:
-            return tasks
-        return [tracked_pod for tracked_pod in tasks if tracked_pod.placed or not tracked_pod.was_pending]
+            return self.tasks
+        return [tracked_pod for tracked_pod in self.tasks if tracked_pod.placed or not tracked_pod.was_pending]
 
     @property
     def unscheduled(self) -> list[TrackedPod]:

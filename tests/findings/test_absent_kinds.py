@@ -244,8 +244,7 @@ class TestManyPods:
     def test_displaced_pods_also_trigger_absent_kind_caveats(self, load):
         cluster = load(*NODES, owned("p", "a"))
         assert absent_kinds(simulate(cluster, SimulationQuestion(changes=[DrainNodes("a")])).cluster) == {
-            "PodDisruptionBudget": True,
-            "ReplicaSet": False,
+            "ReplicaSet": False
         }
 
     @pytest.mark.parametrize(

@@ -52,8 +52,7 @@ BLOCKERS = {
 @pytest.fixture
 def ask(run_on):
     def run(command, given, *flags, **fields):
-        cluster = [*BASE, m.pdb("nothing", maxUnavailable=1), *given.cluster]  # without any PDB, a drain is uncertain
-        return run_on(command, cluster, given.manifests, *flags, drain=given.drain, **fields)
+        return run_on(command, [*BASE, *given.cluster], given.manifests, *flags, drain=given.drain, **fields)
 
     return run
 

@@ -26,8 +26,8 @@ FAILURES = {
 
 def assert_diagnosed(answer):
     assert answer.report["blocked"]
-    if not answer.command.startswith("sweep"):  # it refers to `simulate` instead of searching in every scenario
-        assert answer.report["fixes"]
+    upgrade = answer.report.get("upgrade") or {}
+    assert answer.report["fixes"] or upgrade.get("smallestSurge")  # a surge is an option, and so is in no fix
 
 
 @law(quick=2)
@@ -41,7 +41,9 @@ def test_no_after_a_failed_change_has_a_cause_and_a_fix(trial, name, failure):
     if answer.verdict == "no":
         affected = {"web", "new"} if failure == "quota" else {"web"}
         assert affected & {workload for workload, _ in answer.causes}
-        assert_diagnosed(answer)
+        is_about_one_pod = QUESTIONS[name].startswith(("explain -f", "preempt -f"))
+        if not is_about_one_pod or "new" in affected:  # those commands seek fixes only for the pod that is asked about
+            assert_diagnosed(answer)
 
 
 @law(quick=2)

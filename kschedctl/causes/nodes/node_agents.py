@@ -235,7 +235,7 @@ def _pod_fault(cluster: ClusterState, agent: DaemonSet, node_names: set[str]) ->
     if are_new and all(are_new):
         hint = "Apply the change, and check again once that DaemonSet's pods are ready"
         return _Fault(("its pods are new, and their effect is not simulated",), hint, agent, is_certain=was_short)
-    hint = f"Get the DaemonSet's pods created (kschedctl explain daemonset/{agent.name} -n {agent.namespace})"
+    hint = f"Get the DaemonSet's pods created (explain daemonset/{agent.name} -n {agent.namespace} on this input)"
     fault = _Fault(("it has no pod there",), hint, agent, is_certain=True, node=min(node_names))
     return fault if was_short and not are_new else None
 
@@ -244,7 +244,7 @@ def _pod_problem(pod: Pod, *, is_bound: bool) -> tuple[str, str] | None:
     """Return the state of a pod that does not work, and what to do about it."""
     target = f"{pod.name} -n {pod.namespace}"
     if not (is_bound or pod.spec.node_name):
-        return "pending", f"Get that pod scheduled (kschedctl explain pod/{target})"
+        return "pending", f"Get that pod scheduled (explain pod/{target} on this input)"
     statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
     state = next((status.waiting_reason for status in statuses if status.waiting_reason), "")
     if not (

@@ -85,7 +85,7 @@ def with_outage(cause: BlockCause, facts: PodFacts) -> BlockCause:
         if (outage := reason.outage) is None or (deployment := outage.deployment) == named(facts.workload):
             continue
         target = f"deployment/{deployment.name} -n {deployment.namespace}" if deployment else ""
-        hint = f"Get {reason.autoscaler} running (kschedctl explain {target})"
+        hint = f"Get {reason.autoscaler} running (explain {target} on this input)"
         if outage.is_stuck_starting:
             command = f" (kubectl logs {target})" if target else ""
             hint = f"Read the logs of {reason.autoscaler}{command}. Check its version and its permissions"

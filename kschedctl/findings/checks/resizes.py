@@ -32,7 +32,7 @@ def ignored_resizes(created: CreatedPods) -> Iterator[Finding]:
     if not created.with_resizes and (preempting_pod_names := created.cluster.cached(_preempting_pods)):
         yield RESIZE_PREEMPTS.finding(
             f"resizing {format_names(preempting_pod_names)} will preempt pods, which this result does not include "
-            f"(kschedctl preempt {preempting_pod_names[0]})"
+            f"(run preempt {preempting_pod_names[0]} on this input)"
         )
 
 

@@ -109,6 +109,11 @@ class NodeAutoscalers(Controller):
             tracked_pod.no_scale_up_reasons = ()
         self._unschedulable_pods = unschedulable_pods(api_state)
         _override_limits(api_state)
+        unrelated = [pod for pod in self._unschedulable_pods if pod.key in api_state.autoscaling.unrelated_pods]
+        if len(unrelated) == len(self._unschedulable_pods):
+            self._unschedulable_pods = []  # so that the answer rests on no assumption about their nodes
+        elif unrelated and self._add_nodes(api_state, unrelated):  # they were first, and may use up a limit
+            return True
         if self._add_nodes(api_state, self._unschedulable_pods):
             return True
         api_state.scale_up.add_assumptions(_unknown_volume_limits(api_state))
