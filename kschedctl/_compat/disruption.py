@@ -14,7 +14,7 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Cordon, RemoveNode
 from kschedctl.whatif.disruption.drain import DrainSimulation, drain
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads.controllers import is_recreated
 

@@ -31,7 +31,7 @@ from kschedctl.sources.redaction.derived_names import DerivedName
 from kschedctl.sources.redaction.names import NameMapper
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.changes.patch_formats import Original
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.workloads import replacement_pods
 from kschedctl.workloads.claim_cleanup import owned_generated_claims
 from kschedctl.workloads.stateful_set import pod_ordinal

@@ -102,7 +102,7 @@ OLD_MEMBERS: Final = {
         "ApiState.renew_volume_claims": "members:renew_volume_claims",
     },
     "whatif.capacity.fill_cluster": {"FillRequest.asks": "wanted"},
-    "whatif.disruption.failure_tolerance": {"FailureTolerance.fatal": "members:fatal"},
+    "whatif.risks.failure_tolerance": {"FailureTolerance.fatal": "members:fatal"},
     "whatif.evaluation.preemption_cascade": {"CascadeVictim.keeps_claims": "members:keeps_claims"},
     "whatif.scenarios.scenario": {"Scenario.told": "change_texts"},
 }

@@ -32,8 +32,8 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.disruption import FailureUnit
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.workloads import Expansion, Workload
 from kschedctl.workloads.daemon_set import daemon_pod_spec, should_run_on
 

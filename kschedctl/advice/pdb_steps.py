@@ -24,7 +24,7 @@ def pdb_fixes(trials: Trials, failures: Failures) -> list[Fix]:
     """Return fixes for each PDB that blocks a drain: at most one for ready pods, and one for unready pods.
 
     Each trial has the next candidate of every PDB, so that their number does not matter. If none works, a further
-    replica may only need something else too, such as a node.
+    replica or a relaxed PDB may only need something else too, such as a node.
     """
     lists_by_pdb = _candidates_by_pdb(failures)
     for name, (_, lists) in lists_by_pdb.items():
@@ -50,7 +50,7 @@ def pdb_fixes(trials: Trials, failures: Failures) -> list[Fix]:
                 continue
             else:
                 candidates = next(tried for tried in lists if tried and tried[-1] is step)
-                fixes[name] += [Fix((candidate,)) for candidate in candidates if candidate.scaled][:1]
+                fixes[name].append(Fix((next((tried for tried in candidates if tried.scaled), candidates[0]),)))
             del queue[0]
     return list(chain(*fixes.values()))
 

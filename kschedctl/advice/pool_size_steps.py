@@ -14,13 +14,13 @@ from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.phrases import plural
 from kschedctl.whatif.changes.replace_pool import ReplacePool, merge_replacements
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 
 _RUNS_FOR_SEARCH: Final = 6
 
 
 def pool_size_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Use the count that `plan` finds. If the move itself fits, try one or two spare nodes, or one for each zone."""
+    """Try the count that `plan` finds for the move itself, and then one or two spare nodes, or one for each zone."""
     changes = merge_replacements(failures.spec.changes)
     for change in changes:
         if not isinstance(change, ReplacePool) or trials.runs_left <= _RUNS_FOR_SEARCH:
@@ -34,8 +34,8 @@ def pool_size_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         trials.spend(_RUNS_FOR_SEARCH)
         current = len(search.members) if change.count is None else change.count
         needed = result.change.count or 0
-        spares = (1, 2, len(search.pool.zones_for(result.pool_type)))
-        counts = {needed} if needed > current else {current + spare for spare in spares}
+        spares = (0, 1, 2, len(search.pool.zones_for(result.pool_type)))
+        counts = {max(needed, current) + spare for spare in spares} - {current}
         for count in sorted(counts) if result.fits else ():
             if count <= search.max_count(result.pool_type):
                 text = f"Give pool {change.pool} {plural(count, f'{change.node_type} node'.strip())}"

@@ -42,11 +42,11 @@ if TYPE_CHECKING:
     from kschedctl.sources.unknown_fields import UnknownField
     from kschedctl.whatif.changes.changes import Change
     from kschedctl.whatif.disruption.drain import DrainSimulation
-    from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
     from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
     from kschedctl.whatif.evaluation.candidates import PodCandidates
     from kschedctl.whatif.node_planning.replacement_check import ReplacementCheck
     from kschedctl.whatif.orders import OrderComparison
+    from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
     from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
     from kschedctl.whatif.scenarios.check_results import ExpectationResult
     from kschedctl.whatif.scenarios.scenario import DrainableExpectation, Expectations
@@ -521,7 +521,7 @@ class CheckedScenario(Subject, frozen=True):
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
-        from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+        from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
         from kschedctl.whatif.scenarios.scenario import DrainableExpectation
 
         expected = self.expectations

@@ -44,7 +44,6 @@ from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.changes.right_size import RightSize
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_all_nodes
 from kschedctl.whatif.disruption.scale_down.recorded import with_records
 from kschedctl.whatif.node_planning.consolidation import (
@@ -57,6 +56,7 @@ from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog, ca
 from kschedctl.whatif.node_planning.right_sized_shrink import RightSizedPlan, shrink_right_sized
 from kschedctl.whatif.node_planning.unremovable_nodes import SCALE_DOWN_REASONS, KeepReasonCode
 from kschedctl.whatif.risks.disruption import FailureUnit
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.new_risks import gathered_on_one_node, worsened_losses
 from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator

@@ -256,7 +256,7 @@ def _during_rollout(request: PodEvaluationRequest, workload: Workload) -> PodEva
     if cluster.rollout is RolloutMode.ADD or (not is_recreated and fits(cluster.session, pod)):
         return request
     from kschedctl.findings.checks.rollouts import old_pods_deleted  # most pods fit beside the old ones
-    from kschedctl.whatif.evaluation.old_pods import pods_deleted_by_rollout, without_pods
+    from kschedctl.whatif.old_pods import pods_deleted_by_rollout, without_pods
 
     for old_pods in pods_deleted_by_rollout(
         request.loaded_cluster.session, request.release, workload, cluster.rollout

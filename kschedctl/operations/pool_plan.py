@@ -35,12 +35,12 @@ from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.pool_nodes import zone_of
 from kschedctl.whatif.changes.pool_types import type_of
 from kschedctl.whatif.changes.replace_pool import ReplacePool, merge_replacements
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
 from kschedctl.whatif.node_planning.replacement_check import PoolProblem, ReplacementCheck
 from kschedctl.whatif.node_planning.replacement_search import ReplacementSearch, TypeResult
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.risks.disruption import FailureUnit
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.new_risks import gathered_on_one_node, worsened_losses
 from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.simulate import SimulationResult, simulate

@@ -33,8 +33,8 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.whatif.changes.targets import ALL_NODES
 from kschedctl.whatif.disruption.control_plane import ControlPlaneNodes
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.search import RiskImpact, RiskSearch, pods_by_workload
 from kschedctl.whatif.scenarios.values import DrainableExpectation
 from kschedctl.whatif.shortfalls import desired_count

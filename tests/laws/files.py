@@ -1,5 +1,6 @@
 """Write inputs to the working directory. Each function returns the name of its file."""
 
+import copy
 import json
 import zlib
 from pathlib import Path
@@ -16,6 +17,15 @@ def write(name: str, content) -> str:
 
 def write_objects(name: str, objects) -> str:
     return write(name, m.as_list(objects))
+
+
+def write_export(name: str, objects, *, without_kind: str | None) -> str:
+    """Write what kubectl lists if it is not asked for one kind. A uid tells its nodes from handwritten ones."""
+    listed = [copy.deepcopy(item) for item in objects if item["kind"] != without_kind]
+    for item in listed:
+        if item["kind"] == "Node":
+            item["metadata"]["uid"] = f"uid-of-{item['metadata']['name']}"
+    return write_objects(name, listed)
 
 
 def write_unique(prefix: str, content) -> str:

@@ -8,7 +8,7 @@ import pytest
 from tests.laws.answers import assert_fails, assert_passes, assert_same_verdict
 from tests.laws.changes import Change, as_file
 from tests.laws.clusters import WEB, as_manifest
-from tests.laws.files import write, write_objects, write_scenario
+from tests.laws.files import write, write_export, write_objects, write_scenario
 from tests.laws.questions import QUESTIONS, ask
 from tests.laws.trial import assume, law
 from tests.support import manifests as m
@@ -125,7 +125,7 @@ def test_drain_agrees_with_drainable(trial):
 @law(seeds=3, quick=2)
 @pytest.mark.parametrize("omitted_kind", [None, "PodDisruptionBudget"])
 def test_drain_agrees_with_the_drain_option(trial, omitted_kind):
-    write_objects("cluster.json", [item for item in trial.cluster.objects if item["kind"] != omitted_kind])
+    write_export("cluster.json", trial.cluster.objects, without_kind=omitted_kind)
     assert_same_verdict(ask("drain n1"), ask(f"{SIMULATE} --drain n1"))
 
 

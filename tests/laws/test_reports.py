@@ -9,7 +9,7 @@ from jsonschema import Draft202012Validator
 
 from tests.laws.answers import run
 from tests.laws.changes import Change
-from tests.laws.files import write, write_objects
+from tests.laws.files import write, write_export
 from tests.laws.questions import QUESTIONS, ask, command_line
 from tests.laws.transitions import State
 from tests.laws.trial import assume, law
@@ -53,7 +53,7 @@ def test_junit_fails_with_the_gate(trial, name, verdict):
 def test_drain_without_pdbs_fails_strict_mode_until_its_caveat_is_allowed(trial, name):
     state = State(nodes=4)
     state.write()
-    write_objects("cluster.json", [item for item in state.objects() if item["kind"] != "PodDisruptionBudget"])
+    write_export("cluster.json", state.objects(), without_kind="PodDisruptionBudget")
     drain = Change("drain", "n2")
     answer = ask(QUESTIONS[name], drain)
     assert answer.verdict == "unknown"

@@ -19,7 +19,7 @@ from kschedctl.simulation.scheduler.replay import ReplaySettings
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from tests.support.builders import Data, made, node, pod
 

@@ -9,10 +9,10 @@ from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption import spare_nodes
 from kschedctl.whatif.disruption.drain import DrainSimulation
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator
 from tests.support.builders import node, pod, profile, session
 from tests.support.call_limit import max_calls

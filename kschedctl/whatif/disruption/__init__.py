@@ -1,1 +1,1 @@
-"""Simulate node drains, and node and zone failures."""
+"""Simulate node drains, upgrades and scale-downs."""

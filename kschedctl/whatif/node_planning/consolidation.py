@@ -28,12 +28,12 @@ from kschedctl.whatif.capacity.headroom import Headroom, ReserveHeadroom
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS, Utilization
 from kschedctl.whatif.disruption.drain import DrainSimulation
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.removal_check import RemovalCheck
 from kschedctl.whatif.node_planning.removal_search import RemovalSearch, is_close_to_bound
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode, find_unremovable_nodes
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.new_risks import RestartCheck
 from kschedctl.whatif.simulate import (
     SimulationResult,

@@ -26,9 +26,9 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, RemoveNode
 from kschedctl.whatif.changes.replace_pool import ReplacePool
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.node_planning.unremovable_nodes import local_data_reasons
 from kschedctl.whatif.orders import Question, attempts, can_repeat, describe_unscheduled
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.workloads import Workload, WorkloadKey, workload_key

@@ -26,8 +26,8 @@ from kschedctl.whatif.changes.pool_nodes import PoolNodes
 from kschedctl.whatif.changes.pool_types import PoolType, PoolTypes, architecture, type_of
 from kschedctl.whatif.changes.replace_pool import MAX_POOL_SIZE, ReplacePool
 from kschedctl.whatif.changes.utilization import Utilization
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.node_planning.replacement_check import PoolProblem, ReplacementCheck
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.simulate import SimulationSpec
 from kschedctl.workloads.controllers import is_daemon_set_pod
 

@@ -17,9 +17,9 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains, has_rollouts
 from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.search import RiskImpact, RiskSearch, pods_by_workload
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import daemon_set_update

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.tracked_pod import TrackedPod, group_by_reason, pod_count
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.disruption import FailureUnit
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.scenarios.baseline import by_workload, cause_key, displaced_amounts
 from kschedctl.whatif.scenarios.check_results import OMITTED, ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import CheckContext

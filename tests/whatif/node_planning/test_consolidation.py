@@ -16,13 +16,13 @@ from kschedctl.simulation.session import Session
 from kschedctl.whatif.capacity.headroom import parse_headroom
 from kschedctl.whatif.changes.changes import Cordon, RemoveNode
 from kschedctl.whatif.disruption.drain import drain
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.node_planning import removal_search
 from kschedctl.whatif.node_planning.consolidation import ConsolidationRequirements, ConsolidationResult, consolidate
 from kschedctl.whatif.node_planning.node_fit import cannot_fit
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReasonCode
 from kschedctl.whatif.risks.disruption import FailureUnit
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.simulate import SimulationSpec, settled_session, simulate
 from tests.support.builders import Data, pod, session
 from tests.support.whatif import fatal_losses, node, objects, replica, workload

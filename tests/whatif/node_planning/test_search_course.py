@@ -12,7 +12,6 @@ import pytest
 from msgspec.structs import replace
 
 from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.node_planning import cheapest_mix, mix_proposals
 from kschedctl.whatif.node_planning.consolidation import ConsolidationRequirements, consolidate
 from kschedctl.whatif.node_planning.evolutionary_search import EvolutionarySearch
@@ -22,6 +21,7 @@ from kschedctl.whatif.node_planning.packing_problem import SampleCluster
 from kschedctl.whatif.node_planning.pending_forecast import PendingPodForecast, QueuedPods, ScoringPreferences
 from kschedctl.whatif.node_planning.requirements import PlanRequirements
 from kschedctl.whatif.orders import Question
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from tests.support import manifests as m
 from tests.support.builders import made, node, pod, session
