@@ -178,6 +178,10 @@ class Suppliers:
             for obj in step.objects:
                 self._starts[id(obj)].append((index, id(obj) in awaited_ids))
 
+    def is_always_supplied(self, namespace: str, reference: str) -> bool:
+        """Return whether the release creates an object in its first step, and keeps it."""
+        return any(self._history.get((scope, reference)) == [(0, True)] for scope in (namespace, ""))
+
     def problem(self, namespace: str, reference: str, manifest: TopLevel | None) -> MissingName | None:
         """Return why a reference may be missing. `manifest` is the workload that needs it."""
         if reference in AUTOMATIC_NAMES or id(manifest) in self._ignored_ids:

@@ -157,12 +157,12 @@ class _Asked(Struct, frozen=True, dict=True):
         if self.refused:  # only a check reproduces some refusals
             release_caveats = self.cluster.caveats(SettledCluster(self.cluster.input, result, inputs.release))
             caveats += (caveat for caveat in release_caveats if set(caveat.workloads) & set(map(str, self.refused)))
-        # The command does not count the old pods that a rollout deletes.
-        are_replaced = bool(result.rollouts) or self.cluster.rollout is RolloutMode.RECREATE
-        return review_of_checks(caveats, is_blocked=not (are_replaced or all(self._fit_beside_old_pods(inputs))))
+        deletes_old_pods = self.cluster.rollout is RolloutMode.RECREATE
+        return review_of_checks(caveats, is_blocked=not (deletes_old_pods or all(self._fit_alone(inputs))))
 
-    def _fit_beside_old_pods(self, inputs: TrialInputs) -> Iterator[bool]:
-        """Try one new pod of each applied Deployment as the command does if the running pods stay."""
+    def _fit_alone(self, inputs: TrialInputs) -> Iterator[bool]:
+        """Try each applied Deployment as the command does: one pod beside the old ones, or else its whole rollout."""
+        options = trial_options(self.cluster.options)
         manifests = inputs.spec.manifests
         store = self.cluster.records.store
         others = [manifest for manifest in manifests if not isinstance(manifest, (Pod, *WORKLOAD_TYPES))]
@@ -171,8 +171,11 @@ class _Asked(Struct, frozen=True, dict=True):
                 pod = template_pod(listed_manifest, self.cluster.objects).pods[0]
                 pod = replace(pod, metadata=replace(pod.metadata, owner_references=()))
                 spec = replace(inputs.spec, manifests=[*others, pod], pending_of=frozenset())
-                tasks = simulate(inputs.session, trial_options(self.cluster.options), spec).tasks
-                yield all(task.placed for task in tasks if task.name == pod.full_name)
+                tasks = simulate(inputs.session, options, spec).tasks
+                if not all(task.placed for task in tasks if task.name == pod.full_name):
+                    spec = replace(spec, manifests=[*others, listed_manifest])
+                    result = simulate(inputs.session, replace(options, preemption=False), spec)
+                    yield bool(result.rollouts) and result.succeeds
 
 
 def candidates_for(request: PodEvaluationRequest) -> CandidateFinder:

@@ -97,10 +97,11 @@ def test_every_option_is_described_and_there_are_examples(run, command):
 @pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("command", LEAVES, ids=" ".join)
 def test_shared_options_have_the_same_help_in_every_command(run, command):
-    """The exceptions are `-o`, whose formats vary, and `-q` for a command without a report."""
+    """The exceptions are `-o`, whose formats vary, `-q` for a command without a report, and what `render` times."""
     mine = entries(run(*command, "--help-all").out)
     others = entries(run("explain", "--help-all").out)
     own = {"-o, --output FORMAT"} | ({"-q, --quiet"} if command == ("snapshot", "take") else set())
+    own |= {"--timeout DURATION"} if command == ("render",) else set()
     for name in (mine.keys() & others.keys()) - own:
         if name.startswith("-"):
             assert mine[name] == others[name]

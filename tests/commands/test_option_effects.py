@@ -387,7 +387,7 @@ CAPACITY_AND_PLAN = [
     blocks("--headroom cpu=90%"),
     Effect("--limit 2", field("sets"), 4, 2),
     blocks("--target 5"),
-    turns_on("--shape like=b1", has("fixes"), "--target 5", omit="--no-fixes"),
+    turns_on("--shape like=b1", has("tried"), "--target 5"),
     blocks("--pending", "-c pending.json"),
     Effect("--proportions 3:1", field("sets"), 2, 1, "shop/deployment/web"),
     unblocks("--catalogue types.json"),

@@ -88,7 +88,7 @@ def run_sweep(tmp_path, monkeypatch):
     def run(workers):
         clusters = clusters_at(str(folder / "cluster.json"))
         trials = sweep(str(folder / "sweep.json"), clusters, SweepQuestion(workers=workers)).trials
-        assert [trial.error for trial in trials] == [None] * 9
+        assert [trial.error for trial in trials] == [None] * 12  # b, c, d and the spare node can be lost
         return trials
 
     return run

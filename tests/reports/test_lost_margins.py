@@ -1,5 +1,6 @@
 """A plan shows all that it gives up, however little of the report fits on the screen."""
 
+import json
 import re
 from pathlib import Path
 
@@ -31,3 +32,14 @@ def test_lost_margins_are_never_cut(run, monkeypatch, plan):
     for max_lines in (1, 12, 24):
         monkeypatch.setattr("kschedctl.writers.terminal.document.SCREEN_LINES", max_lines)
         assert lost_margins(run("view", "report.json", "-o", "table").out) == expected
+
+
+@pytest.mark.usefixtures("in_tmp_path")
+def test_lost_margins_do_not_hide_the_first_node_to_remove(run, monkeypatch):
+    report = PLANS["shrink"].run().stdout
+    Path("report.json").write_text(report)
+    first_node = json.loads(report)["nodes"][0]["name"]
+    monkeypatch.setattr("kschedctl.writers.terminal.document.SCREEN_LINES", 1)
+
+    rows = [line.split()[:2] for line in run("view", "report.json", "-o", "table").out.splitlines()]
+    assert ["1", first_node] in rows

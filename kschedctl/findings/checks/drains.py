@@ -33,8 +33,7 @@ DRAIN_BLOCKED_BY_PDB = register(
     Weight.BLOCKER,
     "A PDB would block a drain that was simulated as a change.",
     "{} would block the drain",
-    "Do not drain yet. Ask the PDB's owner to allow a disruption. To see the options, "
-    "run kschedctl drain NODE with the same cluster input",
+    "Do not drain yet. Ask the PDB's owner to allow a disruption",
 )
 DRAIN_NEEDS_FLAG = register(
     "drain-needs-flag",

@@ -37,11 +37,14 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.workload_autoscalers import ScaledObject, VerticalPodAutoscaler
+from kschedctl.products.deploy_tools import CHART_LABEL
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.sources.missing_kinds import UNAVAILABLE, failed_kinds
 from kschedctl.sources.snapshot import Header
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
+from kschedctl.workloads.manifest_set import names_of
 from kschedctl.workloads.queued_jobs import queued_job
+from kschedctl.workloads.release import is_hook
 from kschedctl.workloads.workload import pod_template
 
 Need = Activity | Kind
@@ -153,7 +156,10 @@ def _kinds_used_by_pods(created: CreatedPods) -> Iterator[Kind]:
     for pod in new_pods:
         request = pod_request(pod, session.cluster.objects, session.admission_inputs, is_replacement=False)
         account = f"ServiceAccount/{pod.spec.service_account_name or 'default'}"
-        yield from _unlisted_kinds(created.cluster, pod.namespace, {account, *required_configuration(request)})
+        suppliers = session.admission_inputs.cached(Suppliers)
+        references = (account, *required_configuration(request))
+        from_cluster = {name for name in references if not suppliers.is_always_supplied(pod.namespace, name)}
+        yield from _unlisted_kinds(created.cluster, pod.namespace, from_cluster)
 
 
 def _unlisted_kinds(cluster: ClusterInput, namespace: str, references: set[str]) -> Iterator[Kind]:
@@ -170,8 +176,9 @@ def _manifest_needs(applied: AppliedObjects) -> Iterator[Need]:
         yield Activity.APPLIES_MANIFESTS
     if applied.pruned or applied.cluster.session.admission_inputs.with_release(release).cached(Suppliers).pruned:
         yield Activity.CHANGES_CLUSTER  # any workload may use what is deleted
-    skipped_kinds = {kind_name for _, kind_name in release.skipped_counts}
-    yield from (kind for kind in NAMED_KINDS if kind.kind in skipped_kinds)
+    for record in names_of(release.skipped_objects):
+        if is_hook(record) or CHART_LABEL in record.metadata.labels.items():  # its tool may refuse an existing one
+            yield from (kind for kind in NAMED_KINDS if record.names[0].startswith(f"{kind.kind}/"))
     for manifest in manifests:
         kind = KIND_BY_TYPE[type(manifest)]
         yield kind

@@ -203,7 +203,8 @@ def _removals_table(report: Consolidation, *, is_wide: bool) -> Table:
         lambda node: NodeNames([(name, f":{count}") for name, count in node.destinations.items()]),
         when=is_wide,
     )
-    return Table(table.columns, table.rows, row_noun="node", is_essential=True)
+    min_rows = 0 if report.right_sizing else 1  # after right-sizing, the comparison is the answer
+    return Table(table.columns, table.rows, row_noun="node", is_essential=True, min_rows=min_rows)
 
 
 def _lost_margins(report: Consolidation) -> Iterator[str]:

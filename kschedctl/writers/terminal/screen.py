@@ -19,6 +19,7 @@ from kschedctl.reports.document import (
     Checklist,
     Fact,
     FactList,
+    HeatMap,
     ReasonsTable,
     RenderableBlock,
     TextLines,
@@ -43,10 +44,10 @@ def fit_to_screen(
 ) -> list[RenderableBlock]:
     """Return the blocks to print below `head_lines` lines.
 
-    Causes, next steps and caveats get their lines first, then the other facts, then the other blocks in order. Entries
-    are shown whole or counted. The first cause, step and caveat, and all that a plan gives up, are always shown, even
-    if they exceed the screen. Causes lose their tables, and then all but the first their details, before one is left
-    out.
+    Causes, next steps and caveats get their lines first, then a heat map and the other facts, then the other blocks in
+    order. Entries are shown whole or counted. The first cause, step and caveat, and all that a plan gives up, are
+    always shown, even if they exceed the screen. Causes lose their tables, and then all but the first their details,
+    before one is left out.
     """
     screen = _Screen(blocks, height, head_lines, max_lines)
     fitted = screen.fit()
@@ -129,7 +130,8 @@ class _Screen:
         self._show_settings()
         for _ in range(_FIRST_ENTRIES - 1):  # they take turns, so that many of one kind cannot hide another kind
             growing = [part for part in growing if self._show_next(part)]
-        for part in facts:
+        maps = [part for part in self._parts if isinstance(self._blocks[part.block_index], HeatMap)]
+        for part in (*maps, *facts):
             self._show(part, 1)
         for part in self._parts:
             block = self._blocks[part.block_index]

@@ -98,7 +98,7 @@ def test_only_old_pods_that_block_the_new_pod_are_listed(run):
 @pytest.mark.parametrize(
     ("strategy", "terminating", "advice"),
     [
-        ("RollingUpdate", False, "maxUnavailable: 1 (verified by simulation for this cause; trade-off: its only"),
+        ("RollingUpdate", False, "maxUnavailable: 1 (verified by simulation; trade-off: its only"),
         ("RollingUpdate", True, "waiting is enough"),
         ("Recreate", False, "may remove 1 of 1 replicas first"),
     ],
