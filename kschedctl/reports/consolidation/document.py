@@ -14,6 +14,7 @@ from kschedctl.reports.document import (
     GIVES_UP_LABEL,
     Block,
     DocumentContext,
+    Fact,
     FactList,
     Headline,
     MediaSpecificBlock,
@@ -28,7 +29,7 @@ from kschedctl.reports.drain.scale_down_summary import (
     with_scale_down_verdict,
 )
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
-from kschedctl.reports.header import cluster_blocks, header_line
+from kschedctl.reports.header import already_pending_facts, header_line
 from kschedctl.reports.key_figures import consolidation_key_figures
 from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
 from kschedctl.reports.next_steps import failure_command
@@ -48,7 +49,7 @@ from kschedctl.reports.simulate.utilization_tables import utilization_blocks
 from kschedctl.reports.summary import cause_facts, step_rows
 from kschedctl.reports.table import CellKind, Column, NodeNames, Table, TableBuilder
 from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import with_findings
+from kschedctl.reports.verdicts import caveat_blocks, with_findings
 
 
 def documents(reports: Iterable[Consolidation], context: DocumentContext) -> Iterator[ReportDocument]:
@@ -139,7 +140,9 @@ def _blocks(report: Consolidation) -> Iterator[Block]:
         yield ReasonsTable.single_group("why nodes are kept", report.stays)
     yield from scale_down_by_reason(report.scale_down)
     yield from _note_blocks(report)
-    yield from cluster_blocks(report.cluster)
+    # Whoever removes nodes must know that pods are waiting for one.
+    yield FactList([Fact(label, [text], is_required=True) for label, text in already_pending_facts(report.cluster)])
+    yield from caveat_blocks(report.cluster.caveats)
     yield from utilization_blocks(report)
 
 
