@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockedWorkload
 from kschedctl.causes.blocked import blocked_workloads
+from kschedctl.causes.pods.preemptors import Preempted
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.operations.blocked import blocked_by_loss, blocked_cluster, blocked_in, blocked_pods, named_by_findings
@@ -18,6 +19,7 @@ from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.gate.model import ScenarioVerdict
 from kschedctl.reports.model import Blocked, Caveat, failure
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
+from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.simulate import SimulationResult
 
 _MAX_DIAGNOSED_LOSSES: Final = 3
@@ -36,6 +38,8 @@ def blocked_in_scenario(
     findings = [*verdict.failures(), *verdict.blockers]
     for outcome in outcomes:
         in_trials = list(_blocked_by_losses(outcome, baseline, result))
+        if outcome.rule == ExpectationRule.NO_PREEMPTION and not outcome.passed:  # it names only the preemptors
+            in_trials += (entry for entry in blocked if isinstance(entry.cause, Preempted))
         if outcome.grown is not None:
             keys = [violation.workload for violation in outcome.findings if violation.workload]
             in_trials += blocked_by_growth(baseline.cluster, outcome.grown, keys)

@@ -77,3 +77,11 @@ def test_verified_fix_passes_after_the_same_changes(trial):
     assert_same_answer(answer, without_search)
     assume(answer.report["fixes"] and answer.report["fixes"][0]["proof"] == "passes")
     assert_passes(ask(f"{question} --changes fix.yaml", *changes))
+
+
+@law(quick=1)
+@pytest.mark.parametrize("changes", [[], [Change("label", "n1 unread=yes")]], ids=["alone", "after a change"])
+def test_gate_lists_a_preempted_workload_that_stays_pending(trial, changes):
+    cluster = FULL.write()
+    write_release(m.deployment("new", 1, m.pod_spec(3000, priorityClassName="high")))
+    assert ("web", "Preempted") in ask("gate -f release.json", *changes, cluster=cluster).causes
