@@ -39,7 +39,7 @@ class Activity(Flag):
     SCALES_NODES = auto()
     """It counts on what a node autoscaler does."""
     RETIRES_NODES = auto()
-    """It deletes nodes for good, as an upgrade or a smaller pool does."""
+    """It deletes nodes permanently, as an upgrade or a smaller pool does."""
     QUEUES_JOBS = auto()
     SCHEDULES_GROUPS = auto()
 

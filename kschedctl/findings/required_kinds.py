@@ -79,7 +79,7 @@ class Effects(Struct, frozen=True):
         changes: It updates existing workloads or recreates their pods.
         evicts: It evicts pods at once, and only afterward asks whether PDBs would have allowed that.
         empties_nodes: It drains or removes nodes, and so depends on all their pods.
-        shrinks: It chooses nodes to remove for good.
+        shrinks: It chooses nodes to remove permanently.
     """
 
     preempts: bool = False
