@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from kschedctl.objects.json_patch import pointer, split_pointer
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.mismatch import Mismatch, mismatch_settings
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.simulation.stages import Stage
@@ -81,9 +82,22 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         """Whether it only words its `mismatches`, so that their sides come before its own settings."""
         return False
 
+    @property
+    def names_workload(self) -> bool:
+        """Whether `text` itself says what happens to which workload, as that of a finding does."""
+        return False
+
     def text(self) -> str:
-        """Return the main fact as a clause."""
+        """Return the reason that completes a headline such as "shop/web would stay pending: ..."."""
         raise NotImplementedError
+
+    def evidence(self) -> list[str]:
+        """Return whole sentences that support the reason. A screen shows the first three."""
+        return [as_sentence(fact.text) for fact in self.facts()[1:]]
+
+    def hint_commands(self) -> list[str]:
+        """Return the shell commands that go with `advice`."""
+        return []
 
     def details(self) -> Iterator[Remark]:
         """Yield the further facts that its fields hold."""

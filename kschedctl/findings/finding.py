@@ -69,11 +69,23 @@ class CheckResult(Struct, frozen=True):
         next_step: str = "",
         settings: Iterable[Setting] = (),
         command: Iterable[str] = (),
+        evidence: Iterable[str] = (),
+        commands: Iterable[str] = (),
     ) -> Finding:
         """Return a finding of this check."""
         weight = weight or self.weight
         return Finding(
-            self, weight, message, tuple(objects), place, tuple(blocks), next_step, tuple(settings), tuple(command)
+            self,
+            weight,
+            message,
+            tuple(objects),
+            place,
+            tuple(blocks),
+            next_step,
+            tuple(settings),
+            tuple(command),
+            tuple(filter(None, evidence)),
+            tuple(commands),
         )
 
 
@@ -83,13 +95,15 @@ class Finding(Struct, frozen=True):
     Attributes:
         check: The check.
         weight: Its effect on the verdict.
-        message: The evidence, as a sentence.
+        message: What was found, as a clause that names its subject and can complete a headline.
         objects: The objects that it concerns. Empty if it concerns the whole result.
         source_location: The location of the first object in the manifests.
         blocks: The workloads that get no running pods because of it.
         next_step: What to do, if the evidence allows a more specific step than the check's.
         settings: The fields at fault. One without an object is the pod's.
         command: The kschedctl command that completes the next step, without the options of the question.
+        evidence: Whole sentences that support `message`.
+        commands: Shell commands for the next step.
     """
 
     check: CheckResult
@@ -101,6 +115,13 @@ class Finding(Struct, frozen=True):
     next_step: str = ""
     settings: tuple[Setting, ...] = ()
     command: tuple[str, ...] = ()
+    evidence: tuple[str, ...] = ()
+    commands: tuple[str, ...] = ()
+
+    @property
+    def full_message(self) -> str:
+        """The message with its evidence."""
+        return " ".join([f"{self.message}.", *self.evidence]) if self.evidence else self.message
 
     @property
     def summary(self) -> str:

@@ -86,3 +86,13 @@ def lower_first(text: str) -> str:
     """Continue a sentence with an instruction. A name such as PVC or NodePool keeps its capital."""
     first_word = text.partition(" ")[0]
     return text if any(map(str.isupper, first_word[1:])) else text[:1].lower() + text[1:]
+
+
+def as_sentence(text: str) -> str:
+    """Give a clause a capital letter and a full stop. A name or a field, such as shop/web, keeps its case."""
+    if not text:
+        return ""
+    first_word = text.partition(" ")[0].rstrip(",:")
+    is_plain_word = first_word.isalpha() and first_word.islower() and first_word not in ("kubectl", "kschedctl", "cpu")
+    text = text[0].upper() + text[1:] if is_plain_word else text
+    return text if text.endswith((".", "?")) else f"{text}."

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.reports.diagnostic.model import Diagnostic
 from kschedctl.reports.node_names import LocatedNode
 from kschedctl.reports.output_media import (
     DEFAULT_MEDIA,
@@ -50,10 +51,12 @@ class DocumentContext(Struct, frozen=True):
     Attributes:
         now: The current time, used to print ages. None prints timestamps.
         registry: Supplies plugin titles. None means the built-in plugins.
+        allowed_caveats: In strict mode, the ids of the accepted caveats. None turns strict mode off.
     """
 
     now: datetime | None = None
     registry: Registry | None = None
+    allowed_caveats: tuple[str, ...] | None = None
 
 
 class Headline(Struct, frozen=True):
@@ -284,9 +287,11 @@ class ReportDocument(Struct, frozen=True):
         key_figures: The numbers that an HTML page shows below the verdict.
         max_characters: The size at which Markdown leaves out the remaining blocks, if any.
         fits_screen: Whether the default terminal view leaves the blocks that exceed one screen to `-o wide`.
+        diagnostic: The evidence, next steps and doubts that follow the verdict.
+        screen_blocks: The command's own tables, which the default terminal view shows in place of `blocks`.
     """
 
-    verdict: Headline
+    verdict: Headline = Headline(Tone.PLAIN, "")
     lead_lines: Sequence[str] = ()
     subject_facts: Sequence[FactList] = ()
     header_line: str = ""
@@ -300,6 +305,8 @@ class ReportDocument(Struct, frozen=True):
     key_figures: Sequence[KeyFigure] = ()
     max_characters: int | None = None
     fits_screen: bool = False
+    diagnostic: Diagnostic | None = None
+    screen_blocks: Sequence[Block] | None = None
 
 
 def with_cause_first(document: ReportDocument, rows: Iterable[tuple[str, str]] = ()) -> ReportDocument:

@@ -71,6 +71,9 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     summary: Annotated[str, doc("A clause for headlines. May be empty.")] = ""
     next_step: Annotated[str, doc("What to do about it. May be empty.")] = ""
     settings: Annotated[list[Setting], doc("The fields behind a refusal, if they are known.")] = []
+    reason: Annotated[str, doc("The first part of `message`, which completes a headline. May be empty.")] = ""
+    evidence: Annotated[list[str], doc("The other sentences of `message`.")] = []
+    commands: Annotated[list[str], doc("Shell commands for `nextStep`. They were not simulated.")] = []
 
     def __post_init__(self) -> None:
         # Reports of earlier releases have no weight.
@@ -125,6 +128,13 @@ class BlockedCause(ReportObject, frozen=True, kw_only=True):
     type: Annotated[str, doc("The precise cause, such as QuotaExceeded. It is the same in every command.")] = ""
     text: Annotated[str, doc("The cause in words.")]
     settings: Annotated[list[Setting], doc("The fields that are responsible, the most likely first.")] = []
+    reason: Annotated[str, doc("The clause that completes a headline. Empty in reports before 0.9.")] = ""
+    names_workload: Annotated[bool, doc("Whether `reason` itself says what happens to which workload.")] = False
+    evidence: Annotated[list[str], doc("Whole sentences that support it.")] = []
+    key: Annotated[str, doc("Equal for workloads with the same cause. May be empty.")] = ""
+    next_step: Annotated[str, doc("Advice that cannot be simulated. May be empty.")] = ""
+    commands: Annotated[list[str], doc("Shell commands for `nextStep`.")] = []
+    next_step_first: Annotated[bool, doc("Whether `nextStep` precedes the fixes, which only work around it.")] = False
 
     def __post_init__(self) -> None:
         # Programs use `code.name` and `is` as well as string operations, and a StrEnum member supports them all.
@@ -148,6 +158,8 @@ class ChainRoot(ReportObject, frozen=True, kw_only=True):
     facts: Annotated[list[str], doc("Its cause in words, the main fact first.")]
     next_step: Annotated[str, doc("What to do about it. Not verified by simulation, and may be empty.")]
     links: Annotated[list[ChainLink], doc("The way there.")]
+    cause: Annotated[BlockedCause | None, doc("Its cause. Null in reports before 0.9.")] = None
+    stage: Annotated[StageName | None, doc("Where it stops, if that is known.")] = None
 
 
 class Blocked(ReportObject, frozen=True, kw_only=True):

@@ -68,7 +68,10 @@ def caveat_of(finding: Finding, allowed_caveat_ids: Collection[str] = ()) -> Cav
     note_step = finding.next_step if finding.check.weight is Weight.NOTE else ""  # not if evidence made it a note
     return Caveat(
         code=finding.check.id,
-        message=finding.message,
+        message=finding.full_message,
+        reason=finding.message,
+        evidence=list(finding.evidence),
+        commands=list(finding.commands),
         may_change_answer=not is_note,
         weight=finding.weight.value,
         accepted=finding.check.id in allowed_caveat_ids or finding.check.former_id in allowed_caveat_ids,

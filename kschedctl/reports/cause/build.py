@@ -62,12 +62,29 @@ def blocked_report(entry: BlockedWorkload) -> Blocked:
         stage=None if entry.stage is None else entry.stage.value,
         pods=entry.pod_count or None,
         during=str(entry.during) or None,
-        cause=BlockedCause(
+        cause=replace(
+            _cause_in_words(cause),
             code=str(entry.general_code or cause.code),
-            type=str(cause.precise_code),
             text=text,
             settings=list(entry.settings),
         ),
+    )
+
+
+def _cause_in_words(cause: BlockCause) -> BlockedCause:
+    reason = cause.text()
+    evidence = cause.evidence()
+    return BlockedCause(
+        code=str(cause.code),
+        type=str(cause.precise_code),
+        text=" ".join([f"{reason}.", *evidence]) if evidence else reason,
+        reason=reason,
+        names_workload=cause.names_workload,
+        evidence=evidence,
+        key=cause.key(),
+        next_step=cause.advice(),
+        commands=cause.hint_commands(),
+        next_step_first=cause.hint_first,
     )
 
 
@@ -78,6 +95,8 @@ def chain_report(chain: WaitChain) -> ChainRoot:
         workload=named(chain.root.workload),
         code=str(cause.precise_code),
         facts=cause_report(cause).lines(),
+        cause=_cause_in_words(cause),
+        stage=None if chain.root.stage is None else chain.root.stage.value,
         next_step=cause.advice(),
         links=[
             ChainLink(workload=named(link.workload), waits_for=named(link.waits_for), code=link.code, text=link.text)

@@ -1,0 +1,85 @@
+"""The parts of a diagnostic, as the writers receive them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+
+class ShownEdit(Struct, frozen=True):
+    """The lines to remove and to add at a `location`, such as `web.yaml:25`."""
+
+    location: str
+    removed: Sequence[str] = ()
+    added: Sequence[str] = ()
+
+
+class Action(Struct, frozen=True):
+    """One thing to do.
+
+    Attributes:
+        instruction: An imperative sentence without its full stop. It starts with any loss of data or service.
+        price: Whole sentences on what it costs, and on where the change belongs.
+        commands: Shell commands that can be pasted, each on one line. The terminal continues long ones.
+        edits: The edits of manifests.
+    """
+
+    instruction: str
+    price: Sequence[str] = ()
+    commands: Sequence[str] = ()
+    edits: Sequence[ShownEdit] = ()
+
+
+class NextStep(Struct, frozen=True):
+    """Actions that are all needed.
+
+    Attributes:
+        actions: The actions, in order.
+        proof: How far a simulation confirms them, such as `tested`. Empty if they cannot be simulated.
+        limits: Whole sentences on what the test leaves open.
+    """
+
+    actions: Sequence[Action]
+    proof: str = ""
+    limits: Sequence[str] = ()
+
+    @classmethod
+    def untested(cls, instruction: str, *commands: str) -> NextStep:
+        """Return advice that cannot be simulated."""
+        return cls([Action(instruction, commands=commands)])
+
+
+class Statement(Struct, frozen=True):
+    """A cause, doubt or note: one sentence without its full stop, the sentences that support it, and any advice."""
+
+    text: str
+    evidence: Sequence[str] = ()
+    step: NextStep | None = None
+    location: str = ""
+
+
+class Diagnostic(Struct, frozen=True):
+    """What follows a headline.
+
+    Attributes:
+        evidence: Whole sentences that support the headline, the most important first.
+        warnings: Whole sentences that the reader must know before acting, such as a loss. Every view shows them all.
+        steps: The next step, and then its alternatives.
+        acceptance: The sentence that says how to accept the doubts in strict mode.
+        other_causes: The further causes, the worst first.
+        doubts: What could change the verdict, apart from what the headline names.
+        notes: What cannot change the verdict, but may need action.
+        details: Labeled rows for `-o wide`, such as settings and the notes that need no action.
+        wide_command: The command that prints all of this, for a step that is too long for the screen.
+    """
+
+    evidence: Sequence[str] = ()
+    warnings: Sequence[str] = ()
+    steps: Sequence[NextStep] = ()
+    acceptance: str = ""
+    other_causes: Sequence[Statement] = ()
+    doubts: Sequence[Statement] = ()
+    notes: Sequence[Statement] = ()
+    details: Sequence[tuple[str, str]] = ()
+    wide_command: str = ""

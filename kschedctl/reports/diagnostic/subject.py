@@ -1,0 +1,96 @@
+"""What a command contributes to its diagnostic."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any, Final
+
+from msgspec import Struct
+
+from kschedctl.objects.report_object import NamedObject
+from kschedctl.reports.diagnostic.model import NextStep, Statement
+from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SimulatedAnswer
+from kschedctl.reports.suggest.fixes import FixReport
+
+_PREDICATES: Final = {
+    "evict": "cannot be evicted",
+    "apply": "cannot be applied",
+    "create": "cannot create pods",
+    "hold": "would be held back",
+    "schedule": "would stay pending",
+    "start": "would not start",
+    None: "does not run as expected",
+}
+
+
+def short_name(workload: NamedObject) -> str:
+    """Name a workload in a sentence, as `shop/web`."""
+    return f"{workload.namespace}/{workload.name}" if workload.namespace else workload.name
+
+
+def predicted_state(entry: Blocked) -> str:
+    """Say what would happen to a blocked workload, as in `shop/web would stay pending`."""
+    name = short_name(entry.workload)
+    if entry.stage == "create" and entry.workload.kind == "Pod":
+        return f"{name} cannot be created"
+    if entry.stage == "schedule" and entry.pods and entry.workload.kind != "Pod":
+        name = f"{entry.pods:,} {'pod' if entry.pods == 1 else 'pods'} of {name}"
+    return f"{name} {_PREDICATES[entry.stage]}"
+
+
+class Subject(Struct, frozen=True, kw_only=True):
+    """A command's question and result in its own words. None of the clauses has a full stop.
+
+    Attributes:
+        result: The simulated result, such as `n3 can be drained: 7 pods move`. It is the headline of a yes, and of
+            a no that has neither a blocked workload nor a blocker.
+        question: What follows "Cannot tell", such as `whether n3 can be drained`.
+        failure: What precedes a reason that names its own subject, such as `n3 cannot be drained`. May be empty.
+        state: Returns what precedes the reason of a blocked workload.
+        short_result: Replaces `result` with `-q`, if it is set.
+        evidence: Whole sentences about the result. They follow those of the cause.
+        warnings: Whole sentences that the reader must know before acting, such as a lost pod or safety margin.
+        is_qualified: Whether a yes gets `!` in place of a check mark.
+        steps: The command's own next steps. They follow the fixes and the advice of the cause.
+        failures: What fails without blocking a workload, such as an expectation about utilization.
+    """
+
+    result: str
+    question: str
+    failure: str = ""
+    state: Callable[[Blocked], str] = predicted_state
+    short_result: str = ""
+    evidence: Sequence[str] = ()
+    warnings: Sequence[str] = ()
+    is_qualified: bool = False
+    steps: Sequence[NextStep] = ()
+    failures: Sequence[Statement] = ()
+
+
+class Answer(Struct, frozen=True, kw_only=True):
+    """The data of one or several reports that a diagnostic is made from.
+
+    Attributes:
+        simulated: The answer without the caveats.
+        blocked: The blocked workloads.
+        caveats: The findings of the checks.
+        fixes: The fixes to show, the preferred one first.
+        cluster: The cluster that printed commands must refer to.
+    """
+
+    simulated: SimulatedAnswer
+    blocked: Sequence[Blocked] = ()
+    caveats: Sequence[Caveat] = ()
+    fixes: Sequence[FixReport] = ()
+    cluster: ClusterSummary | None = None
+
+    @classmethod
+    def of(cls, report: Any, fixes: Sequence[FixReport] | None = None) -> Answer:
+        """Read a `DiagnosedReport`. By default, its own `fixes` are shown."""
+        return cls(
+            simulated=report.simulated_answer(),
+            blocked=report.blocked_workloads,
+            caveats=report.all_caveats(),
+            fixes=report.fixes if fixes is None else fixes,
+            cluster=getattr(report, "cluster", None),
+        )
