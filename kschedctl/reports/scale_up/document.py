@@ -6,8 +6,45 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from kschedctl.reports.document import FactList, KeyFigure, ReportDocument
+from kschedctl.reports.diagnostic.subject import Subject
+from kschedctl.reports.document import Block, FactList, KeyFigure, ReportDocument
 from kschedctl.reports.model import ClusterSummary
+
+
+def with_new_nodes_subject(subject: Subject, cluster: ClusterSummary) -> Subject:
+    """Say which nodes the autoscalers add. If they add none, the cause of a blocked workload says why."""
+    if (report := cluster.scale_up) is None or not report.count:
+        return subject
+    from kschedctl.reports.scale_up import sentences
+
+    if report.verdict != "fits-with-new-nodes":
+        return replace(subject, evidence=[*subject.evidence, sentences.too_few_nodes(report)])
+    if not report.counted:
+        return replace(subject, warnings=[*subject.warnings, sentences.uncounted_nodes(report)])
+    clause = sentences.adds_nodes(report)
+    return replace(
+        subject,
+        result=f"{subject.result} after {clause}",
+        short_result=subject.short_result and f"{subject.short_result} after {clause}",
+        evidence=[sentences.assumed_launch(report), *subject.evidence],
+    )
+
+
+def scale_up_blocks(cluster: ClusterSummary, *, name_pods: bool = True) -> list[Block]:
+    """List the new nodes, and why each pool adds no more."""
+    if cluster.scale_up is None:
+        return []
+    from kschedctl.reports.scale_up.sentences import scale_up_facts
+
+    return [FactList.from_pairs(scale_up_facts(cluster, name_pods=name_pods))]
+
+
+def scale_up_figures(cluster: ClusterSummary) -> list[KeyFigure]:
+    """Return the number of new nodes, if autoscalers were simulated."""
+    if (report := cluster.scale_up) is None:
+        return []
+    label = "New nodes" if report.counted else "New nodes with --autoscale"
+    return [KeyFigure(label, " to ".join(f"{count:,}" for count in report.count_range or [report.count]))]
 
 
 def with_autoscaler(document: ReportDocument, cluster: ClusterSummary, *, name_pods: bool = True) -> ReportDocument:

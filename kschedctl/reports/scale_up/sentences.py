@@ -14,6 +14,37 @@ from kschedctl.reports.prices import format_price
 _MAX_LINES: Final = 6
 
 
+def adds_nodes(report: ScaleUpReport) -> str:
+    """Return a clause such as `Karpenter adds 2 nodes`."""
+    autoscalers = {group.autoscaler for group in report.new_nodes}
+    autoscaler = min(autoscalers) if len(autoscalers) == 1 else "autoscaling"
+    nodes = "{} to {} nodes".format(*report.count_range) if report.count_range else plural(report.count, "node")
+    return f"{autoscaler} {'adds' if report.counted else 'would add'} {nodes}"
+
+
+def assumed_launch(report: ScaleUpReport) -> str:
+    """Name the new nodes that a pass relies on."""
+    nodes = format_names(list(_node_lines(report.new_nodes)), 2)
+    price = "" if report.cost_per_hour is None else f", for {format_price(report.cost_per_hour)} per hour"
+    return f"This assumes that the cloud has the quota and capacity to launch {nodes}{price}."
+
+
+def uncounted_nodes(report: ScaleUpReport) -> str:
+    """Say that the answer would be yes with the nodes that an autoscaler adds."""
+    clause = adds_nodes(report)
+    return f"{clause[0].upper()}{clause[1:]}, which is enough. New nodes count only with --autoscale."
+
+
+def too_few_nodes(report: ScaleUpReport) -> str:
+    """Say that the answer is not yes even with the new nodes."""
+    clause = adds_nodes(report)
+    if report.verdict == "unknown":
+        clause += ", and possibly more"
+    elif report.no_node or not report.counted:
+        clause += ", which is not enough"
+    return f"{clause[0].upper()}{clause[1:]}."
+
+
 def with_new_nodes(verdict: str, cluster: ClusterSummary) -> str:
     """Extend a headline with what autoscalers do."""
     report = cluster.scale_up
