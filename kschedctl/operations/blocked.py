@@ -24,7 +24,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import add_causes
 from kschedctl.reports.blocked import DiagnosedReport, key_of_title
-from kschedctl.reports.blocked_by import blocked_by_caveat, workload_of_pod
+from kschedctl.reports.blocked_by import blocked_by_caveat, wording_of, workload_of_pod
 from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.build import filter_reasons, on_all_nodes, stuck_reasons
@@ -122,7 +122,7 @@ def _with_checks(entry: BlockedWorkload, blockers: Sequence[Caveat]) -> BlockedW
     if not blockers or not isinstance(cause, StageCause):
         return entry
     if same := next((blocker for blocker in blockers if blocker.code == cause.reason.code), None):
-        reason = replace(cause.reason, text=same.message, next_step=same.next_step)
+        reason = replace(cause.reason, text=same.message, next_step=same.next_step, wording=wording_of(same))
         return replace(entry, cause=replace(cause, reason=reason))
     other = blocked_by_finding(blockers[0], entry.workload)
     if isinstance(cause, RolloutStuck):
@@ -202,6 +202,8 @@ def with_blocked_pod(
     refusal = next((blocker for blocker in blockers if blocker.stage == "create"), None)
     if isinstance(found, AdmissionRejection):
         reason = refusal_reason(found)
+        if refusal is not None:
+            reason = replace(reason, wording=wording_of(refusal) or reason.wording)
         entry = cause_of_reason(replace(reason, text=refusal.message if refusal else found.explained), key).entry()
         if refusal is None:  # without a rule at fault, the template itself is invalid
             entry = replace(

@@ -8,6 +8,7 @@ from typing import Annotated
 from msgspec.structs import replace
 
 from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
+from kschedctl.objects.wording import Wording
 from kschedctl.reports.model import (
     Caveat,
     ClusterSummary,
@@ -35,13 +36,23 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
     settings: Annotated[list[Setting], doc("The fields behind a refusal, if they are known.")] = []
     rule: Annotated[str, doc("The admission rule, such as limit-range-rejected, if `code` does not tell.")] = ""
     next_step: Annotated[str, doc("What to do, if the rule's usual advice does not apply.")] = ""
+    wording: Annotated[Wording | None, doc("The reason as a diagnostic words it, if `message` does not tell.")] = None
 
     @property
     def reason(self) -> BlockReason:
         """It as the simulation has it, with the whole message as its text."""
         blocker = WorkloadKey(self.kind, self.namespace or "", self.name) if self.kind and self.name else None
         fields = tuple(self.unset_fields), tuple(self.settings)
-        return BlockReason(Stage(self.stage), self.code, blocker, self.message, *fields, self.rule, self.next_step)
+        return BlockReason(
+            Stage(self.stage),
+            self.code,
+            blocker,
+            self.message,
+            *fields,
+            self.rule,
+            self.next_step,
+            wording=self.wording,
+        )
 
     def advice(self, increases: Sequence[QuotaIncrease] = (), *, in_rollout: bool = False) -> str:
         """Return the hint of its cause, or the limits that a quota needs if they are known."""
@@ -78,6 +89,7 @@ def blocked_by(block_reason: BlockReason | None) -> BlockedBy | None:
         settings=list(block_reason.settings),
         rule=block_reason.rule,
         next_step=block_reason.next_step,
+        wording=block_reason.wording,
     )
 
 
@@ -94,6 +106,16 @@ def blocked_by_caveat(caveat: Caveat) -> BlockedBy:
         message=caveat.message,
         settings=caveat.settings,
         next_step=caveat.next_step,
+        wording=wording_of(caveat),
+    )
+
+
+def wording_of(finding: Caveat) -> Wording | None:
+    """Return the words of a check's finding. A failure of the simulation has only a message."""
+    if not finding.reason:
+        return None
+    return Wording(
+        finding.reason, tuple(finding.evidence), finding.next_step, tuple(finding.commands), names_workload=True
     )
 
 

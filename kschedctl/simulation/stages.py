@@ -10,6 +10,7 @@ from msgspec import Struct
 from kschedctl.admission.rejection import AdmissionRejection, RequiredValues, RuleViolation
 from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.report_object import Setting
+from kschedctl.objects.wording import Wording
 from kschedctl.workloads import WorkloadKey
 
 REFUSED_REQUEST: Final = "Ask the owner of that admission rule for an exception"
@@ -91,6 +92,7 @@ class BlockReason(Struct, frozen=True):
         required_values: The fields of the pod that the rule demands, with their values.
         server_message: The API server's own words, if a dry run gave the refusal.
         mismatches: The comparisons behind its `settings`, if the stage has them.
+        wording: The words for a diagnostic, if they need facts that only the component has.
     """
 
     stage: Stage
@@ -104,6 +106,7 @@ class BlockReason(Struct, frozen=True):
     required_values: RequiredValues = ()
     server_message: str = ""
     mismatches: tuple[Mismatch, ...] = ()
+    wording: Wording | None = None
 
     @property
     def is_waiting(self) -> bool:

@@ -11,6 +11,7 @@ from kschedctl.causes.base import BlockCause, BlockedWorkload, Remark, named
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import Setting
+from kschedctl.objects.wording import Wording
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.workloads import WorkloadKey
 
@@ -42,9 +43,27 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
         """The name of the subclass, or else the code."""
         return self.code if type(self) is StageCause else type(self).__name__
 
+    @property
+    def words(self) -> Wording:
+        """What the diagnostic says."""
+        return self.reason.wording or Wording(self.reason.text)
+
+    @property
+    def names_workload(self) -> bool:
+        """See `BlockCause.names_workload`."""
+        return self.words.names_workload
+
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return self.reason.text
+        return self.words.reason
+
+    def evidence(self) -> list[str]:
+        """See `BlockCause.evidence`."""
+        return [*self.words.evidence, *super().evidence()]
+
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`."""
+        return list(self.words.commands)
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
