@@ -15,7 +15,7 @@ _BYTE_RESOURCES: Final = frozenset(("memory", "ephemeral-storage", "storage"))
 _SCIENTIFIC_THRESHOLD: Final = 10**30
 """Larger amounts use scientific notation. Their digits are unreadable, and a float overflows at 10**308."""
 _MANY_MILLICORES: Final = 100_000
-"""From here, millicores have too many digits to read."""
+"""From here, a total has three digits without its fraction."""
 CLASS_STORAGE_PREFIX: Final = "storage of class "
 """The pseudo-resource prefix for a StorageClass's provisioning capacity. The class name follows it."""
 ATTACHMENTS_PREFIX: Final = "attachments of "
@@ -36,11 +36,11 @@ def format_total(resource: str, amount: int) -> str:
 
 
 def format_sums(resource: str, amounts: Sequence[int]) -> list[str]:
-    """Format sums over nodes or pods that appear together. From 100 cores, cpu is in cores: `93`, `5152`.
+    """Format sums over nodes or pods that appear together. From 1 cpu, they have no `m`: `2.4`, `5152`.
 
     Different amounts never look equal. The texts are rounded, so they do not suit a value that a user must set.
     """
-    if resource != "cpu" or not _MANY_MILLICORES <= max(map(abs, amounts)) < _SCIENTIFIC_THRESHOLD:
+    if resource != "cpu" or not 1000 <= max(map(abs, amounts)) < _SCIENTIFIC_THRESHOLD:
         return format_distinct_amounts(resource, amounts)
     rounded_texts = [format_total(resource, amount) for amount in amounts]
     if len(set(rounded_texts)) == len(set(amounts)):
@@ -53,7 +53,7 @@ def format_sums_with_units(resource: str, amounts: Sequence[int]) -> list[str]:
     texts = format_sums(resource, amounts)
     if resource != "cpu":
         return texts
-    return [text if text == "0" or text.endswith("m") else f"{text} core{'s' * (text != '1')}" for text in texts]
+    return [f"{text} cpu" for text in texts]
 
 
 def format_sum(resource: str, amount: int) -> str:
@@ -91,10 +91,8 @@ def format_distinct_amounts(resource: str, amounts: Iterable[int]) -> list[str]:
 
 
 def format_request(resource: str, amount: int, *others: int) -> list[str]:
-    """Format one pod's request and the amounts beside it. Hundreds of whole cores show that `m` may be missing."""
-    texts = format_distinct_amounts(resource, (amount, *others))
-    is_in_cores = resource == "cpu" and _MANY_MILLICORES <= amount < _SCIENTIFIC_THRESHOLD and not amount % 1000
-    return [f"{amount // 1000} cores", *texts[1:]] if is_in_cores else texts
+    """Format one pod's request and the amounts beside it."""
+    return format_distinct_amounts(resource, (amount, *others))
 
 
 def format_subtraction(resource: str, larger_amount: int, smaller_amount: int) -> list[str]:
@@ -122,8 +120,8 @@ def _format_in_unit(resource: str, amount: int, extra_precision: int) -> str:
     if abs(amount) >= _SCIENTIFIC_THRESHOLD:
         return f"{Decimal(amount):f}" if extra_precision else f"{Decimal(amount):.1e}"
     if resource == "cpu":
-        # Millicores, as in `kubectl top`, so that any two figures of a report can be compared.
-        return f"{amount}m" if amount else "0"
+        # The canonical form of a quantity, which is what kubectl shows for a request.
+        return f"{amount}m" if amount % 1000 else str(amount // 1000)
     if resource in _BYTE_RESOURCES or resource.startswith(_BYTE_RESOURCE_PREFIXES):
         return _format_bytes(amount, extra_precision)
     return str(amount)

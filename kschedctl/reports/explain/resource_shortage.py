@@ -125,7 +125,7 @@ def _shortage_text(shortage: Room) -> str | None:
             unit_hint = decimal_quantity and (
                 f", which is {decimal_quantity}. Check the unit: {decimal_quantity}i is more than {decimal_quantity}"
             )
-            request = request_text if request_text.endswith("cores") else f"{request_text} {resource_name}"
+            request = f"{request_text} {resource_name}"
             return (
                 f"The pod requests {request}, but the largest {node_noun} "
                 f"has {largest_node_text} allocatable{unit_hint}"
