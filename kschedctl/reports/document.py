@@ -119,6 +119,7 @@ class ReasonsTable(Struct, frozen=True):
         total_nodes: The cluster's node count. If set, a complete node list may be printed as "all".
         nodes: Pools and zones for summarizing long node lists. Filled in from the document.
         limits: How many groups the terminal shows.
+        max_reasons: How many reasons of each group the default terminal view shows.
     """
 
     title: str
@@ -126,6 +127,7 @@ class ReasonsTable(Struct, frozen=True):
     total_nodes: int | None = None
     nodes: Sequence[LocatedNode] = ()
     limits: RowLimits = MappingProxyType({OutputMedium.TABLE: 20})
+    max_reasons: int = 6
 
     @classmethod
     def single_group(cls, title: str, reasons: Sequence[NodeReason], total_nodes: int | None = None) -> ReasonsTable:

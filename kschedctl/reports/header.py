@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
 
 def header_line(report: _Report, now: datetime | None = None) -> str:
-    """Return a line such as `kube-scheduler 1.36, cluster prod.json.gz, taken 4 min ago`."""
+    """Return a line such as `kube-scheduler 1.36, prod.json.gz, taken 4 min ago`."""
     scheduler = report.scheduler
     profile_clause = (
         f", profile {scheduler.profile}" if scheduler.profile not in (None, "", "default-scheduler") else ""
@@ -49,7 +49,7 @@ def header_line(report: _Report, now: datetime | None = None) -> str:
 def cluster_text(report: _Report, now: datetime | None = None) -> str:
     """Name the cluster and its age. Empty if neither is known."""
     source_text = ", ".join(filter(None, (*report.cluster.source, snapshot_age_text(report, now))))
-    return source_text and f"cluster {source_text}"
+    return source_text
 
 
 def cluster_facts(cluster: ClusterSummary, *, is_only_cause: bool = False) -> list[tuple[str, str]]:

@@ -39,6 +39,7 @@ class DisplayOptions(Struct, frozen=True):
         now: The current time, used to print ages. None prints timestamps.
         registry: Supplies plugin titles. None means the built-in plugins.
         allowed_caveats: In strict mode, the ids of the accepted caveats. None turns strict mode off.
+        wide_command: The user's command with `-o wide`, for a step that is too long for the screen.
     """
 
     width: int = 80
@@ -48,3 +49,4 @@ class DisplayOptions(Struct, frozen=True):
     now: datetime | None = None
     registry: Registry | None = None
     allowed_caveats: tuple[str, ...] | None = None
+    wide_command: str = ""

@@ -6,11 +6,16 @@ import html
 import math
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 from textwrap import indent
 from types import MappingProxyType
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.objects.phrases import plural
+from kschedctl.reports.diagnostic.model import Diagnostic
+from kschedctl.reports.diagnostic.paragraphs import Paragraph, edit_lines, first_cause_passages, further_passages
 from kschedctl.reports.document import (
     Checklist,
     Fact,
@@ -34,6 +39,9 @@ from kschedctl.writers.short_node_names import with_short_node_names
 
 _MAX_NODES: Final = 20
 _MAX_REASONS: Final = 20
+_MAX_VISIBLE: Final = 5
+_MAX_FOLDED: Final = 50
+_BLOCK_START: Final = re.compile(r"^[#+=-]")
 _SPECIAL: Final = re.compile(r"([\\`*_\[\]<>|~$])")
 _NEWLINES: Final = re.compile(r"[\r\n]+")
 _MENTION: Final = re.compile(r"(?<!\w)([@#])(?=\w)")
@@ -89,8 +97,10 @@ def _render_blocks(document: ReportDocument, display: DisplayOptions) -> Iterato
     if display.quiet:
         return
     yield from map(escape_markdown, document.lead_lines)
+    if document.diagnostic is not None:
+        yield from _diagnostic(document.diagnostic)
     if document.changes:
-        yield f"After {escape_markdown('; '.join(document.changes))}."
+        yield f"Simulated: {escape_markdown('; '.join(document.changes))}."
     for facts in document.subject_facts:
         yield from _render_block(facts)
     for block in blocks_for_medium(document.blocks, OutputMedium.MARKDOWN):
@@ -98,6 +108,52 @@ def _render_blocks(document: ReportDocument, display: DisplayOptions) -> Iterato
     if document.header_line:
         omitted_suffix_note = f"; node names omit {document.node_suffix}" if document.node_suffix else ""
         yield f"_{escape_markdown(document.header_line + omitted_suffix_note)}_"
+
+
+def _diagnostic(diagnostic: Diagnostic) -> Iterator[str]:
+    """Render what a screen shows, and fold the rest."""
+    visible = replace(
+        diagnostic,
+        steps=diagnostic.steps[:2],
+        other_causes=diagnostic.other_causes[:_MAX_VISIBLE],
+        doubts=diagnostic.doubts[:_MAX_VISIBLE],
+        notes=(),
+    )
+    yield from _passages([*first_cause_passages(visible), *further_passages(visible)])
+    folded = {
+        "more cause": Diagnostic(other_causes=diagnostic.other_causes[_MAX_VISIBLE:]),
+        "more doubt": Diagnostic(doubts=diagnostic.doubts[_MAX_VISIBLE:]),
+        "note": Diagnostic(notes=diagnostic.notes),
+    }
+    for noun, rest in folded.items():
+        if passages := further_passages(rest):
+            ending = [f"{len(passages) - _MAX_FOLDED:,} more, see `-o wide`"] if passages[_MAX_FOLDED:] else []
+            yield _folded(plural(len(passages), noun), [*_passages(passages[:_MAX_FOLDED]), *ending])
+    if diagnostic.details:
+        yield _folded("Background", _render_block(FactList.from_pairs(diagnostic.details[:_MAX_FOLDED])))
+
+
+def _passages(passages: Iterable[Sequence[Paragraph]]) -> Iterator[str]:
+    for paragraph in chain.from_iterable(passages):
+        text = escape_markdown(paragraph.text)
+        yield f"**{escape_markdown(paragraph.lead)}** {text}" if paragraph.lead else _BLOCK_START.sub(r"\\\g<0>", text)
+        for edit in paragraph.edits:
+            yield _inline_code(edit.location)
+            if lines := edit_lines(edit):
+                yield _fenced("diff", lines)
+        if paragraph.commands:
+            yield _fenced("shell", paragraph.commands)
+
+
+def _fenced(language: str, lines: Iterable[str]) -> str:
+    """Render a code block whose fence is longer than any run of backticks in it."""
+    code = "\n".join(map(safe_text, lines))
+    fence = "`" * max([3, *(len(run) + 1 for run in re.findall("`+", code))])
+    return f"{fence}{language}\n{code}\n{fence}"
+
+
+def _folded(title: str, blocks: Iterable[str]) -> str:
+    return "\n\n".join([f"<details><summary>{html.escape(title)}</summary>", *blocks, "</details>"])
 
 
 def _render_block(block: RenderableBlock) -> Iterator[str]:
@@ -127,7 +183,7 @@ def _render_block(block: RenderableBlock) -> Iterator[str]:
         case Section(is_folded=True):
             child_blocks = blocks_for_medium(block.blocks, OutputMedium.MARKDOWN)
             children = (text for child in child_blocks for text in _render_block(child))
-            yield "\n\n".join([f"<details><summary>{html.escape(block.title)}</summary>", *children, "</details>"])
+            yield _folded(block.title, children)
         case Section():
             yield f"{escape_markdown(block.title)}:"
             for child_block in blocks_for_medium(block.blocks, OutputMedium.MARKDOWN):

@@ -10,6 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.reports.charts import NodeGrid
+from kschedctl.reports.diagnostic.model import Action
 from kschedctl.reports.document import (
     EVENT_LABEL,
     RECORDED_LABEL,
@@ -33,12 +34,19 @@ def with_short_node_names(document: ReportDocument, medium: OutputMedium) -> Rep
     if medium is OutputMedium.WIDE or not document.nodes:
         return document
     shortener = _Shortener(document.nodes, medium)
+    screen_blocks = document.screen_blocks if medium is OutputMedium.TABLE else None
+    is_one_screen = screen_blocks is not None
+    blocks = shortener.apply(
+        list(blocks_for_medium(document.blocks if screen_blocks is None else screen_blocks, medium))
+    )
     return replace(
         document,
         verdict=shortener.apply(document.verdict),
         lead_lines=shortener.apply(document.lead_lines),
         changes=shortener.apply(document.changes),
-        blocks=shortener.apply(list(blocks_for_medium(document.blocks, medium))),
+        diagnostic=shortener.apply(document.diagnostic),
+        blocks=() if is_one_screen else blocks,
+        screen_blocks=blocks if is_one_screen else None,
         build_charts=lambda: shortener.apply(document.build_charts()),
         node_suffix=shortener.suffix,
     )
@@ -66,6 +74,8 @@ class _Shortener:
                 return Section(self.apply(document_part.title), self.apply(blocks), document_part.is_folded)
             case ReasonsTable():
                 return replace(self._shorten_fields(document_part, "title", "groups"), nodes=self._nodes)
+            case Action():
+                return self._shorten_fields(document_part, "instruction", "price")
             case NodeGrid():
                 return document_part  # Links and tooltips use full names.
             case Struct() if self.suffix and not _is_verbatim(document_part):

@@ -123,13 +123,7 @@ def _all_documents(
     above: Iterable[ReportDocument],
 ) -> Iterator[ReportDocument]:
     yield from above
-    context = DocumentContext(display.now, display.registry)
-    if display.allowed_caveats is None:
-        yield from documents(reports, context)
-    else:
-        from kschedctl.reports.strict_caveats import strict_documents
-
-        yield from strict_documents(reports, lambda watched: documents(watched, context), display.allowed_caveats)
+    yield from documents(reports, DocumentContext(display.now, display.registry, display.allowed_caveats))
 
 
 def _data_writer(function_path: str) -> Writer[Any]:

@@ -177,3 +177,8 @@ def _change_text(label: str, setting: Setting) -> str:
     before = f"was {setting.before}" if setting.before else "was not set"
     origin = "when the running pods were scheduled" if setting.source == WITNESSES else f"in {setting.source}"
     return f"{label} {now}, and {before} {origin}"
+
+
+def change_sentences(blocked: Sequence[Blocked]) -> list[str]:
+    """Say what has changed about the first of some workloads with one cause."""
+    return [f"{text}." for _, text in _change_rows(blocked[:1])[:1]]

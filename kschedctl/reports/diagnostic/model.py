@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 
 class ShownEdit(Struct, frozen=True):
@@ -51,12 +52,31 @@ class NextStep(Struct, frozen=True):
 
 
 class Statement(Struct, frozen=True):
-    """A cause, doubt or note: one sentence without its full stop, the sentences that support it, and any advice."""
+    """A cause, a doubt or a note.
+
+    Attributes:
+        text: One sentence without its full stop.
+        evidence: Whole sentences that support it.
+        step: What to do about it.
+        location: The responsible line in the manifests.
+        scope: Whole sentences on what else it affects.
+    """
 
     text: str
     evidence: Sequence[str] = ()
     step: NextStep | None = None
     location: str = ""
+    scope: Sequence[str] = ()
+
+    @property
+    def located_step(self) -> NextStep | None:
+        """The step. If it has neither a command nor an edit, it gets the line to look at."""
+        if self.step is None or self.step.proof or not self.location:
+            return self.step
+        first, *others = self.step.actions
+        if first.commands or first.edits:
+            return self.step
+        return replace(self.step, actions=[replace(first, edits=[ShownEdit(self.location)]), *others])
 
 
 class Diagnostic(Struct, frozen=True):
@@ -71,7 +91,6 @@ class Diagnostic(Struct, frozen=True):
         doubts: What could change the verdict, apart from what the headline names.
         notes: What cannot change the verdict, but may need action.
         details: Labeled rows for `-o wide`, such as settings and the notes that need no action.
-        wide_command: The command that prints all of this, for a step that is too long for the screen.
     """
 
     evidence: Sequence[str] = ()
@@ -82,4 +101,3 @@ class Diagnostic(Struct, frozen=True):
     doubts: Sequence[Statement] = ()
     notes: Sequence[Statement] = ()
     details: Sequence[tuple[str, str]] = ()
-    wide_command: str = ""

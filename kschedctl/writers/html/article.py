@@ -3,35 +3,36 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import takewhile
 from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.objects.phrases import plural
 from kschedctl.reports.charts import Chart, PoolChart
+from kschedctl.reports.diagnostic.model import Diagnostic
+from kschedctl.reports.diagnostic.paragraphs import (
+    Paragraph,
+    edit_lines,
+    first_cause_passages,
+    further_passages,
+    step_paragraphs,
+)
 from kschedctl.reports.document import (
-    CAUSE_LABEL,
-    CAVEAT_LABEL,
-    CHANGED_LABEL,
-    NEXT_STEP_LABEL,
-    SETTING_LABEL,
-    Fact,
     FactList,
+    HeatMap,
     KeyFigure,
     ReasonsTable,
-    RenderableBlock,
     ReportDocument,
     blocks_for_medium,
 )
 from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.table import Table
-from kschedctl.writers.html.blocks import render_block, render_facts, render_mark, scrollable
+from kschedctl.writers.html.blocks import render_block, render_facts, render_mark
 from kschedctl.writers.html.elements import Markup, element
 from kschedctl.writers.html.figures.render_chart import render_chart
 
-_MAX_LEADING_CAUSES: Final = 3
-
-_STEP_LABELS = (SETTING_LABEL, CHANGED_LABEL, NEXT_STEP_LABEL)
+_MAX_VISIBLE: Final = 2
+_EDIT_CLASSES: Final = {"-": "no", "+": "yes"}
 
 
 def quiet_article(document: ReportDocument) -> Markup:
@@ -43,73 +44,59 @@ def quiet_article(document: ReportDocument) -> Markup:
 def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids: bool) -> Markup:
     """Render a report. If `with_node_ids` is set, its nodes get element IDs."""
     blocks = list(blocks_for_medium(document.blocks, OutputMedium.HTML))
+    diagnostic = document.diagnostic or Diagnostic()
+    panels = [_passage(passage) for passage in first_cause_passages(replace(diagnostic, steps=diagnostic.steps[:2]))]
+    panels += _further_panels(diagnostic)
     pool_chart = next((chart for chart in charts if isinstance(chart, PoolChart)), None)
     if pool_chart is None:
-        summary_end_index = _summary_end(blocks)
-        # A long table may scroll only if the facts are below it.
-        has_facts_first = document.fits_screen and any(isinstance(block, FactList) for block in blocks[:1])
-        css_class = "summary" if has_facts_first else "summary capped"
-        summary = element("div", *_summary(blocks[:summary_end_index]), class_=css_class)
+        main_table = next((block for block in blocks if isinstance(block, Table | ReasonsTable | HeatMap)), None)
+        leading_blocks = [main_table] if main_table and document.diagnostic else blocks[:1]
+        blocks = [block for block in blocks if block is not leading_blocks[0]]
+        summary = element("div", *panels, *map(render_block, leading_blocks), class_="summary")
     else:
-        fact_lists = list(takewhile(lambda block: isinstance(block, FactList) and not block.title, blocks))
-        facts = [fact for block in fact_lists if isinstance(block, FactList) for fact in block.facts]
         charts = [chart for chart in charts if chart is not pool_chart]
-        summary_end_index = len(fact_lists)
-        fact_column = [element("div", *_fact_panels(facts), class_="summary")] if facts else []
-        summary = element("div", *fact_column, render_chart(pool_chart), class_="overview")
+        text_column = [element("div", *panels, class_="summary")] if panels else []
+        summary = element("div", *text_column, render_chart(pool_chart), class_="overview")
     article_elements = [*_header(document), summary]
     if charts:
         figures = [
             render_chart(chart, with_node_ids=with_node_ids, node_suffix=document.node_suffix) for chart in charts
         ]
         article_elements += [element("h2", "Charts", class_="rule"), element("div", *figures, class_="charts")]
-    if (charts or pool_chart) and blocks[summary_end_index:]:
+    details = [_passage(step_paragraphs(step, "Alternative")) for step in diagnostic.steps[2:]]
+    if diagnostic.details:
+        details.append(render_facts(FactList.from_pairs(diagnostic.details)))
+    details += map(render_block, blocks)
+    if (charts or pool_chart) and details:
         article_elements.append(element("h2", "Details", class_="rule"))
-    article_elements += map(render_block, blocks[summary_end_index:])
-    return element("article", *article_elements, data_node_suffix=document.node_suffix or None)
+    return element("article", *article_elements, *details, data_node_suffix=document.node_suffix or None)
 
 
-def _fact_panels(facts: Sequence[Fact]) -> Iterator[Markup]:
-    """Render the first causes with the next step, and then the rest, so that many causes cannot hide the fix."""
-    causes = [fact for fact in facts if fact.label == CAUSE_LABEL]
-    steps = [fact for fact in facts if fact.label in _STEP_LABELS]
-    later_causes = causes[_MAX_LEADING_CAUSES:] if steps else []
-    settings = [fact for fact in steps if fact.label == SETTING_LABEL]
-    later_settings = settings[1:] if later_causes else []
-    if later_causes and settings:  # the first cause with its settings takes as many lines
-        later_causes = causes[1:]
-        steps = [fact for fact in steps if fact not in later_settings]
-    later_facts = [
-        *(replace(fact, label="more causes") for fact in later_causes),
-        *later_settings,
-        *(fact for fact in facts if fact.label == CAVEAT_LABEL),
-        *(fact for fact in facts if fact.label not in (CAUSE_LABEL, *_STEP_LABELS, CAVEAT_LABEL)),
-    ]
-    for panel in ([*causes[: len(causes) - len(later_causes)], *steps], later_facts):
-        if panel:
-            yield render_facts(FactList(panel))
+def _further_panels(diagnostic: Diagnostic) -> Iterator[Markup]:
+    """Render the first of the other causes, of the doubts and of the notes, and fold the rest of each."""
+    lists = {
+        "more cause": Diagnostic(other_causes=diagnostic.other_causes),
+        "more doubt": Diagnostic(doubts=diagnostic.doubts),
+        "more note": Diagnostic(notes=diagnostic.notes),
+    }
+    for noun, statements in lists.items():
+        panels = list(map(_passage, further_passages(statements)))
+        yield from panels[:_MAX_VISIBLE]
+        if folded := panels[_MAX_VISIBLE:]:
+            yield element("details", element("summary", plural(len(folded), noun)), *folded)
 
 
-def _summary_end(blocks: Sequence[RenderableBlock]) -> int:
-    """Count the leading blocks that belong above the charts.
-
-    Reports are ordered cause, fix, detail, and fixes are facts. So the summary ends with the first fact list,
-    counting from the reasons table if there is one. An essential table right after the facts is the result, so it
-    belongs to the summary too.
-    """
-    start = next((index for index, block in enumerate(blocks) if isinstance(block, ReasonsTable)), 0)
-    end = 1 + next((i for i in range(start, len(blocks)) if isinstance(blocks[i], FactList)), start)
-    for index, block in enumerate(blocks):
-        if not isinstance(block, FactList):
-            return max(end, index + 1) if isinstance(block, Table) and block.is_essential else end
-    return end
-
-
-def _summary(blocks: Sequence[RenderableBlock]) -> Iterator[Markup]:
-    """Let long lists of causes scroll, as tables do, so that they cannot push the fix off the screen."""
-    for report_block in blocks:
-        is_cause = isinstance(report_block, FactList) and report_block is not blocks[-1]
-        yield scrollable(render_block(report_block), "Summary") if is_cause else render_block(report_block)
+def _passage(paragraphs: Sequence[Paragraph]) -> Markup:
+    children = []
+    for paragraph in paragraphs:
+        lead = [element("b", paragraph.lead), " "] if paragraph.lead else []
+        children.append(element("p", *lead, paragraph.text))
+        for edit in paragraph.edits:
+            lines = (element("span", f"\n{line}", class_=_EDIT_CLASSES[line[0]]) for line in edit_lines(edit))
+            children.append(element("pre", edit.location, *lines))
+        if paragraph.commands:
+            children.append(element("pre", "\n".join(paragraph.commands)))
+    return element("div", *children, class_="passage")
 
 
 def _header(document: ReportDocument) -> Iterator[Markup]:
@@ -120,7 +107,7 @@ def _header(document: ReportDocument) -> Iterator[Markup]:
     if header_text := "; ".join(filter(None, (document.header_line, omitted_suffix_note))):
         yield element("p", header_text, class_="head")
     if document.changes:
-        yield element("p", f"After {'; '.join(document.changes)}", class_="changes")
+        yield element("p", f"Simulated: {'; '.join(document.changes)}", class_="changes")
     if document.key_figures:
         yield element("ul", *map(_key_figure_tile, document.key_figures), class_="key-figures")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from io import StringIO
 from itertools import groupby
@@ -17,6 +18,7 @@ from rich.style import Style
 from rich.text import Text
 
 from kschedctl.objects.phrases import plural
+from kschedctl.reports.diagnostic.paragraphs import Paragraph, first_cause_passages, further_passages
 from kschedctl.reports.document import (
     CAVEAT_LABEL,
     Checklist,
@@ -38,13 +40,18 @@ from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.headings import sentence_case
 from kschedctl.writers.short_node_names import with_short_node_names
 from kschedctl.writers.terminal.columns import GAP
+from kschedctl.writers.terminal.diagnostic import clipped, passage_lines, screen_passages
 from kschedctl.writers.terminal.reasons import render_reasons
-from kschedctl.writers.terminal.screen import FAILURE_LINES, SCREEN_LINES, SCREEN_WIDTH, fit_to_screen
 from kschedctl.writers.terminal.table import omitted_note, render_table
 from kschedctl.writers.terminal.wrapped_text import WrappedText
+from kschedctl.writers.terminal.wrapping import wrap_text
 
 _INDENT: Final = 2
-_MAX_CHANGES_LINES: Final = 3
+SCREEN_WIDTH: Final = 80
+SCREEN_LINES: Final = 24
+_LIST_LENGTHS: Final = (12, 8, 5, 4, 3, 2, 1)
+_COLOR_CODE: Final = re.compile(r"\x1b\[[0-9;]*m")
+_MAX_CHANGES_LINES: Final = 1
 _MARKS: Final = MappingProxyType(
     {Tone.YES: ("✓", "bold green"), Tone.NO: ("✗", "bold red"), Tone.MIXED: ("!", "bold yellow")}
 )
@@ -64,10 +71,9 @@ def wide_pieces(documents: Iterable[ReportDocument], display: DisplayOptions) ->
 def _render_documents(
     documents: Iterable[ReportDocument], display: DisplayOptions, medium: OutputMedium
 ) -> Iterator[str]:
-    """Render documents in order, without repeating the header or caveats."""
+    """Render documents in order, without repeating the footer."""
     previous_header_line = ""
     is_first_document = True
-    seen_caveats: set[str] = set()
     for document in documents:
         if display.quiet:
             if not document.is_summary:
@@ -79,9 +85,12 @@ def _render_documents(
             document = replace(document, header_line="")
         previous_header_line = document.header_line or previous_header_line
         document_display = replace(display, width=width)
-        renderables = _document_parts(document, document_display, medium, seen_caveats)
-        text = render_to_string([*([] if is_first_document else [Text("")]), *renderables], document_display)
-        yield f"{escape_workflow_commands(text)}\n"
+        if medium is OutputMedium.TABLE and document.diagnostic is not None:
+            text = _on_one_screen(document, document_display)
+        else:
+            text = render_to_string(_document_parts(document, document_display, medium), document_display)
+        separator = "" if is_first_document else "\n"
+        yield f"{separator}{escape_workflow_commands(text)}\n"
         is_first_document = False
 
 
@@ -94,62 +103,107 @@ def _verdict(document: ReportDocument, *, quiet: bool = False) -> Text:
 
 
 def _document_parts(
-    document: ReportDocument, display: DisplayOptions, medium: OutputMedium, seen_caveats: set[str]
+    document: ReportDocument, display: DisplayOptions, medium: OutputMedium
 ) -> Iterator[RenderableType]:
-    if document.fits_screen and medium is OutputMedium.TABLE:
-        document = _on_one_screen(document, display, seen_caveats)
+    """Yield all parts of a document."""
     yield from _head(document, display, medium)
-    for block in blocks_for_medium(document.blocks, medium):
-        yield from _spaced_block(block, display, medium, seen_caveats)
+    blocks = document.blocks
+    if (diagnostic := document.diagnostic) is not None:
+        yield from _spaced_passages([*first_cause_passages(diagnostic), *further_passages(diagnostic)], display)
+        blocks = [FactList.from_pairs(diagnostic.details), FactList([], is_separate=True), *blocks]
+    for block in blocks_for_medium(blocks, medium):
+        yield from _spaced_block(block, display, medium)
+    yield from _footer(document, document.changes)
 
 
-def _on_one_screen(document: ReportDocument, display: DisplayOptions, seen_caveats: set[str]) -> ReportDocument:
-    """Keep what fits. A narrow terminal gets the same content as one of the standard width, on more lines."""
-    display = replace(display, width=max(display.width, SCREEN_WIDTH), color=False)
+def _on_one_screen(document: ReportDocument, display: DisplayOptions) -> str:
+    """Render the default view, with lists as long as one screen allows. No part is left out to make room.
+
+    A narrow terminal gets the same content as one of the standard width, on more lines.
+    """
+    standard = replace(display, width=max(display.width, SCREEN_WIDTH))
+    for max_entries in _LIST_LENGTHS:
+        text = render_to_string(_screen_parts(document, standard, max_entries), standard)
+        lines = _COLOR_CODE.sub("", text).splitlines()
+        if sum(ceil(cell_len(line) / standard.width) or 1 for line in lines) <= SCREEN_LINES:
+            break
+    return text if standard == display else render_to_string(_screen_parts(document, display, max_entries), display)
+
+
+def _screen_parts(document: ReportDocument, display: DisplayOptions, max_entries: int) -> Iterator[RenderableType]:
+    assert document.diagnostic is not None
     medium = OutputMedium.TABLE
-
-    def height(renderables: Iterable[RenderableType]) -> int:
-        lines = render_to_string(renderables, display).splitlines()
-        return sum(ceil(cell_len(line) / display.width) or 1 for line in lines)
-
-    if len(document.changes) > 1 and len("; ".join(document.changes)) > _MAX_CHANGES_LINES * display.width:
-        document = replace(document, changes=[f"{plural(len(document.changes), 'change')}, see -o wide"])
-    blocks = fit_to_screen(
-        list(blocks_for_medium(document.blocks, medium)),
-        lambda block: height(_spaced_block(block, display, medium, set(seen_caveats))),
-        height(_head(document, display, medium)),
-        SCREEN_LINES if document.verdict.tone in (Tone.YES, Tone.PLAIN) else FAILURE_LINES,
+    width = max(display.width, SCREEN_WIDTH) - _INDENT
+    headline = replace(document.verdict, text=clipped(document.verdict.text))
+    yield from _head(replace(document, verdict=headline), display, medium)
+    yield from _spaced_passages(
+        screen_passages(document.diagnostic, width, max_entries, display.wide_command), display
     )
-    return replace(document, blocks=blocks)
+    for block in blocks_for_medium(
+        document.blocks if document.screen_blocks is None else document.screen_blocks, medium
+    ):
+        is_asked_for = document.screen_blocks is None  # an option such as --node asks for more than a screen
+        yield from _spaced_block(block if is_asked_for else _shortened(block, max_entries), display, medium)
+    changes = document.changes
+    if changes[1:] and len("; ".join(changes)) > _MAX_CHANGES_LINES * width:
+        changes = [plural(len(changes), "change")]
+    yield from _footer(document, changes, "More: -o wide")
+
+
+def _shortened(block: RenderableBlock, max_entries: int) -> RenderableBlock:
+    """Limit the rows of a table. One more row is shown, since the count of the rest would take as much space."""
+    medium = OutputMedium.TABLE
+    if isinstance(block, ReasonsTable):
+        max_groups = min(ceil(max_entries / 2), block.limits.get(medium, max_entries))
+        return replace(block, limits={medium: max_groups}, max_reasons=max_entries)
+    if isinstance(block, Table | HeatMap):
+        max_rows = max(max_entries, block.min_rows) if isinstance(block, Table) else max_entries
+        if len(block.rows) > max_rows + 1:
+            return replace(block, limits={medium: min(max_rows, block.limits.get(medium, max_rows))})
+    return block
 
 
 def _head(document: ReportDocument, display: DisplayOptions, medium: OutputMedium) -> Iterator[RenderableType]:
-    yield _verdict(document)
+    verdict = document.verdict
+    if verdict.tone is Tone.PLAIN:
+        yield _verdict(document)
+    else:
+        first_line, *later_lines = wrap_text(" ".join(safe_text(verdict.text).split()), display.width - _INDENT)
+        yield Text.assemble(_MARKS[verdict.display_tone], " ", (first_line, "bold"))
+        yield from (Text(" " * _INDENT + line, "bold") for line in later_lines)
     for line in document.lead_lines:
         yield _indented(WrappedText(safe_text(line)))
     for facts in document.subject_facts:
         if renderable := _render_facts(facts.facts, medium, replace(display, width=display.width - _INDENT)):
             yield _indented(renderable)
-    if document.header_line:
-        yield _indented(WrappedText(safe_text(document.header_line), "dim"))
-    if document.node_suffix and document.header_line:
-        yield _indented(WrappedText(safe_text(f"Node names omit {document.node_suffix}"), "dim"))
-    if document.changes:
-        yield _indented(WrappedText(safe_text(f"After {'; '.join(document.changes)}"), "dim"))
 
 
-def _spaced_block(
-    block: RenderableBlock, display: DisplayOptions, medium: OutputMedium, seen_caveats: set[str]
-) -> Iterator[RenderableType]:
-    if renderable := _render_block(block, replace(display, width=display.width - _INDENT), medium, seen_caveats):
+def _spaced_passages(passages: Iterable[Sequence[Paragraph]], display: DisplayOptions) -> Iterator[RenderableType]:
+    for passage in passages:
+        yield Text("")
+        yield _indented(Group(*passage_lines(passage, display.width - _INDENT)))
+
+
+def _footer(document: ReportDocument, changes: Sequence[str], pointer: str = "") -> Iterator[RenderableType]:
+    """Yield what the answer is about: the changes, the version, the input and its age."""
+    suffix_note = f"Node names omit {document.node_suffix}" if document.node_suffix and document.header_line else ""
+    lines = [
+        f"Simulated: {'; '.join(changes)}" if changes else "",
+        ". ".join(filter(None, [document.header_line, suffix_note, pointer])),
+    ]
+    if any(lines):
+        yield Text("")
+        yield from (_indented(WrappedText(safe_text(line), "dim")) for line in lines if line)
+
+
+def _spaced_block(block: RenderableBlock, display: DisplayOptions, medium: OutputMedium) -> Iterator[RenderableType]:
+    if renderable := _render_block(block, replace(display, width=display.width - _INDENT), medium):
         yield Text("")
         yield _indented(renderable)
 
 
-def _render_block(
-    block: RenderableBlock, display: DisplayOptions, medium: OutputMedium, seen_caveats: set[str]
-) -> RenderableType | None:
-    """Render a block, or return None if it was all printed already."""
+def _render_block(block: RenderableBlock, display: DisplayOptions, medium: OutputMedium) -> RenderableType | None:
+    """Render a block, or return None if it is empty."""
     match block:
         case Table():
             return render_table(block, display, medium)
@@ -163,7 +217,7 @@ def _render_block(
         case Section():
             indented_display = replace(display, width=display.width - _INDENT)
             children = blocks_for_medium(block.blocks, medium)
-            renderables = [_render_block(child, indented_display, medium, seen_caveats) for child in children]
+            renderables = [_render_block(child, indented_display, medium) for child in children]
             return Group(WrappedText(safe_text(block.title)), *map(_indented, filter(None, renderables)))
         case Checklist():
             return Group(*_checklist(block))
@@ -172,8 +226,7 @@ def _render_block(
 
             return render_heat_map(block, display, medium)
         case FactList():
-            new_facts = (_without_repeated_caveats(fact, seen_caveats) for fact in block.facts)
-            facts = _render_facts([fact for fact in new_facts if fact], medium, display)
+            facts = _render_facts(block.facts, medium, display)
             return Group(Text(safe_text(sentence_case(block.title)), "dim"), facts) if block.title and facts else facts
 
 
@@ -208,15 +261,6 @@ def _checklist(block: Checklist) -> Iterator[RenderableType]:
                 yield _indented(Text(safe_text(f"at {source_location}"), "dim"), indent + 2 * _INDENT)
     for caveat in block.caveats:
         yield _indented(WrappedText(safe_text(f"{sentence_case(CAVEAT_LABEL)}: {caveat}"), "yellow"))
-
-
-def _without_repeated_caveats(fact: Fact, seen_caveats: set[str]) -> Fact | None:
-    """Drop the caveats that are in `seen_caveats`, and add the rest to it."""
-    if fact.label != CAVEAT_LABEL:
-        return fact
-    texts = [text for text in fact.texts if text not in seen_caveats]
-    seen_caveats.update(texts)
-    return replace(fact, texts=texts) if texts else None
 
 
 def _render_facts(facts: Sequence[Fact], medium: OutputMedium, display: DisplayOptions) -> RenderableType | None:

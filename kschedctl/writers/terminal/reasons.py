@@ -33,7 +33,7 @@ def render_reasons(reasons: ReasonsTable, display: DisplayOptions, medium: Outpu
     """Render the most common reasons, or all of them with `-o wide`."""
     is_wide = medium is OutputMedium.WIDE
     shown_groups = reasons.groups[: reasons.limits.get(medium)]
-    rows_by_group = [_group_rows(group, is_wide=is_wide) for group in shown_groups]
+    rows_by_group = [_group_rows(group, reasons.max_reasons, is_wide=is_wide) for group in shown_groups]
     widths = _Widths.measure([row for rows in rows_by_group for row in rows], display, reasons)
     rows: list[_Row] = []
     for group, group_rows in zip(shown_groups, rows_by_group, strict=True):
@@ -55,8 +55,9 @@ class _Row(Struct, frozen=True):
     nodes: Sequence[str] = ()
 
 
-def _group_rows(group: ReasonsForPods, *, is_wide: bool) -> list[_Row]:
-    indent, max_reasons = (_INDENT, _MAX_REASONS_PER_GROUP) if group.pods_text else (0, _MAX_REASONS)
+def _group_rows(group: ReasonsForPods, max_reasons: int, *, is_wide: bool) -> list[_Row]:
+    indent = _INDENT if group.pods_text else 0
+    max_reasons = min(max_reasons, _MAX_REASONS_PER_GROUP if group.pods_text else _MAX_REASONS)
     shown_reasons = group.reasons if is_wide or len(group.reasons) == max_reasons + 1 else group.reasons[:max_reasons]
     rows = [_Row(safe_text(reason.text), "", indent, list(map(safe_text, reason.nodes))) for reason in shown_reasons]
     if omitted_count := len(group.reasons) - len(shown_reasons):

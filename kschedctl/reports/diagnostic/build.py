@@ -1,0 +1,139 @@
+"""Give a document its headline and diagnostic, in the same way for every command and format."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import as_sentence
+from kschedctl.reports.diagnostic.findings import (
+    allow_flags,
+    finding_statement,
+    is_background,
+    is_mistake,
+    ranked_doubts,
+)
+from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
+from kschedctl.reports.diagnostic.subject import Answer, Subject
+from kschedctl.reports.document import DocumentContext, Headline, ReportDocument
+from kschedctl.reports.model import Caveat
+from kschedctl.reports.tone import Tone
+
+
+def with_diagnostic(
+    document: ReportDocument, subject: Subject, answer: Answer, context: DocumentContext
+) -> ReportDocument:
+    """Return a command's document with its headline, evidence, next steps and doubts."""
+    allowed = context.allowed_caveats or ()
+    doubts = ranked_doubts(answer.caveats)
+    unaccepted = [doubt for doubt in doubts if doubt.code not in allowed]
+    notes = [caveat for caveat in dict.fromkeys(answer.caveats) if not (caveat.blocks or caveat.is_open)]
+    if answer.simulated in ("no", "error") or any(caveat.blocks for caveat in answer.caveats):
+        headline, diagnostic = _no(subject, answer, doubts, notes)
+    elif answer.simulated == "undecided" or any(doubt.voids_pass for doubt in doubts):
+        headline, diagnostic = _unknown(subject, answer, doubts, notes)
+    elif context.allowed_caveats is not None and unaccepted:
+        headline, diagnostic = _withheld(subject, answer, unaccepted, notes)
+    else:
+        headline, diagnostic = _yes(subject, answer, doubts, notes)
+    diagnostic = replace(diagnostic, warnings=[*diagnostic.warnings, *subject.warnings])
+    return replace(document, verdict=headline, diagnostic=diagnostic)
+
+
+def _no(
+    subject: Subject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
+) -> tuple[Headline, Diagnostic]:
+    from kschedctl.reports.diagnostic.failure import failure_diagnostic  # only a failure needs it
+
+    text, diagnostic = failure_diagnostic(subject, answer)
+    # What --since has found is evidence already. That it has found nothing is an answer too.
+    asked_for = [note for note in notes if note.code.startswith("since-") and not note.settings]
+    return Headline(Tone.NO, as_sentence(text).removesuffix(".")), replace(
+        diagnostic,
+        doubts=_statements(doubts, answer),
+        notes=_statements(asked_for, answer),
+        details=[*diagnostic.details, *_note_rows([note for note in notes if note not in asked_for])],
+    )
+
+
+def _unknown(
+    subject: Subject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
+) -> tuple[Headline, Diagnostic]:
+    """Say what keeps the question from having an answer, and how to find out."""
+    if not doubts:
+        headline, diagnostic = _no(subject, answer, doubts, notes)
+        return replace(headline, tone=Tone.MIXED), diagnostic
+    first, *others = _statements(doubts, answer)
+    diagnostic = Diagnostic(
+        evidence=first.evidence,
+        steps=[*_fix_steps(answer), *filter(None, [first.located_step])] or subject.steps,
+        doubts=others,
+        details=_note_rows(notes),
+    )
+    return Headline(Tone.MIXED, f"Cannot tell {subject.question}: {first.text}"), diagnostic
+
+
+def _withheld(
+    subject: Subject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
+) -> tuple[Headline, Diagnostic]:
+    """Withhold a yes that strict mode does not accept."""
+    headline, diagnostic = _unknown(subject, answer, doubts, notes)
+    flags = allow_flags(doubt for doubt in doubts if not is_mistake(doubt))
+    return headline, replace(
+        diagnostic,
+        warnings=[f'Otherwise, the answer is "{subject.result}".'],
+        acceptance=flags and f"To accept the risk, add {flags}",
+    )
+
+
+def _yes(
+    subject: Subject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
+) -> tuple[Headline, Diagnostic]:
+    """Give the result, with the first doubt, or else with a note that it would mislead without."""
+    limit = next(iter(doubts or [note for note in notes if note.summary and not note.accepted]), None)
+    shown_notes = [note for note in notes if note is not limit and not is_background(note)]
+    headline = Headline(Tone.YES, subject.result, subject.short_result, is_qualified=subject.is_qualified)
+    diagnostic = Diagnostic(
+        evidence=subject.evidence,
+        steps=[*_fix_steps(answer), *subject.steps],
+        other_causes=subject.failures,
+        doubts=_statements(doubts[1:], answer),
+        notes=_statements(sorted(shown_notes, key=lambda note: note.accepted or not note.next_step), answer),
+        details=_note_rows(list(filter(is_background, notes))),
+    )
+    if limit is None:
+        return headline, diagnostic
+    statement = finding_statement(limit, answer.cluster)
+    link = ", but that is uncertain: " if limit.is_open else ", but "
+    return replace(headline, text=f"{subject.result}{link}{statement.text}", is_qualified=True), replace(
+        diagnostic,
+        evidence=[*statement.evidence, *subject.evidence],
+        steps=[*diagnostic.steps, *filter(None, [statement.located_step])],
+    )
+
+
+def _fix_steps(answer: Answer) -> list[NextStep]:
+    if not answer.fixes:
+        return []
+    from kschedctl.reports.suggest.next_step import step_of_fix  # most passes have no fix
+
+    return [step_of_fix(fix, answer.cluster) for fix in answer.fixes if fix.risk != "disruptive"]
+
+
+def _statements(caveats: Sequence[Caveat], answer: Answer) -> list[Statement]:
+    statements = []
+    for caveat in caveats:
+        statement = finding_statement(caveat, answer.cluster)
+        if caveat.accepted:
+            suffix = " (accepted)" if caveat.may_change_answer else ""
+            statement = replace(statement, text=statement.text + suffix, step=None)
+        statements.append(statement)
+    return statements
+
+
+def _note_rows(notes: Sequence[Caveat]) -> list[tuple[str, str]]:
+    return [
+        ("note", f"{note.message} (accepted)" if note.accepted and note.may_change_answer else note.message)
+        for note in notes
+    ]

@@ -1,0 +1,151 @@
+"""State each cause once: group the blocked workloads, and follow those that wait to the one that they wait for."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Sequence
+from typing import Final
+
+from msgspec import Struct
+
+from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.objects.report_object import NamedObject
+from kschedctl.reports.diagnostic.findings import finding_statement, untested_step
+from kschedctl.reports.diagnostic.model import Statement
+from kschedctl.reports.diagnostic.subject import Answer, Subject, short_name
+from kschedctl.reports.grouping import grouped, taking_turns
+from kschedctl.reports.model import Blocked, BlockedCause, Caveat, ChainRoot
+from kschedctl.reports.sentences import join_names
+
+_MAX_NAMES: Final = 3
+_ROOT_STATES: Final = {
+    "apply": "cannot be applied",
+    "create": "gets no pods",
+    "hold": "is held back",
+    "schedule": "is pending",
+    "start": "does not start",
+}
+
+
+class StatedCause(Struct, frozen=True):
+    """One cause in words.
+
+    Attributes:
+        statement: What is wrong and why, with the advice that cannot be simulated.
+        entries: The workloads that it blocks.
+        needs_lead: Whether the statement is only a reason, which the command's own failure precedes in a headline.
+        step_comes_first: Whether its advice precedes the fixes, which only work around it.
+        step_outlasts_fix: Whether its advice is worth giving beside a fix that makes the question pass.
+    """
+
+    statement: Statement
+    entries: Sequence[Blocked] = ()
+    needs_lead: bool = False
+    step_comes_first: bool = False
+    step_outlasts_fix: bool = False
+
+    @property
+    def workloads(self) -> set[NamedObject]:
+        """The blocked workloads, and the one that they wait for."""
+        roots = {entry.root.workload for entry in self.entries if entry.root}
+        return roots | {entry.workload for entry in self.entries}
+
+
+def stated_causes(subject: Subject, answer: Answer) -> list[StatedCause]:
+    """Return all causes of a no, the worst first. Kinds take turns, so that many of one cannot hide another."""
+    blockers = {caveat.reason or caveat.message: caveat for caveat in answer.caveats if caveat.blocks}
+    groups = taking_turns(grouped(answer.blocked, _cause_key), lambda group: _root_cause(group[0]).type)
+    causes = [_of_workloads(group, subject, answer, blockers) for group in groups]
+    stated_reasons = {_reason(cause) for entry in answer.blocked for cause in (entry.cause, _root_cause(entry))}
+    other_blockers = [blocker for reason, blocker in blockers.items() if reason not in stated_reasons]
+    early = list[StatedCause]()
+    late = list[StatedCause]()
+    for blocker in taking_turns(other_blockers, lambda blocker: blocker.code):
+        statement = finding_statement(blocker, answer.cluster)
+        cause = StatedCause(statement, needs_lead=True, step_outlasts_fix=blocker.stage == "apply")
+        # A blocked workload already leads with the first thing that stops it.
+        (late if blocker.workloads else early).append(cause)
+    return [*early, *causes, *late, *map(StatedCause, subject.failures)]
+
+
+def _reason(cause: BlockedCause) -> str:
+    return cause.reason or cause.text
+
+
+def _root_cause(entry: Blocked) -> BlockedCause:
+    """Return the cause at the end of a workload's chain, which is its own if it waits for no other."""
+    if (root := entry.root) is None:
+        return entry.cause
+    if root.cause is not None:
+        return root.cause
+    reason, *facts = root.facts  # a report before 0.9
+    evidence = list(map(as_sentence, facts))
+    return BlockedCause(code=root.code, type=root.code, text=reason, evidence=evidence, next_step=root.next_step)
+
+
+def _cause_key(entry: Blocked) -> Hashable:
+    cause = _root_cause(entry)
+    return cause.type, cause.key or _reason(cause), entry.during
+
+
+def _of_workloads(
+    group: Sequence[Blocked], subject: Subject, answer: Answer, blockers: dict[str, Caveat]
+) -> StatedCause:
+    """Word the cause of some workloads. Its figures are those of the first one that waits for no other."""
+    group = sorted(group, key=lambda entry: entry.root is not None)
+    first = group[0]
+    cause = _root_cause(first)
+    if first.root is not None:
+        text, evidence = _through_chain(first, first.root, subject)
+    else:
+        text = _reason(cause) if cause.names_workload else f"{subject.state(first)}: {_reason(cause)}"
+        evidence = cause.evidence
+    blocker = blockers.get(_reason(cause))
+    statement = Statement(
+        text,
+        list(dict.fromkeys(evidence)),
+        untested_step(cause.next_step, cause.commands, answer.cluster),
+        location=finding_statement(blocker, None).location if blocker else _location(first),
+        scope=list(_other_workloads(group)),
+    )
+    return StatedCause(
+        statement,
+        group,
+        needs_lead=cause.names_workload and first.root is None,
+        step_comes_first=cause.next_step_first,
+        step_outlasts_fix=first.stage == "apply",
+    )
+
+
+def _through_chain(entry: Blocked, root: ChainRoot, subject: Subject) -> tuple[str, list[str]]:
+    """Return the headline and the evidence for a workload whose cause is that of another one."""
+    cause = _root_cause(entry)
+    links = [as_sentence(link.text) for link in root.links]
+    if cause.names_workload or root.workload == entry.workload:
+        return f"{subject.state(entry)}: {_reason(cause)}", [*links, *cause.evidence]
+    root_state = f"{short_name(root.workload)} {_ROOT_STATES.get(root.stage or '', 'is not running')}"
+    return f"{subject.state(entry)} while {root_state}: {_reason(cause)}", [*links, *cause.evidence]
+
+
+def _other_workloads(group: Sequence[Blocked]) -> Iterator[str]:
+    """Say which other workloads have the cause of the first, or wait for one that has it."""
+    first, *others = group
+    others = [entry for entry in others if entry.workload != first.workload]
+    waiting = [entry for entry in others if entry.root and not first.root]
+    if len(waiting) == 1 and (root := waiting[0].root):
+        yield as_sentence(root.links[0].text)
+        others.remove(waiting[0])
+    if not (names := list(dict.fromkeys(short_name(entry.workload) for entry in others))):
+        return
+    sentence = f"The same cause affects {join_names(names, _MAX_NAMES)}"
+    # The pods of different failures do not add up.
+    if names[1:] and all(entry.pods and not entry.during for entry in group):
+        sentence += f" ({plural(sum(entry.pods or 0 for entry in group), 'pod')} in total)"
+    yield f"{sentence}."
+
+
+def _location(entry: Blocked) -> str:
+    """Return the line in the manifests that is most likely at fault, if there is one."""
+    places = (
+        f"{setting.file}:{setting.line}" for setting in entry.cause.settings[:2] if setting.file and setting.line
+    )
+    return next(places, "")

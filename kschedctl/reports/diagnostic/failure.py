@@ -1,0 +1,68 @@
+"""The diagnostic of a no: its worst cause, the step that removes it, and the other causes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.reports.cause.settings import change_sentences, setting_rows
+from kschedctl.reports.diagnostic.causes import StatedCause, stated_causes
+from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
+from kschedctl.reports.diagnostic.subject import Answer, Subject
+from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.suggest.next_step import step_of_fix
+
+
+def failure_diagnostic(subject: Subject, answer: Answer) -> tuple[str, Diagnostic]:
+    """Return the headline of a no, and what follows it."""
+    first, *others = stated_causes(subject, answer) or [StatedCause(Statement(subject.result))]
+    statement = first.statement
+    headline = f"{subject.failure}: {statement.text}" if first.needs_lead and subject.failure else statement.text
+    fixes = [fix for fix in answer.fixes if fix.risk != "disruptive"]
+    return headline, Diagnostic(
+        evidence=[*change_sentences(first.entries), *statement.evidence, *subject.evidence],
+        warnings=statement.scope,
+        steps=_steps(first, fixes, subject, answer),
+        other_causes=[_with_own_step(cause, first, fixes, answer) for cause in others],
+        details=setting_rows(answer.blocked),
+    )
+
+
+def _fixes_for(cause: StatedCause, fixes: Sequence[FixReport]) -> list[FixReport]:
+    workloads = cause.workloads
+    return [fix for fix in fixes if fix.is_complete or not fix.helps or not workloads.isdisjoint(fix.helps)]
+
+
+def _steps(cause: StatedCause, all_fixes: Sequence[FixReport], subject: Subject, answer: Answer) -> list[NextStep]:
+    """Return the steps for the cause in the headline. Tested ones come first, unless they only work around it."""
+    fixes = _fixes_for(cause, all_fixes)
+    tested = [step_of_fix(fix, answer.cluster) for fix in fixes]
+    own = cause.statement.located_step
+    if own is None:
+        return [*tested, *subject.steps]
+    if not fixes or _only_works_around(fixes[0], cause):
+        return [own, *tested, *subject.steps]
+    if cause.step_outlasts_fix:
+        return [tested[0], own, *tested[1:], *subject.steps]
+    return [*tested, *subject.steps]
+
+
+def _only_works_around(fix: FixReport, cause: StatedCause) -> bool:
+    """Return whether a fix leaves the cause in place: the setting at fault, or the workload that others wait for."""
+    if "autoscale" in fix.kinds or not cause.entries:
+        return False
+    entry = cause.entries[0]
+    changed = {change.object for change in fix.changes}
+    if entry.root is not None:
+        return entry.root.workload not in {*fix.helps, *changed}
+    return cause.step_comes_first and changed.isdisjoint(setting.object for setting in entry.cause.settings[:1])
+
+
+def _with_own_step(cause: StatedCause, first: StatedCause, fixes: Sequence[FixReport], answer: Answer) -> Statement:
+    """Give a further cause its fix, unless the step for the first one removes it too."""
+    statement = replace(cause.statement, evidence=[*change_sentences(cause.entries), *cause.statement.evidence])
+    if not (own_fixes := _fixes_for(cause, fixes)):
+        return statement
+    is_covered = own_fixes[:1] == _fixes_for(first, fixes)[:1]
+    return replace(statement, step=None if is_covered else step_of_fix(own_fixes[0], answer.cluster))

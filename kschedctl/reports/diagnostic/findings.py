@@ -1,0 +1,73 @@
+"""Word the findings of the checks, and order the doubts among them."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from kschedctl.reports.diagnostic.model import NextStep, Statement
+from kschedctl.reports.grouping import taking_turns
+from kschedctl.reports.model import Caveat, ClusterSummary
+
+_KUBECTL: Final = re.compile(r"(?:^|(?<=&& )|(?<=\| ))kubectl ")
+_BACKGROUND_NOTES: Final = frozenset(
+    {
+        "all-candidates-compared",
+        "all-nodes-scored",
+        "cloud-capacity-unknown",
+        "cluster-changed-by-candidates",
+        "device-texts-kept",
+        "extender-bind-not-called",
+        "gate-shown",
+        "list-restarted",
+        "nodes-gone",
+        "nodes-listed-again",
+    }
+)
+"""Notes that need no action and explain nothing in the result."""
+
+
+def finding_statement(caveat: Caveat, cluster: ClusterSummary | None) -> Statement:
+    """Word a finding, with its advice."""
+    source = caveat.source
+    location = f"{source.file}:{source.line}" if source and source.file and source.line else ""
+    if location and source and source.template:
+        location += f", from {source.template}"
+    step = untested_step(caveat.next_step, caveat.commands, cluster)
+    return Statement(caveat.reason or caveat.message, caveat.evidence, step, location)
+
+
+def untested_step(instruction: str, commands: Sequence[str], cluster: ClusterSummary | None) -> NextStep | None:
+    """Return advice that cannot be simulated. Its commands go to the live cluster that was asked about."""
+    if not instruction:
+        return None
+    if cluster is not None and cluster.live_context:
+        kubectl = f"kubectl --context {shlex.quote(cluster.live_context)} "
+        commands = [_KUBECTL.sub(lambda _: kubectl, command) for command in commands]
+    return NextStep.untested(instruction.removesuffix("."), *commands)
+
+
+def ranked_doubts(caveats: Iterable[Caveat]) -> list[Caveat]:
+    """Return the unknowns. Those that leave no answer come first, and then those about particular objects."""
+    doubts = taking_turns(dict.fromkeys(caveat for caveat in caveats if caveat.is_open), lambda caveat: caveat.code)
+    return sorted(doubts, key=lambda doubt: (not doubt.voids_pass, doubt.code != "not-judged", not doubt.objects))
+
+
+def is_background(note: Caveat) -> bool:
+    """Return whether a note can be left to `-o wide`."""
+    return note.code in _BACKGROUND_NOTES and not note.may_change_answer
+
+
+def allow_flags(caveats: Iterable[Caveat]) -> str:
+    """Return the options that accept these caveats."""
+    return " ".join(f"--allow-caveat {code}" for code in dict.fromkeys(caveat.code for caveat in caveats))
+
+
+def is_mistake(caveat: Caveat) -> bool:
+    """Return whether a caveat should be corrected and not accepted."""
+    from kschedctl.findings.registry import all_checks  # only strict mode needs every check
+
+    check = all_checks().get(caveat.code)
+    return check is not None and check.is_mistake

@@ -1,0 +1,115 @@
+"""Render a diagnostic for the terminal. Each part has its rows, and a list that exceeds them ends with a count."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
+from math import ceil
+from typing import Final
+
+from msgspec.structs import replace
+from rich.text import Text
+
+from kschedctl.objects.phrases import plural
+from kschedctl.reports.diagnostic import paragraphs
+from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, ShownEdit
+from kschedctl.reports.diagnostic.paragraphs import Paragraph
+from kschedctl.safe_text import safe_text
+from kschedctl.writers.terminal.shell_lines import shell_lines
+from kschedctl.writers.terminal.wrapping import wrap_text
+
+_INDENT: Final = "  "
+_MAX_SENTENCES: Final = 3
+_EVIDENCE_ROWS: Final = 4
+_STEP_ROWS: Final = 12
+_MAX_STATEMENTS: Final = 4
+_MAX_CHARACTERS: Final = 640
+_NOUNS: Final = {paragraphs.OTHER_CAUSE: "cause", paragraphs.DOUBT: "doubt", paragraphs.NOTE: "note"}
+_EDIT_STYLES: Final = {"-": "red", "+": "green"}
+
+
+def screen_passages(diagnostic: Diagnostic, width: int, max_entries: int, wide_command: str) -> list[list[Paragraph]]:
+    """Return the default view, with up to `max_entries` of each list. `wide_command` prints the whole of it."""
+    evidence = _leading_sentences(diagnostic.evidence[: min(_MAX_SENTENCES, max_entries)], width)
+    passages = [
+        paragraphs.evidence_paragraphs(evidence, diagnostic.warnings),
+        list(_steps(diagnostic, width, wide_command)),
+        list(_statements(diagnostic, min(_MAX_STATEMENTS, max_entries))),
+    ]
+    return list(filter(None, passages))
+
+
+def clipped(text: str) -> str:
+    """Shorten a text that quotes a message of the cluster, which can have any length."""
+    return text if len(text) <= _MAX_CHARACTERS else f"{text[:_MAX_CHARACTERS].rsplit(' ', 1)[0]} ..."
+
+
+def _leading_sentences(sentences: Sequence[str], width: int) -> Sequence[str]:
+    while sentences[1:] and _row_count([Paragraph(" ".join(sentences))], width) > _EVIDENCE_ROWS:
+        sentences = sentences[:-1]
+    return list(map(clipped, sentences))
+
+
+def _steps(diagnostic: Diagnostic, width: int, wide_command: str) -> Iterator[Paragraph]:
+    if diagnostic.steps:
+        yield from _step_within_rows(diagnostic.steps[0], width, wide_command)
+    alternatives = (step for step in diagnostic.steps[1:] if len(step.actions) == 1)
+    if alternative := next(alternatives, None):
+        yield paragraphs.brief_alternative(alternative)
+    if diagnostic.acceptance:
+        yield Paragraph(diagnostic.acceptance)
+
+
+def _step_within_rows(step: NextStep, width: int, wide_command: str) -> list[Paragraph]:
+    """Show all commands of a step or none, since a part of them was not tested."""
+    whole = paragraphs.step_paragraphs(step)
+    if _row_count(whole, width) <= _STEP_ROWS:
+        return whole
+    shown = [
+        replace(paragraph, commands=(), edits=[ShownEdit(edit.location) for edit in paragraph.edits[:1]])
+        for paragraph in whole
+    ]
+    while shown[2:] and _row_count(shown, width) > _STEP_ROWS - 3:
+        shown.pop()
+    omitted = "the whole change" if len(step.actions) == 1 else f"all {len(step.actions)} changes in full"
+    if not wide_command:
+        return [*shown, Paragraph(f"To print {omitted}, add -o wide.")]
+    return [*shown, Paragraph(f"To print {omitted}:", commands=[wide_command])]
+
+
+def _statements(diagnostic: Diagnostic, max_entries: int) -> Iterator[Paragraph]:
+    for label, statements in paragraphs.labeled_statements(diagnostic):
+        for statement in statements[:max_entries]:
+            yield paragraphs.brief_statement(label, replace(statement, text=clipped(statement.text)))
+            if label == paragraphs.NOTE and statement is statements[0] and statement.step and not diagnostic.steps:
+                yield from paragraphs.step_paragraphs(statement.step)
+        if omitted := statements[max_entries:]:
+            yield Paragraph(f"{plural(len(omitted), f'more {_NOUNS[label]}')}, see -o wide")
+
+
+def _row_count(passage: Iterable[Paragraph], width: int) -> int:
+    return sum(ceil(len(line) / width) for line in passage_lines(passage, width))
+
+
+def passage_lines(passage: Iterable[Paragraph], width: int) -> Iterator[Text]:
+    """Yield the lines of some paragraphs. A command or an edit that is too long is left for the terminal to wrap."""
+    for paragraph in passage:
+        is_list_entry = paragraph.lead.rstrip(":") in _NOUNS or paragraph.lead[:1].isdigit()
+        text = " ".join(safe_text(str(paragraph)).split())
+        first_line, *later_lines = map(_line, wrap_text(text, width, len(_INDENT) if is_list_entry else 0))
+        first_line.stylize(
+            "bold yellow" if paragraph.lead.startswith(paragraphs.DOUBT) else "bold", 0, len(paragraph.lead)
+        )
+        yield first_line
+        yield from later_lines
+        for edit in paragraph.edits:
+            yield _line(_INDENT + safe_text(edit.location), "dim")
+            yield from (
+                _line(_INDENT + safe_text(line), _EDIT_STYLES[line[0]]) for line in paragraphs.edit_lines(edit)
+            )
+        commands = (shell_lines(safe_text(command), width - len(_INDENT)) for command in paragraph.commands)
+        yield from (_line(_INDENT + line, "cyan") for line in chain.from_iterable(commands))
+
+
+def _line(text: str, style: str = "") -> Text:
+    return Text(text, style, overflow="ignore", no_wrap=True)
