@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -46,9 +48,13 @@ _PUBLIC_FIELDS: Final = frozenset(
 )
 """The fields that reports show anyway. An inline patch of any other may hold a secret."""
 
+_NOT_REPEATABLE: Final = re.compile(r"(?:^|=|^-\w)(?:-$|/dev/)|[{]|://")
+"""Standard input, a pipe, an inline patch or a URL."""
+
 _FAILURE_FLAGS: Final = frozenset({"--remove-node", "--fail-domain", "--changes"})
 _PATCH_FLAGS: Final = frozenset({"--patch", "--strategic-patch", "--right-size", "--changes"})
 
+COMMAND_LINE_KEY: Final = "kschedctl.command_line"
 _running_command: Final = ContextVar["tuple[Context, Sequence[str]] | None"]("running_command", default=None)
 
 
@@ -60,6 +66,17 @@ def recording_options(context: Context, flag_order: Sequence[str]) -> Iterator[N
         yield
     finally:
         _running_command.reset(token)
+
+
+def wide_command() -> str:
+    """Return the running command with `-o wide`. Empty if it reads a pipe, or if an argument may hold a secret."""
+    if (running := _running_command.get()) is None:
+        return ""
+    context, _ = running
+    words = context.meta[COMMAND_LINE_KEY]
+    if any(word == "--" or _NOT_REPEATABLE.search(word) for word in words):
+        return ""
+    return shlex.join(["kschedctl", context.command.name or "", *words, "-o", "wide"])
 
 
 def with_asked_options(cluster: Cluster) -> Cluster:

@@ -8,11 +8,14 @@ from typing import Any, Final
 from msgspec import json, to_builtins
 
 from kschedctl.operations.cluster import Cluster
+from kschedctl.reports.diagnostic.model import Diagnostic
+from kschedctl.reports.diagnostic.paragraphs import step_paragraphs
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.overview.model import CapacityOverview, Growth, PoolOverview
 from kschedctl.reports.report_list import ReportList
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.writers.formats import DisplayOptions, Format
+from kschedctl.writers.plain_text import passage_lines
 from kschedctl.writers.report_kinds import REPORT_KINDS
 
 MAX_RESULT_BYTES: Final = 20_000
@@ -28,8 +31,7 @@ def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) 
     pools = []
     findings = list[Caveat]()
     for report in reports:
-        headline = "".join(REPORT_KINDS[report.kind].writers[Format.TABLE]()([report], _HEADLINE_ONLY))
-        answers.append(_part(report, "verdict", "selectedNode", "sets", "message") | {"text": headline.strip()})
+        answers.append(_part(report, "verdict", "selectedNode", "sets", "message") | _in_words(report))
         risks += [risk for risk in getattr(report, "risks", ()) if risk.is_open]
         findings += report.findings
         if isinstance(report, CapacityOverview):
@@ -54,6 +56,19 @@ def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) 
         "warnings": map(shortened, warnings),
     }
     return _filled(result, details)
+
+
+def _in_words(report: Any) -> dict[str, Any]:
+    """Return the headline, the evidence and the next step of a report's screen."""
+    kind = REPORT_KINDS[report.kind]
+    headline = "".join(kind.writers[Format.TABLE]()([report], _HEADLINE_ONLY))
+    diagnostic = kind.document(report).diagnostic or Diagnostic()
+    step = "\n".join(line for step in diagnostic.steps[:1] for line in passage_lines(step_paragraphs(step)))
+    return {
+        "text": headline.strip(),
+        "evidence": [*diagnostic.warnings, *diagnostic.evidence],
+        "nextStep": step if len(step) <= _MAX_TEXT else "",  # a part of a command must not be run
+    }
 
 
 def _fix(fix: FixReport) -> dict[str, Any]:

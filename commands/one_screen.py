@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeVar
 
-from kschedctl.reports.document import NEXT_STEP_LABEL, ReportDocument
+from kschedctl.reports.document import ReportDocument
 from kschedctl.reports.model import Report
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.writer_loading import Writer
@@ -26,7 +26,7 @@ def one_screen(
 ) -> list[str]:
     """Render all reports if they fit, and otherwise the one report or summary that `shorten` returns."""
     chunks = [] if is_long or reports[MAX_REPORTS:] else list(write_report(reports, display, above))
-    if not reports[1:] or (chunks and _fits(chunks, reports)):
+    if not reports[1:] or (chunks and _fits(chunks)):
         return chunks
     short = shorten(reports)
     return list(
@@ -34,18 +34,10 @@ def one_screen(
     )
 
 
-def _fits(chunks: Sequence[str], reports: Sequence[Report]) -> bool:
-    from kschedctl.writers.terminal.screen import FAILURE_LINES, SCREEN_LINES
+def _fits(chunks: Sequence[str]) -> bool:
+    from kschedctl.writers.terminal.document import SCREEN_LINES
 
-    lines = "".join(chunks).splitlines()
-    if all(
-        report.simulated_answer() == "yes" and not any(caveat.blocks for caveat in report.all_caveats())
-        for report in reports
-    ):
-        return len(lines) <= SCREEN_LINES
-    label = f"{NEXT_STEP_LABEL.capitalize()}:"
-    step_lines = (index for index, line in enumerate(lines) if line.lstrip().startswith(label))
-    return len(lines) <= FAILURE_LINES and next(step_lines, 0) < SCREEN_LINES
+    return len("".join(chunks).splitlines()) <= SCREEN_LINES
 
 
 def shortener_for(reports: Sequence[Any]) -> Callable[[list[Any]], Any] | None:

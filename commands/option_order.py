@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import typer
 
-from .asked_options import recording_options
+from .asked_options import COMMAND_LINE_KEY, recording_options
 from .base_command import KubectlStyleCommand
 
 if TYPE_CHECKING:  # typer carries its own copy of click, and has no public name for these
@@ -27,6 +27,7 @@ class OrderedCommand(KubectlStyleCommand):
         args = self.normalize_args(ctx, args)
         _, _, flag_order = self.make_parser(ctx).parse_args(args=list(args))
         ctx.meta[_ORDER_KEY] = [parameter.name for parameter in flag_order]
+        ctx.meta[COMMAND_LINE_KEY] = list(args)
         return super().parse_args(ctx, args)
 
     def invoke(self, ctx: Context) -> Any:

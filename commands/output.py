@@ -15,6 +15,7 @@ from kschedctl.reports.model import Caveat, Report, SimulatedAnswer, worst_answe
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.writer_loading import WriterLoaders
 
+from .asked_options import wide_command
 from .errors import ExitCode
 from .messages import print_stderr
 from .options import HtmlOutputOptions, OutputOptions, ReportOptions
@@ -73,6 +74,7 @@ def display_options(options: OutputOptions) -> DisplayOptions:
         quiet=options.quiet,
         now=datetime.now(UTC),
         allowed_caveats=allowed_caveats,
+        wide_command=wide_command(),
     )
 
 

@@ -48,8 +48,7 @@ def header_line(report: _Report, now: datetime | None = None) -> str:
 
 def cluster_text(report: _Report, now: datetime | None = None) -> str:
     """Name the cluster and its age. Empty if neither is known."""
-    source_text = ", ".join(filter(None, (*report.cluster.source, snapshot_age_text(report, now))))
-    return source_text
+    return ", ".join(filter(None, (*report.cluster.source, snapshot_age_text(report, now))))
 
 
 def cluster_facts(cluster: ClusterSummary, *, is_only_cause: bool = False) -> list[tuple[str, str]]:

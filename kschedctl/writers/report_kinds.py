@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from msgspec import Struct
 
+from kschedctl.reports.document import DocumentContext, ReportDocument
 from kschedctl.writers.formats import Format
 from kschedctl.writers.writer_loading import WriterLoaders, writer_loaders
 
@@ -26,6 +27,12 @@ class ReportKind(Struct, frozen=True):
         """The report type, imported on demand."""
         module_path, _, class_name = self.type_path.partition(":")
         return cast("type[ReportObject]", getattr(import_module(module_path), class_name))
+
+    def document(self, report: ReportObject) -> ReportDocument:
+        """Lay out a report of a kind that has its own package."""
+        package = self.type_path.partition(":")[0].removesuffix(".model")
+        documents = import_module(f"{package}.document").documents([report], DocumentContext())
+        return cast("ReportDocument", next(iter(documents)))
 
 
 _GATE_WRITERS: Final = MappingProxyType(

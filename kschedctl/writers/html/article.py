@@ -52,7 +52,7 @@ def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids:
         main_table = next((block for block in blocks if isinstance(block, Table | ReasonsTable | HeatMap)), None)
         leading_blocks = [main_table] if main_table and document.diagnostic else blocks[:1]
         blocks = [block for block in blocks if block is not leading_blocks[0]]
-        summary = element("div", *panels, *map(render_block, leading_blocks), class_="summary")
+        summary = element("div", *panels, *map(render_block, leading_blocks), class_="summary capped")
     else:
         charts = [chart for chart in charts if chart is not pool_chart]
         text_column = [element("div", *panels, class_="summary")] if panels else []
