@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from functools import cached_property
@@ -13,6 +12,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice import kubectl
 from kschedctl.advice.fix_admission import FixAdmission
+from kschedctl.advice.patch_commands import patch_command
 from kschedctl.apiserver.request import AdmissionResponse, Admitted, Refused
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.step import ChangeStep
@@ -146,9 +146,9 @@ class Definitions(Struct, frozen=True, dict=True):
             case JsonPatch():
                 return self._patch_commands(target, change)
             case AddObject(manifest):
-                return [kubectl.with_stdin(manifest, "create")]
+                return [kubectl.create(target, manifest)]
             case Delete() if target.kind == "Pod":
-                return [kubectl.delete_pending(target)]
+                return [self._saving_bare_pod(target, kubectl.delete_pending(target), "--ignore-not-found")]
             case Delete(reference):
                 # Waiting can hang if a controller recreates the object under the same name.
                 is_replaced = any(
@@ -158,7 +158,7 @@ class Definitions(Struct, frozen=True, dict=True):
                 flags = [] if is_replaced else ["--wait=false"]
                 return [kubectl.after_backup(target, kubectl.kubectl("delete", target, *flags))]
             case EvictPod():
-                return [kubectl.evict(target)]
+                return [self._saving_bare_pod(target, kubectl.evict(target))]
             case Scale(_, replicas):
                 return [kubectl.kubectl("scale", target, f"--replicas={replicas}")]
             case Cordon(node, cordoned):
@@ -170,6 +170,10 @@ class Definitions(Struct, frozen=True, dict=True):
             case TaintNodes(node, taint, remove=True):
                 return [kubectl.kubectl("taint", "nodes", node, f"{taint}-")]
         return []
+
+    def _saving_bare_pod(self, target: Reference, command: str, *get_flags: str) -> str:
+        pod = self.live_object(target)
+        return command if pod and pod.metadata.controller else kubectl.after_backup(target, command, *get_flags)
 
     def as_patch(self, change: Change) -> Sequence[Operation]:
         """Return what a change does to one object as a JSON Patch, or nothing if it has no such form."""
@@ -231,7 +235,9 @@ class Definitions(Struct, frozen=True, dict=True):
         edits_volumes = any(operation["path"].startswith(_volumes_path(target)) for operation in change.operations)
         if obj and edits_volumes and not has_whole_template(obj, known_document(obj, {})):
             return _commands_by_volume_name(target, obj, change.operations)
-        return [kubectl.patch(target, change.operations)]
+        if obj is None:
+            return [kubectl.patch(target, change.operations)]
+        return [patch_command(target, known_document(obj, {}), change.operations)]
 
 
 def _volumes_path(target: Reference) -> str:
@@ -250,5 +256,5 @@ def _commands_by_volume_name(target: Reference, obj: TopLevel, operations: Seque
     patch: object = [volume for volume in value_at(apply_patch(document, in_volumes), path) if volume not in before]
     for field in reversed(split_pointer(path)):
         patch = {field: patch}
-    command = kubectl.kubectl("patch", target, "--type=strategic", "-p", json.dumps(patch))
+    command = kubectl.kubectl("patch", target, "--type=strategic", "-p", kubectl.compact_json(patch))
     return [kubectl.patch(target, others), command] if others else [command]

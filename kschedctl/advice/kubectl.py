@@ -1,15 +1,26 @@
-"""Build kubectl command lines. Every argument is quoted, and every deletion saves a copy first."""
+"""Build kubectl command lines. Every argument is quoted, and what no controller recreates is saved first."""
 
 from __future__ import annotations
 
 import json
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
 from urllib.parse import quote
 
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.objects.json_patch import Operation
+
+_NODE_COMMAND: Final = re.compile(
+    r"kubectl (?P<verb>(?:un)?cordon|(?:label|taint) nodes?)(?P<node> [\w.-]+)(?P<rest>| .*)"
+)
+_SHORT_NAMES: Final = {
+    "HorizontalPodAutoscaler": "hpa",
+    "PersistentVolume": "pv",
+    "PersistentVolumeClaim": "pvc",
+    "PodDisruptionBudget": "pdb",
+}
 
 
 def kubectl(*arguments: str | Reference) -> str:
@@ -19,29 +30,62 @@ def kubectl(*arguments: str | Reference) -> str:
         if isinstance(argument, str):
             command_words.append(argument)
         else:
-            command_words += [f"{argument.kind}.{argument.group}".rstrip(".").lower(), argument.name]
+            kind = f"{argument.kind}.{argument.group}" if argument.group else argument.kind
+            command_words += [_SHORT_NAMES.get(kind, kind.lower()), argument.name]
             command_words += ["-n", argument.namespace] if argument.namespace else []
     return shlex.join(command_words)
 
 
+def compact_json(value: object) -> str:
+    """Return JSON without spaces."""
+    return json.dumps(value, separators=(",", ":"))
+
+
+def create(target: Reference, manifest: Mapping[str, Any]) -> str:
+    """Create an object."""
+    is_only_name = manifest.keys() <= {"apiVersion", "kind", "metadata"} and manifest["metadata"].keys() <= {
+        "name",
+        "namespace",
+    }
+    if is_only_name and target.kind in ("Namespace", "ServiceAccount"):
+        return kubectl("create", target)
+    return with_stdin(manifest, "create")
+
+
+def for_all_nodes(commands: Sequence[str]) -> list[str]:
+    """Join consecutive commands that differ only in their node."""
+    joined: list[str] = []
+    previous = None
+    for command in commands:
+        match = _NODE_COMMAND.fullmatch(command)
+        if match and previous and match.group("verb", "rest") == previous.group("verb", "rest"):
+            joined[-1] = joined[-1].removesuffix(match["rest"]) + match["node"] + match["rest"]
+        else:
+            joined.append(command)
+        previous = match
+    return joined
+
+
 def patch(target: Reference, operations: Sequence[Operation]) -> str:
     """Patch an object in the cluster."""
-    return kubectl("patch", target, "--type=json", "-p", json.dumps(operations))
+    return kubectl("patch", target, "--type=json", "-p", compact_json(operations))
 
 
 def patch_file(file: str, operations: Sequence[Operation]) -> str:
     """Print a patched manifest."""
-    return kubectl("patch", "--local", "-f", file, "--type=json", "-p", json.dumps(operations), "-o", "yaml")
+    return kubectl("patch", "--local", "-f", file, "--type=json", "-p", compact_json(operations), "-o", "yaml")
 
 
 def with_stdin(document: object, *arguments: str) -> str:
     """Pass a document to kubectl on standard input."""
-    return f"printf %s {shlex.quote(json.dumps(document))} | {kubectl(*arguments, '-f', '-')}"
+    return f"printf %s {shlex.quote(compact_json(document))} | {kubectl(*arguments, '-f', '-')}"
 
 
 def after_backup(target: Reference, command: str, *get_flags: str) -> str:
     """Run a command only if the object was saved. A second run does not overwrite the first copy."""
-    backup_prefix = re.sub(r"[^\w.-]", "_", f"{target.kind.lower()}-{target.name}")[:200]
+    backup_prefix = re.sub(r"[^\w.-]", "_", f"{_SHORT_NAMES.get(target.kind, target.kind.lower())}-{target.name}")[
+        :200
+    ]
     get_command = kubectl("get", target, *get_flags, "-o", "yaml")
     return f'saved=$(mktemp {backup_prefix}.backup.XXXXXX) && {get_command} > "$saved" && {command}'
 
@@ -56,13 +100,11 @@ def delete_pending(pod: Reference) -> str:
     """Delete a pod only if it is still unscheduled, so that no PDB is bypassed."""
     # Waiting can hang if a controller recreates the object under the same name.
     selector = f"--field-selector=metadata.name={pod.name},spec.nodeName="
-    return after_backup(
-        pod, kubectl("delete", "pod", "-n", pod.namespace, selector, "--wait=false"), "--ignore-not-found"
-    )
+    return kubectl("delete", "pod", "-n", pod.namespace, "--wait=false", selector)
 
 
 def evict(pod: Reference) -> str:
     """Evict a pod through the Eviction API, which enforces PDBs."""
     eviction_path = f"/api/v1/namespaces/{quote(pod.namespace, '')}/pods/{quote(pod.name, '')}/eviction"
     eviction_body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod.name}}
-    return after_backup(pod, with_stdin(eviction_body, "create", "--raw", eviction_path))
+    return with_stdin(eviction_body, "create", "--raw", eviction_path)

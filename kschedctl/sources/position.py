@@ -18,6 +18,15 @@ if TYPE_CHECKING:
     from kschedctl.sources.yaml_builder import ListLayout, YamlDocument
 
 
+class SourceText(Struct, frozen=True):
+    """The text that holds a document, which is the one at `document_index` if there are several."""
+
+    text: bytes
+    first_line: int
+    document_index: int = 0
+    is_json: bool = False
+
+
 class DocumentPosition(Struct):
     """A document's location, from which its fields can be located."""
 
@@ -37,6 +46,11 @@ class DocumentPosition(Struct):
         """Locate an object or field by line only, without the field path."""
         return Place(self.file, self.number, self.line_of(path), template=self.template)
 
+    def read_text(self) -> SourceText | None:
+        """Return the document as it is written, or None if that is no longer known."""
+        lines = self.line_of
+        return lines.read_text() if isinstance(lines, LazyYamlLines | LazyListLines | LazyJsonLines) else None
+
     def at_line(self, line: int) -> Place:
         """Return the source location of a line in the file."""
         return Place(self.file, self.number, line, template=self.template)
@@ -54,6 +68,10 @@ class LazyYamlLines:
     def __call__(self, path: FieldPath) -> int:
         """Return the line of a field."""
         return self._line_map.line_of(path) if path else self._start_line
+
+    def read_text(self) -> SourceText:
+        """Return the text of the document."""
+        return SourceText(self._text, self._first_line, self._document_number)
 
     @cached_property
     def _line_map(self) -> LineMap:
@@ -86,6 +104,10 @@ class LazyListLines:
                 return self._line_in(offsets[index], offsets[index + 1], lines[index], (0, *path_in_item))
             case _:
                 return self._line_in(self._layout.start, self._layout.end, self._first_line, path)
+
+    def read_text(self) -> SourceText | None:
+        """Return the text of the List, or None if the input has changed since it was read."""
+        return None if self._text is None else SourceText(self._text, self._first_line)
 
     def _line_in(self, start_offset: int, end_offset: int, first_line: int, path: FieldPath) -> int | None:
         from kschedctl.sources.yaml_line_numbers import yaml_line_map
@@ -128,6 +150,11 @@ class LazyJsonLines:
                 return self._item_line_map(item_index).line_of(path_in_item)
             case _:
                 return self._line_map.line_of(path) if self._line_map else None
+
+    def read_text(self) -> SourceText | None:
+        """Return the text of the document, or None if the input has changed since it was read."""
+        text = self._text()
+        return SourceText(bytes(text.view), text.first_line, is_json=True) if text else None
 
     def release(self) -> None:
         """Drop the text so that a large file does not stay in memory."""

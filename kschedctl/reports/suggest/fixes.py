@@ -41,6 +41,21 @@ class RemedyNodes(ReportObject, frozen=True):
     count: Annotated[int, doc("How many.")]
 
 
+class ManifestEdit(ReportObject, frozen=True, kw_only=True):
+    """A part of a tested patch, in the syntax of its manifest."""
+
+    object: NamedObject
+    file: Annotated[str, doc("The manifest.")]
+    template: Annotated[str | None, doc("The Helm template that it was rendered from, if that is known.")] = None
+    line: Annotated[int | None, doc("Where `removed` starts. If nothing is removed, the line of `parent`.")] = None
+    last_line: Annotated[int | None, doc("Where `removed` ends, if that is known.")] = None
+    parent: Annotated[str, doc("The path of the mapping or list that is edited.")] = ""
+    removed: Annotated[list[str], doc("The entry to remove. `...` stands for what is long or may be secret.")] = []
+    added: Annotated[list[str], doc("The entries to add, without the indentation of `parent`.")] = []
+    is_easy_to_find: Annotated[bool, doc("Whether the line is short and has the field only once.")] = False
+    is_shared: Annotated[bool, doc("Whether a YAML anchor gives other fields the same value.")] = False
+
+
 class RemedyChange(ReportObject, frozen=True, kw_only=True):
     """One step of a fix, to read."""
 
@@ -51,6 +66,8 @@ class RemedyChange(ReportObject, frozen=True, kw_only=True):
     consequence: Annotated[str, doc("What to expect from it.")]
     commands: Annotated[list[str], doc("Shell commands that make it, if kubectl can.")]
     nodes: Annotated[list[RemedyNodes], doc("The nodes that it adds.")] = []
+    edits: Annotated[list[ManifestEdit], doc("The edits of manifests that make it.")] = []
+    further_commands: Annotated[list[str], doc("If it has `edits`: the commands that are needed as well.")] = []
 
 
 class FixPlacement(ReportObject, frozen=True, kw_only=True):
@@ -134,6 +151,12 @@ def proof_text(fix: FixReport) -> str:
         verified += " for this cause" if fix.removes_cause else " for a part of the problem"
     has_race = fix.depends_on_order or fix.proof == "some-orders"
     return f"{verified}, but not in every order of events" if has_race else verified
+
+
+def without_kind(workload: str) -> str:
+    """Shorten `shop/Deployment/web` to `shop/web`, for a sentence."""
+    parts = workload.split("/")
+    return f"{parts[0]}/{parts[2]}" if len(parts) == 3 else workload
 
 
 def is_fixed(fixes: Sequence[FixReport], workload: str) -> bool:

@@ -1,0 +1,64 @@
+"""Report the patches of manifests as edits of their files."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from kschedctl.objects.json_patch import apply_patch, describe_operation
+from kschedctl.objects.report_object import NamedObject
+from kschedctl.reports.suggest.fixes import ManifestEdit
+from kschedctl.sources.line_map import path_text
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.object_changes import JsonPatch, manifest_index, reference_key
+from kschedctl.workloads.manifest_set import ManifestSet
+
+
+class ReleaseEditor:
+    """Follows the steps of one fix, each of which patches the manifests as the earlier ones leave them."""
+
+    def __init__(self, release: ManifestSet) -> None:
+        self._release = release
+        self._patched_by_index: dict[int, Any] = {}
+
+    def edits(self, changes: Sequence[Change]) -> list[ManifestEdit]:
+        """Return the edits for those of the next changes that patch a manifest."""
+        return [edit for change in changes if isinstance(change, JsonPatch) for edit in self._patch_edits(change)]
+
+    def _patch_edits(self, patch: JsonPatch) -> Iterator[ManifestEdit]:
+        index = manifest_index(self._release.objects, patch.reference)
+        if index is None or self._release.raw_input is None:
+            return
+        from kschedctl.sources.manifest_edits import text_edits  # imports PyYAML
+
+        document = next(document for document in self._release.raw_input.documents if index in document.object_indexes)
+        key = reference_key(patch.reference)
+        owner = NamedObject(kind=key.kind, namespace=key.namespace or None, name=key.name)
+        place = document.place
+        file = place.file or ""
+        before = self._patched_by_index.get(index) or _as_json(document.data)
+        try:
+            after = self._patched_by_index[index] = _as_json(apply_patch(before, patch.operations))
+        except (LookupError, TypeError):  # it patches a field that a default or another change adds
+            added = list(map(describe_operation, patch.operations))
+            yield ManifestEdit(object=owner, file=file, template=place.template, line=place.line, added=added)
+            return
+        for edit in text_edits(document, before, after):
+            yield ManifestEdit(
+                object=owner,
+                file=file,
+                template=place.template,
+                line=edit.layout.line,
+                last_line=edit.layout.last_line if edit.removed else None,
+                parent=path_text(edit.parent),
+                removed=edit.removed,
+                added=edit.added,
+                is_easy_to_find=edit.layout.is_easy_to_find,
+                is_shared=edit.layout.is_shared,
+            )
+
+
+def _as_json(data: Any) -> Any:
+    """Return a copy that has lists for tuples, and in which YAML aliases are separate values."""
+    return json.loads(json.dumps(data))
