@@ -147,6 +147,8 @@ class Definitions(Struct, frozen=True, dict=True):
                 return self._patch_commands(target, change)
             case AddObject(manifest):
                 return [kubectl.create(target, manifest)]
+            case Delete() if isinstance(pod := self.live_object(target), Pod) and pod.spec.node_name:
+                return [self._saving_bare_pod(target, kubectl.kubectl("delete", target, "--wait=false"))]
             case Delete() if target.kind == "Pod":
                 return [self._saving_bare_pod(target, kubectl.delete_pending(target), "--ignore-not-found")]
             case Delete(reference):

@@ -167,7 +167,7 @@ class Confirmation:
             first = replace(first, risk=Risk.DISRUPTIVE, consequence=note)
         elif pod_patches(fix.steps) and first.kind != FixKind.GATE and stops_all_pods:
             loss = StepLoss.JOB_PROGRESS if isinstance(self._workload, Job) else StepLoss.OUTAGE
-            first = replace(first, risk=Risk.DISRUPTIVE, consequence="stops all running pods at once", loss=loss)
+            first = replace(first, risk=Risk.DISRUPTIVE, consequence="All running pods stop at once.", loss=loss)
         elif first.kind == FixKind.NEW_NODE and host_ports(self.blocked.pod.spec) and self._is_rolling_out:
             first = replace(first, risk=Risk.TRADE_OFF, consequence=HOST_PORT_MOVES)
         return replace(fix, steps=(first, *others))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from enum import IntEnum
 from typing import TYPE_CHECKING, Literal
 
@@ -121,8 +121,7 @@ class Fix(Struct, frozen=True):
     @property
     def text(self) -> str:
         """The steps as one instruction."""
-        first, *others = (step.text for step in self.steps)
-        return " and ".join([first, *map(lower_first, others)])
+        return joined_instructions([step.text for step in self.steps])
 
     @property
     def kinds(self) -> list[FixKind]:
@@ -173,6 +172,12 @@ class Fix(Struct, frozen=True):
         if is_assumed or self.may_be_refused or any(Trait.ASSUMED in kind.traits for kind in self.kinds):
             return "assumed"
         return "some-orders" if self.depends_on_order else "passes"
+
+
+def joined_instructions(instructions: Sequence[str]) -> str:
+    """Join instructions into one sentence."""
+    first, *others = instructions
+    return " and ".join([first, *map(lower_first, others)])
 
 
 def placed_on(nodes: Iterable[str], unscheduled_replicas: int | None = None) -> Verification:

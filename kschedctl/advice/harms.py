@@ -20,6 +20,7 @@ from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.phrases import join_sentences
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.tolerations import is_tolerated
@@ -67,7 +68,7 @@ def judged(
     helped = dict(islice((item for item in pods.items() if item[0] in (step.workloads or pods)), _MAX_WORKLOADS))
     additions = [change for change in changes if isinstance(change, AddNode)]
     if doubt := next(_doubts_about_nodes(additions, helped.values(), trial.api_state.loaded), ""):
-        step = replace(step, is_assumed=True, consequence=f"{step.effect}; {doubt}")
+        step = replace(step, is_assumed=True, consequence=join_sentences(step.effect, doubt))
     if len(additions) == len(changes):  # nodes that a pod may use anyway do no harm
         return step
     targets = [key for change in changes if (key := _target(change))]
@@ -80,10 +81,10 @@ def judged(
         harms += _data_harms(pod, new_pods, changes, trial)
     if not harms:
         return step
-    clauses = dict.fromkeys(filter(None, [*(clause for _, clause in harms), step.effect]))
+    consequence = join_sentences(*(clause for _, clause in harms), step.effect)
     if any(harm is Harm.DATA and clause for harm, clause in harms):  # it names the data that is left behind
         step = replace(step, risk=Risk.DISRUPTIVE, loss=step.loss if step.kind is FixKind.DATA_LOSS else StepLoss.DATA)
-    return replace(step, harms=frozenset(harm for harm, _ in harms), consequence="; ".join(clauses))
+    return replace(step, harms=frozenset(harm for harm, _ in harms), consequence=consequence)
 
 
 def gives_way(steps: Steps) -> bool:
@@ -103,7 +104,7 @@ def _doubts_about_nodes(additions: Iterable[AddNode], pods: Iterable[Pod], clust
     """Say why a pool may not create copies of its node today. Its newest node shows what it does create."""
     for source in _nodes(cluster, (addition.like for addition in additions)):
         if (name := source.metadata.labels.get(NODE_POOL)) and cluster.find(NodePool, name) is None:
-            yield f"NodePool {name} is not in the input"
+            yield f"NodePool {name} was not found, so the test assumes that it creates such nodes"
         if (pool := node_pool(source)) is None:
             continue
         siblings = [node for node in cluster.nodes if node_pool(node) == pool]
@@ -111,7 +112,7 @@ def _doubts_about_nodes(additions: Iterable[AddNode], pods: Iterable[Pod], clust
         for pod in (pod for pod in pods if matches_node(pod.spec, source)):
             for mismatch in compare_labels(pod.spec, newest):
                 if mismatch.key not in newest.metadata.labels and not is_managed_label(mismatch.key):
-                    yield f"the pool's newest node lacks label {mismatch.key}"
+                    yield f"new nodes need label {mismatch.key}, which the pool's newest node lacks"
             if not name and (pod.spec.node_selector or pod.spec.affinity):
                 for key in sorted(required_labels(pod.spec, source, uneven_labels(siblings))):
                     label = f"{key}={source.metadata.labels.get(key, '')}"
@@ -133,7 +134,7 @@ def _lost_replicas(
         old = before.ownership.workload(key)
         new = state.ownership.workload(key)
         if old and (lost := (replica_count(old) or 0) - ((new and replica_count(new)) or 0)) > 0:
-            yield Harm.REPLICAS, f"{key} gets {lost} fewer {'replicas' if lost > 1 else 'replica'}"
+            yield Harm.REPLICAS, f"{key.in_words} gets {lost} fewer {'replicas' if lost > 1 else 'replica'}"
         pod = before.find(Pod, key.name, key.namespace) if key.kind == "Pod" else None
         if pod and pod.spec.node_name and not pod.is_terminating and (owner := before.workload_of(pod)) not in blocked:
             replacements = (task for task in trial.tasks if task.workload == owner)
@@ -203,7 +204,7 @@ def _weakened_rules(targets: Iterable[WorkloadKey], before: Store, after: Store)
             if old and (new is None or rule_of(old) != rule_of(new)):
                 yield (
                     harm,
-                    f"it weakens the rules of {key} for all pods, so ask its owner" if harm is Harm.POLICY else "",
+                    f"that weakens {key.in_words} for all pods, so ask its owner" if harm is Harm.POLICY else "",
                 )
 
 

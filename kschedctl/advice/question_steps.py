@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
-from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.autoscaling.results import AutoscalerName, pool_title
 from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.causes.pools.lost_groups import retired_pools
 from kschedctl.causes.rollouts import without_surge
@@ -21,6 +21,7 @@ from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk, StepLoss
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.apps import DaemonSet, Deployment
+from kschedctl.objects.grouping import grouped
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
@@ -28,6 +29,7 @@ from kschedctl.objects.node_pools import node_pool, pool_or_instance_type
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import host_ports
+from kschedctl.objects.units import format_quantity
 from kschedctl.objects.well_known import CORDON_TAINT, ZONE
 from kschedctl.scheduler.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
 from kschedctl.simulation.controllers.deployment import resolve_fenceposts
@@ -72,7 +74,7 @@ def stale_pod_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 
     pods = (pod for pod in failures.pods if pod.was_pending and pod.workload.kind in _CONTROLLER_KINDS)
     if stale := {pod.key: pod for pod in pods if is_stale(pod.pod)}:
-        workloads = format_names(sorted({str(pod.workload) for pod in stale.values()}))
+        workloads = format_names(sorted({pod.workload.in_words for pod in stale.values()}))
         text = f"Delete the {plural(len(stale), 'pending pod')} of {workloads} after the change"
         changes = tuple(Delete(f"{namespace}/Pod/{name}") for namespace, name in stale)
         yield (
@@ -118,10 +120,10 @@ def autoscaler_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         )
     outcome = ScaleUpOutcome.from_simulation(result)
     if raised := raise_limits(replace(session.autoscaling, enabled=True), outcome, rerun):
-        steps = tuple(map(_pool_limit_step, raised[0]))
-        note = f"costs rise, with {plural(len(raised[1].scale_up.nodes), 'new node')} in total"
+        steps = tuple(map(_pool_limit_step, grouped(raised[0], lambda limit: (limit.autoscaler, limit.pool))))
+        note = f"That adds the cost of {plural(len(raised[1].scale_up.nodes), 'node')}."
         if not session.autoscaling.enabled:
-            note += "; use --autoscale to count them"
+            note += " Pass --autoscale to count new nodes."
             steps = (*steps[:-1], replace(steps[-1], changes=(*steps[-1].changes, CountNewNodes())))
         yield tuple(replace(step, consequence=note) for step in steps)
     if outcome.scale_up.nodes and not session.autoscaling.enabled:
@@ -134,22 +136,24 @@ def autoscale_step(outcome: ScaleUpOutcome) -> ChangeStep:
     step = ChangeStep(
         FixKind.AUTOSCALE, f"Let {autoscalers} add nodes", changes=(CountNewNodes(),), subject="autoscale"
     )
-    note = "check the caveats first; use --autoscale to count the nodes"
+    note = "Some of its settings are not simulated. Pass --autoscale to count the nodes."
     return replace(step, risk=Risk.TRADE_OFF, consequence=note) if outcome.scale_up.unmodeled else step
 
 
-def _pool_limit_step(limit: RaisedLimit) -> ChangeStep:
+def _pool_limit_step(limits: Sequence[RaisedLimit]) -> ChangeStep:
+    """Return the step that raises the limits of one pool. Only a NodePool has several."""
+    first = limits[0]
+    values = {raised.limit.resource: raised.new_value for raised in limits}
+    text = f"Raise {first.description}"
+    if limits[1:]:
+        amounts = " and ".join(f"{format_quantity(name, value)} {name}" for name, value in values.items())
+        text = f"Raise the limits of {pool_title(first.autoscaler, first.pool)} to {amounts}"
     change: Change = (
-        JsonPatch(f"NodePool/{limit.pool}", (add_op(limit.new_value, "spec", "limits", limit.limit.resource),))
-        if limit.autoscaler is AutoscalerName.KARPENTER
-        else SetPoolLimit(limit.pool, int(limit.new_value))
+        JsonPatch(f"NodePool/{first.pool}", tuple(add_op(values[name], "spec", "limits", name) for name in values))
+        if first.autoscaler is AutoscalerName.KARPENTER
+        else SetPoolLimit(first.pool, int(first.new_value))
     )
-    return ChangeStep(
-        FixKind.POOL_LIMIT,
-        f"Raise {limit.description}",
-        changes=(change,),
-        subject=f"{limit.pool} {limit.limit.resource}",
-    )
+    return ChangeStep(FixKind.POOL_LIMIT, text, changes=(change,), subject=" ".join([first.pool, *values]))
 
 
 def uncordon_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
@@ -178,7 +182,7 @@ def uncordon_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
                 if len(used) < 3
                 else f"Uncordon {len(used)}{' empty' * former_nodes.isdisjoint(used)} nodes ({format_names(used, 2)})",
                 changes=tuple(Cordon(name, cordoned=False) for name in used),
-                consequence="first make sure that their maintenance is over",
+                consequence="First make sure that the maintenance is over.",
             ),
         )
 
@@ -202,7 +206,7 @@ def pool_selector_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             )
             for key, label in selections.items()
         )
-        names = format_names(sorted(map(str, selections)))
+        names = format_names(sorted(key.in_words for key in selections))
         text = f"Change the nodeSelector from {old_pool} to {pool} in {names} before draining"
         step = ChangeStep(
             FixKind.SELECTOR_RELAX, text, changes=changes, risk=Risk.TRADE_OFF, consequence="the pods move permanently"
@@ -226,15 +230,15 @@ def surge_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     }
     groups = [list(workloads), *([key] for key in workloads if 1 < len(workloads) <= MAX_WORKLOADS)]
     for keys in filter(None, groups):
-        single_replicas = format_names([str(key) for key in keys if replica_count(workloads[key]) == 1])
+        single_replicas = format_names([key.in_words for key in keys if replica_count(workloads[key]) == 1])
         patches = (without_surge(Reference(*key)) for key in keys)
         replica_text = f"the only replica of {single_replicas}" if keys[1:] else "its only replica"
         yield (
             ChangeStep(
                 FixKind.ROLLOUT,
-                f"Set maxSurge: 0 and maxUnavailable: 1 in {format_names(list(map(str, keys)))}",
+                f"Set maxSurge: 0 and maxUnavailable: 1 in {format_names([key.in_words for key in keys], 2)}",
                 changes=tuple(JsonPatch(patch.target.path, patch.operations) for patch in patches),
-                consequence=single_replicas and f"{replica_text} stops first",
+                consequence=single_replicas and f"{replica_text} is down during rollouts",
                 loss=StepLoss.OUTAGE if single_replicas else None,
                 workloads=frozenset(keys),
             ),

@@ -50,7 +50,7 @@ def reserved_node_step(ordinary: Fix, failures: Failures) -> ChangeStep | None:
         FixKind.NEW_NODE,
         f"{add_nodes_text(source, count)}{zones}, with label and taint {taint}",
         changes=changes,
-        consequence="adds cost; without the taint, other pods take the new nodes first",
+        consequence="That adds cost. Without the taint, other pods take the new nodes first.",
     )
 
 

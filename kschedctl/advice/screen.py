@@ -17,7 +17,7 @@ from kschedctl.advice.verifier import FixVerifier
 from kschedctl.causes.pods.pod_setting_fixes import preference_fixes
 from kschedctl.causes.steps.context import FixContext, as_unbound_pod, typo_steps
 from kschedctl.causes.steps.costs import COSTS, fix_cost
-from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
 from kschedctl.causes.steps.step import ChangeStep, Steps, highest_risk
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.pod import Pod
@@ -133,7 +133,10 @@ class Screen:
         fixes = {_dedup_key(fix.steps): self._rated(fix) for fix in known}
         for rank, steps in self._candidates:
             complete = {key: fix for key, fix in fixes.items() if not fix.verification.unscheduled_replicas}
-            if sum(_fix_rank(fix) <= rank for fix in complete.values()) >= limits.max_fixes:
+            if (
+                sum(_fix_rank(fix) <= rank and not _stops_service(fix) for fix in complete.values())
+                >= limits.max_fixes
+            ):
                 break
             is_affordable = verifier.trial_count < limits.max_trials or verifier.is_cached(steps)
             if not is_affordable or _is_covered(steps, complete) or (rank[0] and not limits.allow_disruptive):
@@ -152,6 +155,7 @@ class Screen:
         if self._cost_by_fix_kind == COSTS:  # a preemption never precedes a fix of equal risk that needs none
             ordered.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.steps[0].kind == FixKind.PRIORITY))
             ordered.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, gives_way(fix.steps)))
+            ordered = _with_nodes_before_outages(ordered)
             ordered.sort(key=lambda fix: any(change.kind == FixKind.DATA_LOSS for change in fix.steps))
         if any(not fix.verification.unscheduled_replicas and fix.risk is not Risk.DISRUPTIVE for fix in ordered):
             ordered = [fix for fix in ordered if not fix.verification.unscheduled_replicas]
@@ -214,6 +218,16 @@ class Screen:
             )
             cost += unscheduled_count * (self._cost_by_fix_kind[FixKind.EVICT] - self._cost_by_fix_kind[FixKind.MOVE])
         return round(cost + 0.5 * len(verification.victims), 2)
+
+
+def _stops_service(fix: Fix) -> bool:
+    return any(step.loss is StepLoss.OUTAGE for step in fix.steps)
+
+
+def _with_nodes_before_outages(fixes: Sequence[Fix]) -> list[Fix]:
+    """Move the fixes that stop a service behind the one that adds nodes, if there is one."""
+    end = next((index + 1 for index, fix in enumerate(fixes) if fix.kinds == [FixKind.NEW_NODE]), 0)
+    return [*sorted(fixes[:end], key=_stops_service), *fixes[end:]]
 
 
 def _dedup_key(steps: Steps) -> object:

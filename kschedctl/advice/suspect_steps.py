@@ -28,6 +28,7 @@ from kschedctl.causes.suspect import WITNESSES, Suspect, naming_owner, together
 from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch
+from kschedctl.objects.phrases import join_sentences
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.similar_names import is_similar
 from kschedctl.whatif.changes.changes import Change, Cordon
@@ -169,10 +170,9 @@ def suspect_step(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) ->
         evidence=suspect.evidence,
     )
     step = replace(step, consequence=suspect.note or _note(step), change_in=source)
-    effects = [step.consequence, deletion_clause(changes)]
     return replace(
         step,
-        consequence="; ".join(filter(None, effects)),
+        consequence=join_sentences(step.consequence, deletion_clause(changes)),
         parts=(step,),
         places=(str(key),) if owners == {key} else (),
     )
@@ -184,8 +184,8 @@ def _note(step: ChangeStep) -> str:
         return "an existing PV must be recreated, so first set its reclaim policy to Retain"
     is_typo = step.kind is FixKind.TYPO or is_similar(field.now, field.before)
     if field.owner.kind == "Node" and field.path and step.kind != FixKind.SETTING:
-        doubt = "" if is_typo else "first find out why it changed, as it must be true of those nodes; "
-        return f"{doubt}also set it where the nodes are configured"
+        doubt = "" if is_typo else "First find out why it changed. "
+        return f"{doubt}Also set it where the nodes are configured."
     if step.kind is FixKind.REVERT and field.owner not in step.workloads and not is_typo:
         return "other workloads may rely on that change, so first find out why it was made"
     is_guessed_amount = step.kind == FixKind.TYPO and "/resources/" in field.path and field.now[:1].isdecimal()

@@ -26,7 +26,7 @@ from kschedctl.objects.apps import CronJob, DaemonSet
 from kschedctl.objects.json_patch import Operation, add_op, apply_patch, to_document
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import format_names, join_sentences, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.whatif.changes.changes import Change, Cordon, Delete, EvictPod, LabelNodes, TaintNodes
@@ -71,7 +71,7 @@ def change_step(fix: Fix, target: PatchTarget, definitions: Definitions) -> Chan
         changes=tuple(changes),
         subject=f"{name} {fix.steps[0].kind}",
         risk=fix.risk,
-        consequence="; ".join(_consequences(fix, target, changes)),
+        consequence=join_sentences(*_consequences(fix, target, changes)),
         loss=_loss(fix),
         change_in=_change_in(fix, target) or fix.steps[0].change_in,
         parts=fix.steps,
@@ -110,7 +110,7 @@ def _all_changes(fix: Fix, target: PatchTarget, definitions: Definitions) -> tup
             own += _renewals(target, definitions)
         changes += own
         manual += own if step.needs_person else []
-    return _merged(changes), manual
+    return merged_changes(changes), manual
 
 
 def _unsafe_alone(changes: Sequence[Change], definitions: Definitions) -> list[Change]:
@@ -163,7 +163,7 @@ def pod_deletions(pods: Iterable[Pod]) -> list[Change]:
     return [Delete(Reference("Pod", pod.namespace, pod.name).path) for pod in pods]
 
 
-def _merged(changes: Sequence[Change]) -> list[Change]:
+def merged_changes(changes: Sequence[Change]) -> list[Change]:
     """Patch each object once, and then delete each pod once."""
     merged: dict[object, Change] = {}
     for index, change in enumerate(sorted(changes, key=_is_pod_deletion)):
@@ -257,7 +257,7 @@ def _consequences(fix: Fix, target: PatchTarget, changes: Sequence[Change]) -> l
     # The input does not show how many devices a plugin would advertise.
     if result.unscheduled_replicas and FixKind.DEVICE_PLUGIN not in fix.kinds:
         state = f"waiting for {result.waits_for}" if result.waits_for else "unscheduled"
-        clauses.append(f"leaves {plural(result.unscheduled_replicas, 'replica')} {state}")
+        clauses.append(f"that leaves {plural(result.unscheduled_replicas, 'replica')} {state}")
     return list(dict.fromkeys(filter(None, clauses)))
 
 
@@ -275,9 +275,9 @@ def _displacements(fix: Fix) -> Iterator[str]:
     for pod in (pod for pod in result.evicted_pods if pod.pod in evicted):
         outcome = "is down until the autoscaler adds a node" if pod.new_node else "stays pending"
         outcome = f"restarts on {pod.target_node}" if pod.target_node else outcome
-        yield f"{pod.pod.rpartition('/')[2]} {outcome if pod.is_recreated else 'is not recreated'}"
+        yield f"pod {pod.pod.rpartition('/')[2]} {outcome if pod.is_recreated else 'is not recreated'}"
     if result.victims:
         are_rescheduled = result.rescheduled_victims == len(result.victims)
-        yield f"preempts {format_names(result.victims, 2)}{', which can be rescheduled' * are_rescheduled}"
+        yield f"it preempts {format_names(result.victims, 2)}{', which can be rescheduled' * are_rescheduled}"
     if result.stranded_victims:
         yield f"{plural(result.stranded_victims, 'preempted pod')} cannot be rescheduled"

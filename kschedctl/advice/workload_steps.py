@@ -18,7 +18,7 @@ from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk, Trait
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.json_patch import Operation, to_document, value_at
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import format_names, join_sentences
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.workloads import WorkloadKey
@@ -128,7 +128,7 @@ def _for_same_setting(
         ),
         subject="",
         harms=frozenset(),  # the search judges it for all of them
-        consequence="; ".join(filter(None, [step.kind.consequence, restarts])),
+        consequence=join_sentences(step.kind.consequence, restarts),
         change_in=format_names(sorted(filter(None, sources)), 2),
         workloads=frozenset(sharing),
         places=tuple(map(str, sharing)),

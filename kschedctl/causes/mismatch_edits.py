@@ -49,7 +49,7 @@ _ADAPTABLE: Final = {
     ("NodePool", "labels"): (FixKind.SETTING, "Karpenter replaces the pool's nodes, which have then drifted"),
     ("NodePool", "taints"): (
         FixKind.SETTING,
-        "first find out why it is set; Karpenter then replaces the pool's nodes",
+        "First find out why it is set. Karpenter then replaces the pool's nodes",
     ),
     ("NodePool", "requirements"): (FixKind.SETTING, "the pool's other pods may then get such nodes too"),
     ("ClusterQueue", "stopPolicy"): (FixKind.SETTING, ""),
@@ -214,7 +214,7 @@ class MismatchEdits(Struct, frozen=True):
             changes = tuple(JsonPatch(f"Node/{key.name}", patch) for key, patch in patches.items())
             yield Suspect(f"{text} on {nodes_text([key.name for key in patches])}", evidence, changes=changes)
         else:
-            yield Suspect(f"{text} in {owner}", evidence, operations)
+            yield Suspect(f"{text} in {owner.in_words}", evidence, operations)
 
     def _alike(self, owner: WorkloadKey, path: str) -> list[WorkloadKey]:
         if owner.kind != "Node" or pointer_tokens(path)[-1] == HOSTNAME:

@@ -95,7 +95,7 @@ def together(suspects: Sequence[Suspect]) -> Suspect:
 def naming_owner(suspect: Suspect) -> Suspect:
     """Return a suspect whose text says which object to edit."""
     owner = suspect.evidence[0].owner
-    return replace(suspect, text=f"{suspect.text} {'on' if owner.kind == 'Node' else 'in'} {owner}")
+    return replace(suspect, text=f"{suspect.text} {'on' if owner.kind == 'Node' else 'in'} {owner.in_words}")
 
 
 def field_label(path: Tokens) -> str:

@@ -213,7 +213,10 @@ class WhatChanged:
             *self._edits.corrections(mismatches, running),
             *(suspect for suspect in witnessed if not suspect.looks_meant),
             *near_misses(key, spec, (*template_path(key.kind), "spec"), self._vocabulary),
-            *(replace(suspect, text=f"{suspect.text} in {suspect.evidence[0].owner}") for suspect in in_others),
+            *(
+                replace(suspect, text=f"{suspect.text} in {suspect.evidence[0].owner.in_words}")
+                for suspect in in_others
+            ),
             *self._edits.adaptations(mismatches, key),
             *differences,
             *(suspect for suspect in witnessed if suspect.looks_meant),
@@ -243,7 +246,9 @@ class WhatChanged:
 
     def _restored(self, key: WorkloadKey, old: Any) -> list[Suspect]:
         suspects = self._undone(key, old, self._live(key), WITNESSES)
-        return [replace(suspect, text=f"{suspect.text} in {suspect.evidence[0].owner}") for suspect in suspects]
+        return [
+            replace(suspect, text=f"{suspect.text} in {suspect.evidence[0].owner.in_words}") for suspect in suspects
+        ]
 
     def _references(self, spec: PodSpec, namespace: str, obj: TopLevel) -> Iterator[TopLevel]:
         """Yield the RuntimeClass and the unbound PVCs of a workload, with their StorageClasses and available PVs."""
@@ -279,7 +284,7 @@ class WhatChanged:
         )
         suspects = (suspect for arguments in changed for suspect in self._undone(*arguments))
         return [
-            replace(suspect, text=f"{suspect.text} in {suspect.evidence[0].owner}", looks_meant=True)
+            replace(suspect, text=f"{suspect.text} in {suspect.evidence[0].owner.in_words}", looks_meant=True)
             for suspect in suspects
         ]
 

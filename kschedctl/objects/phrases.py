@@ -96,3 +96,8 @@ def as_sentence(text: str) -> str:
     is_plain_word = first_word.isalpha() and first_word.islower() and first_word not in ("kubectl", "kschedctl", "cpu")
     text = text[0].upper() + text[1:] if is_plain_word else text
     return text if text.endswith((".", "?")) else f"{text}."
+
+
+def join_sentences(*texts: str) -> str:
+    """Join statements into a paragraph, each as a sentence and only once."""
+    return " ".join(dict.fromkeys(map(as_sentence, filter(None, texts))))

@@ -258,7 +258,7 @@ def _lost_margins(check: ReplacementCheck, survival: FailureTolerance) -> Iterat
 
 
 def _fix(change: ReplacePool, report: NodePlan, pool: PoolReplacement, planned: SimulationResult) -> FixReport:
-    consequence = "restarts the pods of the old nodes" if pool.removed else "no pod moves"
+    consequence = "That restarts the pods of the old nodes." if pool.removed else "No pod moves."
     step = ChangeStep(FixKind.NEW_NODE, action_text(pool), changes=(change,), consequence=consequence)
     is_racing = any(caveat.code == ORDER_DEPENDENT.id for caveat in report.cluster.caveats)
     answer = CommandAnswer(passes=True, depends_on_order=is_racing)

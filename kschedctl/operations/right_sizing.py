@@ -46,7 +46,7 @@ def _patches_as_fix(plan: RightSizedPlan, prepared: PreparedSimulation) -> list[
         FixKind.REQUEST,
         f"Set the recommended requests and limits of {plural(len(dict(patches)), 'workload')}",
         changes=tuple(JsonPatch(str(key), operations) for key, operations in patches),
-        consequence="restarts their pods, which can fit and still be throttled or OOM-killed",
+        consequence="That restarts their pods, which can fit and still be throttled or OOM-killed.",
     )
     admission = FixAdmission(prepared.cluster.session, prepared.release)
     definitions = Definitions(prepared.release, api_state.loaded, admission=admission)

@@ -12,6 +12,7 @@ from kschedctl.advice.answers import CommandAnswer, for_all_failures
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.question import FailedPart, Review, TrialInputs
 from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.objects.phrases import join_sentences
 from kschedctl.operations.fixes import Advice, review_of_checks
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.prepared import PreparedSimulation
@@ -111,7 +112,7 @@ def with_preemption_note(fix: Fix) -> Fix:
     """Say why a higher priority schedules the pods and still does not pass."""
     note = "this gate rejects preemption, unless a scenario omits noPreemption"
     steps = (
-        replace(step, consequence=f"{step.effect}; {note}") if step.kind is FixKind.PRIORITY else step
+        replace(step, consequence=join_sentences(step.effect, note)) if step.kind is FixKind.PRIORITY else step
         for step in fix.steps
     )
     return fix if fix.is_complete else replace(fix, steps=tuple(steps))

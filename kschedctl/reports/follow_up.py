@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -17,6 +18,15 @@ _COMMANDS_BY_FLAG: Final = {
     "--ignore-pending": ("plan", "simulate"),
 }
 """The recorded options that only some commands accept."""
+_QUOTED_OR_KUBECTL: Final = re.compile(r"""'[^']*'|"[^"]*"|(?P<kubectl>(?:^|(?<=[|&;] )|(?<=\$\())kubectl )""")
+
+
+def with_context(command: str, cluster: ClusterSummary | None) -> str:
+    """Point each kubectl of a command line at the context of a live cluster, which may not be the current one."""
+    if cluster is None or not cluster.live_context:
+        return command
+    kubectl = f"kubectl --context {shlex.quote(cluster.live_context)} "
+    return _QUOTED_OR_KUBECTL.sub(lambda match: kubectl if match["kubectl"] else match[0], command)
 
 
 def follow_up_command(

@@ -34,6 +34,11 @@ class WorkloadKey(NamedTuple):
         kind_and_name = f"{self.kind}/{self.name}"
         return kind_and_name if self.namespace in ("default", "") else f"{self.namespace}/{kind_and_name}"
 
+    @property
+    def in_words(self) -> str:
+        """Its name in a sentence, such as `Deployment shop/web`."""
+        return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
+
 
 class Expansion(Struct, frozen=True):
     """The objects that a workload's controller would create.

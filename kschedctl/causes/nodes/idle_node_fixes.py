@@ -18,7 +18,7 @@ from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_labels, remove_op
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME as SPREAD_PLUGIN
@@ -128,12 +128,12 @@ def _setup_step(
         keys = " and ".join(sorted({key for node_labels in labels.values() for key in node_labels}))
         values = format_names(["/".join(labels[name].values()) for name in sorted(labels)], 3)
         phrases.append(f"label {_empty_text(sorted(labels))} with {'their' if len(labels) > 1 else 'its'} real {keys}")
-        notes.append(f"simulated with {values}")
+        notes.append(f"The test used {values}.")
     if cleared:
         taints = sorted({str(taint) for cleared_taints in cleared.values() for taint in cleared_taints})
         targets = format_names(sorted(cleared), 3) if labels else _empty_text(sorted(cleared))
         phrases.append(f"remove taint {format_names(taints, 2)} from {targets}")
-        notes.append("no workload names that taint, but first ask why it is there")
+        notes.append("No workload tolerates it by name, but first ask why it is there.")
     kind = FixKind.LABEL_NODE if labels else FixKind.TAINT
     text = ", and ".join(phrases)
     return ChangeStep(
@@ -142,7 +142,7 @@ def _setup_step(
         tuple(edits),
         cost_factor=_SHARE_OF_NEW_NODE_COST * FixKind.NEW_NODE.cost / kind.cost,
         is_manual=bool(labels),
-        consequence="; ".join(notes),
+        consequence=" ".join(notes),
         dedup_key="idle",
         risk=Risk.TRADE_OFF,
         with_node_count=partial(_setup_step, nodes, labels, tainted),
@@ -157,4 +157,4 @@ def _setup_patch(node: Node, labels: _Labels, cleared: Sequence[Taint]) -> Objec
 
 
 def _empty_text(names: Sequence[str]) -> str:
-    return f"{plural(len(names), 'empty node')} ({format_names(names, 3)})"
+    return f"the empty {'nodes' if names[1:] else 'node'} {format_names(names, 3)}"

@@ -177,7 +177,7 @@ def _relax_requirement(
                 FixKind.TYPO,
                 fix_text,
                 (PodPatch((operation,)),),
-                consequence="the rule starts to match nodes, as Gt and Lt only accept integers",
+                consequence="Gt and Lt only accept integers.",
             )
     elif requirement.operator == "In":
         fix_text = f"Allow {requirement.key}={label_value} in the node affinity"

@@ -76,7 +76,7 @@ def uncordon_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
         edit = ObjectPatch(_node_reference(node), operations)
         step = ChangeStep(FixKind.UNCORDON, f"Uncordon {node.name}", (edit,), node_row=node_row)
         if (pool := node_pool(node)) in retired:
-            note = f"only a stopgap if pool {pool} is being retired"
+            note = f"That is only a stopgap if pool {pool} is being retired."
             step = msgspec.structs.replace(step, cost_factor=2, consequence=note)
         yield (step,)
 
@@ -121,9 +121,11 @@ def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -
                 patch = PodPatch((replace_op(msgspec.to_builtins(toleration), "spec", "tolerations", index),))
                 step = ChangeStep(FixKind.TOLERATION, f"Change the toleration of {old.key} to {taint}", (patch,))
         if is_maintenance_taint(taint):
-            step = msgspec.structs.replace(step, risk=Risk.DISRUPTIVE, consequence="the nodes may be about to go down")
+            step = msgspec.structs.replace(
+                step, risk=Risk.DISRUPTIVE, consequence="The nodes may be about to go down."
+            )
         elif not _is_own_pool(context, taint):
-            note = "uses nodes that are reserved for other workloads"
+            note = "Those nodes are reserved for other workloads."
             step = msgspec.structs.replace(step, risk=Risk.DISRUPTIVE, consequence=note)
         yield step
 

@@ -59,7 +59,7 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[Steps]]:
                 patch = PodPatch((add_op([*term.namespaces, *namespaces], *term_path, "namespaces"),))
                 fix_text = f"Add {format_names(namespaces)} to the namespaces of the {rule_text}"
                 term_fixes.append(
-                    (ChangeStep(FixKind.TYPO, fix_text, (patch,), consequence="the pod follows the pods there"),)
+                    (ChangeStep(FixKind.TYPO, fix_text, (patch,), consequence="The pod then follows the pods there."),)
                 )
             for other_key in _other_topology_keys(term.topology_key, wider=affinity_field == "podAffinity"):
                 patch = PodPatch((add_op(other_key, *term_path, "topologyKey"),))

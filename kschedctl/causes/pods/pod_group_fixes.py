@@ -55,7 +55,7 @@ def lower_min_count(cluster: ClusterState, group_summary: GroupSummary, min_coun
         is_manual=not is_mutable,
         consequence=""
         if is_mutable
-        else f"the group can start with fewer pods; an existing {kind} may have to be recreated",
+        else f"The group can then start with fewer pods. An existing {kind} may have to be recreated.",
         risk=risk_of_reduction(group_summary.minimum, min_count),
         dedup_key="minimum",
     )

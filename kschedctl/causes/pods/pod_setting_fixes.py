@@ -77,8 +77,8 @@ def scheduling_gate_fixes(context: FixContext) -> Iterator[ChangeStep]:
         fix_text = f"Wait for a controller to remove scheduling gate {' and '.join(gate.name for gate in gates)}"
         gate_domains = " and ".join(dict.fromkeys(gate.name.partition("/")[0] for gate in gates))
         note = (
-            "this is normal for a queued pod, and it then fits. If it stays gated, check the logs of the "
-            f"controller for {gate_domains}; do not remove the gate by hand"
+            "The pod then fits. If it stays gated, check the logs of the "
+            f"controller for {gate_domains}. Do not remove the gate by hand."
         )
         yield ChangeStep(
             FixKind.GATE, fix_text, (PodPatch((remove_op("spec", "schedulingGates"),)),), consequence=note
@@ -96,7 +96,11 @@ def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node])
         edits = (PodPatch((operation,)),)
         yield (
             ChangeStep(
-                FixKind.AFFINITY_RELAX, fix_text, edits, consequence="favors one node by name", risk=Risk.TRADE_OFF
+                FixKind.AFFINITY_RELAX,
+                fix_text,
+                edits,
+                consequence="That favors one node by name.",
+                risk=Risk.TRADE_OFF,
             ),
         )
     if competing_nodes:

@@ -81,7 +81,7 @@ def _relax_constraint(
     domain_count = int(constraint_counts.eligible_domains.sum())
     if constraint.min_domains and constraint.min_domains > max(domain_count, 1):
         fix_text = f"Lower minDomains to {max(domain_count, 1)} for {spread_description}"
-        note = f"replicas may run in fewer than {constraint.min_domains} domains; to keep that rule, add a domain"
+        note = f"Replicas may then run in fewer than {constraint.min_domains} domains."
         patch = PodPatch((add_op(max(domain_count, 1), *constraint_path, "minDomains"),))
         yield ChangeStep(FixKind.SPREAD_RELAX, fix_text, (patch,), consequence=note)
     for policy_field, current_policy in (
@@ -147,8 +147,8 @@ def _label_fixes(
             # Only the user knows the node's real domain, so there is no command.
             others_text = ", and the other unlabeled nodes with theirs" if len(unlabeled_rows) > 1 else ""
             fix_text = f"If {constraint.topology_key} is the right key, label {node.name} with its value{others_text}"
-            note = f"simulated with {domain_value}" if len(domain_values) else f"simulated for {node.name} only"
+            note = f"The test used {domain_value}." if len(domain_values) else f"The test labeled only {node.name}."
             step = label_node_step(node, row, {constraint.topology_key: domain_value})
             yield replace(
-                step, text=fix_text, is_manual=True, consequence=f"spreading will rely on these labels; {note}"
+                step, text=fix_text, is_manual=True, consequence=f"Spreading will rely on these labels. {note}"
             )

@@ -25,6 +25,7 @@ from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.units import format_quantity
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, UNREACHABLE_TAINT, ZONE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.scheduler.cache.arrays import Ints, Mask
@@ -121,12 +122,20 @@ def add_nodes_text(source_node: Node, new_node_count: int, *, continues: bool = 
     add, check = ("", "check") if continues else ("Add ", "Check")
     pool = node_pool(source_node)
     instance_type = source_node.metadata.labels.get(INSTANCE_TYPE)
-    if pool is None:
-        return f"{add}{plural(new_node_count, 'node')} like {source_node.name}"
+    size = "" if instance_type else _size_text(source_node)
     nodes_text = plural(new_node_count, f"{instance_type} node" if instance_type else "node")
+    if pool is None:
+        return f"{add}{nodes_text} like {source_node.name}{size}"
     if karpenter_pool := source_node.metadata.labels.get(NODE_POOL):  # a NodePool has no size to raise by hand
         return f"{check} that the limits and requirements of NodePool {karpenter_pool} let Karpenter add {nodes_text}"
-    return f"{add}{nodes_text} to pool {pool}"
+    return f"{add}{nodes_text} to pool {pool}{size}"
+
+
+def _size_text(node: Node) -> str:
+    amounts = node.status.capacity or node.status.allocatable
+    if "cpu" not in amounts or "memory" not in amounts:
+        return ""
+    return f" ({format_quantity('cpu', amounts['cpu'])} cpu, {format_quantity('memory', amounts['memory'])})"
 
 
 def _add_nodes_step(
@@ -161,14 +170,17 @@ def _add_nodes_step(
     zones = [_zone(template) for template, _ in templates[:new_node_count]]
     if doubtful_zones := [zone for zone in zones if zone and zone not in healthy_zones]:
         return replace(
-            step, cost_factor=2, risk=Risk.TRADE_OFF, consequence=f"only if zone {doubtful_zones[0]} is available"
+            step,
+            cost_factor=2,
+            risk=Risk.TRADE_OFF,
+            consequence=f"That works only if zone {doubtful_zones[0]} is available.",
         )
     if _needs_devices(context):
         return replace(
-            step, cost_factor=2, risk=Risk.TRADE_OFF, consequence="nodes with these devices can be expensive"
+            step, cost_factor=2, risk=Risk.TRADE_OFF, consequence="Nodes with these devices can be expensive."
         )
     if locations and _volume_topology(context):
-        return replace(step, consequence="adds cost; the pod's volumes require that location")
+        return replace(step, consequence="That adds cost. The pod's volumes require that location.")
     return step
 
 

@@ -212,7 +212,7 @@ class _RemovalTrial:
                 removed = [self._pod_records[pod_id] for pod_id in deleted_ids[:removed_count]]
                 yield ChangeStep(
                     FixKind.SCALE_DOWN,
-                    f"Scale {workload_key} from {len(pods)} to {len(pods) - removed_count}",
+                    f"Scale {workload_key.in_words} from {len(pods)} to {len(pods) - removed_count}",
                     tuple(_pod_eviction(record, will_be_recreated=False) for record in removed),
                     cost_factor=removed_count,
                     changes=(Scale(Reference(*workload_key).path, len(pods) - removed_count),),

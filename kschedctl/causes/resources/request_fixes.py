@@ -36,7 +36,7 @@ def resource_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
             max_request = int(_max_suggested_request(context, resource_name)[rows_to_fit].min())
             step = lower_request_step(context, resource_name, max_request)
             if step is not None and max_request < context.free(resource_name)[rows_to_fit].min():
-                step = replace(step, consequence=f"{step.consequence}; leaves 10% of the node for system pods")
+                step = replace(step, consequence=f"{step.consequence} It leaves 10% of the node for system pods.")
             steps.append(step)
         if all(steps):
             yield tuple(filter(None, steps))
@@ -93,7 +93,7 @@ def lower_request_step(context: FixContext, resource_name: str, max_request: int
         f"Lower the {resource_name} request to {new_requests_text}",
         (PodPatch(operations),),
         cost_factor=round(0.5 + 1.5 * (1 - max_request / request), 2),
-        consequence=f"{percent}% less than {quantity_text(resource_name, old_amount)}, so check actual usage",
+        consequence=f"That is {percent}% less than {quantity_text(resource_name, old_amount)}, so check actual usage.",
         dedup_key=resource_name,
         risk=_risk_of_cut(context, resource_name, old_amount, new_amount),
     )

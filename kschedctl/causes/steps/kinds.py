@@ -79,134 +79,134 @@ class FixKind(StrEnum):
         kind.traits = traits
         return kind
 
-    WAIT = ("wait", 0.5, Risk.SAFE, "no change is needed", Trait.MANUAL)
+    WAIT = ("wait", 0.5, Risk.SAFE, "No change is needed.", Trait.MANUAL)
     AUTOSCALE = (
         "autoscale",
         0.5,
         Risk.SAFE,
-        "no action is needed. Without --autoscale, only existing nodes count for the verdict",
+        "That needs no action. Pass --autoscale to count those nodes.",
     )
-    REVERT = ("revert", 0.6, Risk.TRADE_OFF, "undoes that change")
-    SETTING = ("setting", 1.2, Risk.TRADE_OFF, "first find out why it is set")
-    TYPO = ("typo", 0.8, Risk.TRADE_OFF, "changes the placement if it was not a typo")
+    REVERT = ("revert", 0.6, Risk.TRADE_OFF, "That undoes the change.")
+    SETTING = ("setting", 1.2, Risk.TRADE_OFF, "First find out why it is set.")
+    TYPO = ("typo", 0.8, Risk.TRADE_OFF, "The old value looks like a typo.")
     UNCORDON = (
         "uncordon",
         1,
         Risk.TRADE_OFF,
-        "opens it to all pods, so first find out why it is cordoned",
+        "First find out why it is cordoned.",
         Trait.CAPACITY,
     )
-    CORDON = ("cordon", 1, Risk.DISRUPTIVE, "no new pod can use a cordoned node")
+    CORDON = ("cordon", 1, Risk.DISRUPTIVE, "No new pod can use a cordoned node.")
     NODE_REPAIR = (
         "node-repair",
         1.5,
         Risk.SAFE,
-        "the taint is removed once that is resolved",
+        "The test assumes that the node recovers.",
         Trait.ASSUMED | Trait.MANUAL,
     )
     GATE = (
         "gate",
         1.5,
         Risk.SAFE,
-        "scheduling then starts; the controller's status or logs show what it waits for",
+        "The controller's status or logs show what it waits for.",
         Trait.ASSUMED | Trait.MANUAL,
     )
     DEVICE_PLUGIN = (
         "device-plugin",
         1.5,
         Risk.SAFE,
-        "if it stands for hardware, a node must have that",
+        "The test assumes that a node has the hardware.",
         Trait.ASSUMED | Trait.MANUAL,
     )
     RESERVATION = (
         "reservation",
         1.5,
         Risk.TRADE_OFF,
-        "needs a kubelet restart, and leaves less to system daemons",
+        "That needs a kubelet restart, and leaves less to system daemons.",
         Trait.MANUAL,
     )
-    ROLLOUT = ("rollout", 1.5, Risk.TRADE_OFF, "one replica fewer during rollouts")
-    NEW_NODE = ("new-node", 1.8, Risk.SAFE, "adds cost", Trait.CAPACITY)
-    POOL_LIMIT = ("pool-limit", 1.8, Risk.TRADE_OFF, "adds cost")
-    QUOTA = ("quota", 1.8, Risk.TRADE_OFF, "ask the quota's owner")
+    ROLLOUT = ("rollout", 1.5, Risk.TRADE_OFF, "One replica is down during rollouts.")
+    NEW_NODE = ("new-node", 1.8, Risk.SAFE, "That adds cost.", Trait.CAPACITY)
+    POOL_LIMIT = ("pool-limit", 1.8, Risk.TRADE_OFF, "That adds cost.")
+    QUOTA = ("quota", 1.8, Risk.TRADE_OFF, "Ask the quota's owner first.")
     NEW_SERVICE_ACCOUNT = (
         "new-service-account",
         2,
         Risk.TRADE_OFF,
-        "the pods may also need its roles, pull secrets and cloud identity",
+        "It may also need roles, pull secrets and a cloud identity.",
         Trait.ASSUMED,
     )
     SECURITY_CONTEXT = (
         "security-context",
         2,
         Risk.TRADE_OFF,
-        "an image that runs as root or needs capabilities then fails, so test it first",
+        "First check that the image runs without root or capabilities.",
         Trait.ASSUMED | Trait.COMPLIES,
     )
-    SCALE_UP = ("scale-up", 2, Risk.TRADE_OFF, "the application must support the extra replica")
-    PDB = ("pdb", 2, Risk.TRADE_OFF, "one replica can be down at a time")
-    TOLERATION = ("toleration", 2, Risk.TRADE_OFF, "the pod can use any node with this taint")
-    SPREAD_RELAX = ("spread-relax", 2, Risk.TRADE_OFF, "replicas may be spread less evenly")
-    SELECTOR_RELAX = ("selector-relax", 2.5, Risk.DISRUPTIVE, "the pod can run on nodes that it excluded")
-    LABEL_NODE = ("label-node", 2.5, Risk.TRADE_OFF, "other pods will rely on the label, so it must be true")
-    MIN_COUNT = ("min-count", 3, Risk.TRADE_OFF, "the group can start with fewer pods")
-    TOPOLOGY_KEY = ("topology-key", 3, Risk.TRADE_OFF, "the pods may be farther apart", Trait.MANUAL)
-    SPREAD_ADD = ("spread-add", 2, Risk.TRADE_OFF, "a replica stays pending if its domain is full")
-    SPREAD_DROP = ("spread-drop", 3, Risk.TRADE_OFF, "spreading is no longer guaranteed")
-    SELECTOR_DROP = ("selector-drop", 3, Risk.DISRUPTIVE, "the pod can run on nodes that it excluded")
-    AFFINITY_RELAX = ("affinity-relax", 2.5, Risk.DISRUPTIVE, "weakens the placement rule")
-    AFFINITY_DROP = ("affinity-drop", 3, Risk.DISRUPTIVE, "the rule is no longer guaranteed")
-    HOST_PORT = ("host-port", 3, Risk.DISRUPTIVE, "clients lose access through the node's port")
+    SCALE_UP = ("scale-up", 2, Risk.TRADE_OFF, "The application must support the extra replica.")
+    PDB = ("pdb", 2, Risk.TRADE_OFF, "One replica can then be down at a time.")
+    TOLERATION = ("toleration", 2, Risk.TRADE_OFF, "The pods can then use any node with this taint.")
+    SPREAD_RELAX = ("spread-relax", 2, Risk.TRADE_OFF, "Replicas may be spread less evenly.")
+    SELECTOR_RELAX = ("selector-relax", 2.5, Risk.DISRUPTIVE, "The pods can then run on nodes that they excluded.")
+    LABEL_NODE = ("label-node", 2.5, Risk.TRADE_OFF, "Other pods will rely on the label, so it must be true.")
+    MIN_COUNT = ("min-count", 3, Risk.TRADE_OFF, "The group can then start with fewer pods.")
+    TOPOLOGY_KEY = ("topology-key", 3, Risk.TRADE_OFF, "The pods may be farther apart.", Trait.MANUAL)
+    SPREAD_ADD = ("spread-add", 2, Risk.TRADE_OFF, "A replica then stays pending if its node or zone is full.")
+    SPREAD_DROP = ("spread-drop", 3, Risk.TRADE_OFF, "Spreading is no longer guaranteed.")
+    SELECTOR_DROP = ("selector-drop", 3, Risk.DISRUPTIVE, "The pods can then run on nodes that they excluded.")
+    AFFINITY_RELAX = ("affinity-relax", 2.5, Risk.DISRUPTIVE, "That weakens the placement rule.")
+    AFFINITY_DROP = ("affinity-drop", 3, Risk.DISRUPTIVE, "The rule is no longer guaranteed.")
+    HOST_PORT = ("host-port", 3, Risk.DISRUPTIVE, "Clients lose access through the node's port.")
     PROFILE = (
         "profile",
         3,
         Risk.TRADE_OFF,
-        "the current profile's placement rules no longer apply, so check why it has them",
+        "The placement rules of its current scheduler no longer apply.",
     )
-    TAINT = ("taint", 3, Risk.DISRUPTIVE, "opens a reserved node to all pods")
-    CLAIM = ("claim", 3, Risk.TRADE_OFF, "the PVC binds to that volume")
+    TAINT = ("taint", 3, Risk.DISRUPTIVE, "That opens a reserved node to all pods.")
+    CLAIM = ("claim", 3, Risk.TRADE_OFF, "The PVC binds to that volume.")
     MOVE = ("move", 3, Risk.TRADE_OFF, "", Trait.CAPACITY | Trait.DISPLACES)
-    REQUEST = ("request", 4, Risk.TRADE_OFF, "check actual usage first", Trait.CAPACITY)
+    REQUEST = ("request", 4, Risk.TRADE_OFF, "Check actual usage first.", Trait.CAPACITY)
     PRIORITY = (
         "priority",
         4,
         Risk.DISRUPTIVE,
-        "outranks other workloads from now on",
+        "It then outranks other workloads.",
         Trait.CAPACITY | Trait.DISPLACES,
     )
-    STORAGE_CLASS = ("storage-class", 4, Risk.TRADE_OFF, "performance and price may differ")
+    STORAGE_CLASS = ("storage-class", 4, Risk.TRADE_OFF, "Performance and price may differ.")
     NEW_VOLUME = (
         "new-volume",
         4,
         Risk.TRADE_OFF,
-        "the PVC binds to an empty volume, which needs a disk on that node",
+        "The volume starts empty, and needs a disk on that node.",
         Trait.MANUAL,
     )
-    NEW_CLASS = ("new-class", 4, Risk.SAFE, "needs a provisioner", Trait.ASSUMED | Trait.MANUAL)
-    DEVICES = ("devices", 4, Risk.DISRUPTIVE, "the pod gets fewer or different devices")
-    UNDO = ("undo", 4.5, Risk.TRADE_OFF, "undoes a change that may be meant")
+    NEW_CLASS = ("new-class", 4, Risk.SAFE, "It needs a working provisioner.", Trait.ASSUMED | Trait.MANUAL)
+    DEVICES = ("devices", 4, Risk.DISRUPTIVE, "The pod gets fewer or different devices.")
+    UNDO = ("undo", 4.5, Risk.TRADE_OFF, "That undoes a change that may be intended.")
     SCALE_DOWN = (
         "scale-down",
         5,
         Risk.DISRUPTIVE,
-        "takes replicas from another workload",
+        "That takes replicas from another workload.",
         Trait.CAPACITY | Trait.DISPLACES,
     )
-    POD_LIMIT = ("pod-limit", 5, Risk.TRADE_OFF, "needs free pod IPs and a kubelet restart", Trait.MANUAL)
+    POD_LIMIT = ("pod-limit", 5, Risk.TRADE_OFF, "That needs free pod IPs and a kubelet restart.", Trait.MANUAL)
     VOLUME_LIMIT = (
         "volume-limit",
         5,
         Risk.DISRUPTIVE,
-        "volumes fail to attach unless the instance type supports it",
+        "Volumes fail to attach unless the instance type supports it.",
         Trait.MANUAL,
     )
     EVICT = ("evict", 6, Risk.DISRUPTIVE, "", Trait.CAPACITY | Trait.DISPLACES)
-    NEW_CLAIM = ("new-claim", 7, Risk.DISRUPTIVE, "the pod starts without its data")
+    NEW_CLAIM = ("new-claim", 7, Risk.DISRUPTIVE, "The pod starts without its data.")
     DEVICE_DROP = ("device-drop", 8, Risk.DISRUPTIVE, "")
-    DATA_LOSS = ("data-loss", 10, Risk.DISRUPTIVE, "its data is lost")
+    DATA_LOSS = ("data-loss", 10, Risk.DISRUPTIVE, "Its data is lost.")
 
 
-HOST_PORT_MOVES: Final = "adds cost; the pod moves, so clients of its host port on the old node lose access"
+HOST_PORT_MOVES: Final = "That adds cost, and clients of the host port on the old node lose access."
 """The consequence of new nodes for a rollout whose pods have host ports."""
 
 

@@ -10,6 +10,7 @@ from msgspec import Struct
 from kschedctl.causes.steps.edits import Edit, ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, StepLoss, Trait
 from kschedctl.objects.json_patch import Operation
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -73,8 +74,8 @@ class ChangeStep(Struct, frozen=True):
 
     @property
     def effect(self) -> str:
-        """What to expect from it."""
-        return self.consequence or self.kind.consequence
+        """What to expect from it, in whole sentences."""
+        return as_sentence(self.consequence or self.kind.consequence)
 
     @property
     def needs_person(self) -> bool:

@@ -94,7 +94,7 @@ def _match_volume(context: FixContext, claim: PersistentVolumeClaim, source: Cla
                 FixKind.CLAIM,
                 f"Set {miss.field}: {value_text(value)} in {source.label}, as PV {miss.volume.name} has",
                 source.edits((replace_op if miss.field == "accessModes" else add_op)(value, "spec", miss.field)),
-                consequence=source.note or "recreates the unbound PVC, which gets the data of that PV",
+                consequence=source.note or "That recreates the unbound PVC, which gets the data of that PV.",
                 # A container cannot mount a raw block device, so its pod would not start.
                 risk=Risk.DISRUPTIVE
                 if value == "Block" or (miss.field == "accessModes" and _is_shared(context, claim))
@@ -126,7 +126,7 @@ def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> 
             ControllerEffect(ObjectPatch(volume_reference, (mark_available_op,))),
         ),
         risk=None if is_same_claim else Risk.DISRUPTIVE,
-        consequence="the pod gets the data of the previous PVC",
+        consequence="The pod gets the data of the previous PVC.",
     )
 
 
@@ -134,7 +134,7 @@ def _label_volume(volume: PersistentVolume, missing_labels: Mapping[str, str]) -
     edit = ObjectPatch(Reference("PersistentVolume", "", volume.name), add_labels(volume, missing_labels))
     label_pairs = [f"{key}={value}" for key, value in missing_labels.items()]
     fix_text = f"Label PersistentVolume {volume.name} with {' and '.join(label_pairs)}"
-    note = "the pod gets a volume that may be meant for another workload"
+    note = "That volume may be meant for another workload."
     return ChangeStep(FixKind.CLAIM, fix_text, (edit,), cost_factor=0.9, risk=Risk.DISRUPTIVE, consequence=note)
 
 
@@ -161,7 +161,7 @@ def _shrink_claim(
             FixKind.CLAIM,
             f"Lower the size of {claim_source.label} to {size_text_by_bytes[size_bytes]}",
             claim_source.edits(operation),
-            consequence=claim_source.note or "recreates the unbound PVC with less storage",
+            consequence=claim_source.note or "That recreates the unbound PVC with less storage.",
             risk=risk_of_reduction(requested_bytes, size_bytes),
             dedup_key=f"size of {claim.name}",
         )

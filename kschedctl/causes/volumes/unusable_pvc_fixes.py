@@ -38,7 +38,7 @@ def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: Stora
             FixKind.CLAIM,
             f"Create PVC {claim.name} with StorageClass {storage_class.name}",
             (ObjectCreation((claim,)), *provisioning_effects(claim, storage_class)),
-            consequence="the volume starts empty; 1Gi is assumed",
+            consequence="The volume starts empty, and its size of 1Gi is a guess.",
             dedup_key=f"claim {claim.name}",
         )
     if not provisioning_classes(catalog) and "standard" not in catalog.classes:
@@ -46,7 +46,7 @@ def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: Stora
         claim = new_claim(claim_use.key.namespace, claim_use.key.name, "standard", None)
         fix_text = f"If the cluster has no PVC {claim.name}, create it and a StorageClass for it"
         edits = (*step.edits, ObjectCreation((claim,)))
-        note = "the volume starts empty"
+        note = "The volume starts empty."
         yield replace(step, text=fix_text, edits=edits, consequence=note, risk=Risk.TRADE_OFF)
     if not is_from_stateful_set:
         yield from context.typo_steps(f"volumes/{volume_index(context, claim_use)}/")
@@ -69,7 +69,7 @@ def missing_ephemeral_fixes(context: FixContext, claim_use: ClaimUse, catalog: S
 
 
 def _wait_for_claim(claim: PersistentVolumeClaim, controller_name: str) -> ChangeStep:
-    note = f"the {controller_name} controller creates it"
+    note = f"The {controller_name} controller creates it."
     dedup_key = f"claim {claim.name}"
     return ChangeStep(
         FixKind.WAIT, f"Wait for PVC {claim.name}", (ObjectCreation((claim,)),), consequence=note, dedup_key=dedup_key
@@ -96,7 +96,7 @@ def delete_conflicting_claim(
             f"Delete the conflicting PVC {claim.name}",
             (ObjectReplacement(replacement_claim),),
             changes=(delete_claim(claim),),
-            consequence=f"{reason}, and its data is lost; renaming the pod or the volume avoids that",
+            consequence=f"{reason}. To keep its data, rename the pod or the volume instead.",
             loss=StepLoss.DATA,
             risk=Risk.DISRUPTIVE,
             dedup_key=f"claim {claim.name}",

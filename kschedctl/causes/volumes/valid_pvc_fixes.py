@@ -41,7 +41,7 @@ from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
 
-_CLASS_NOTE: Final = "recreates the unbound PVC on different storage"
+_CLASS_NOTE: Final = "That recreates the unbound PVC on different storage."
 
 
 def valid_claim_fixes(
@@ -128,7 +128,7 @@ def delete_claim_and_data(context: FixContext, claim: PersistentVolumeClaim) -> 
         f"Delete PVC {claim.name} and its data",
         (ObjectReplacement(recreated_claim),),
         changes=(delete_claim(claim), Delete(pod.path)),
-        consequence=f"the replica starts empty, and {claim.spec.volume_name} is deleted "
-        f"unless its reclaim policy is Retain",
+        consequence=f"The replica starts empty, and PV {claim.spec.volume_name} is deleted "
+        f"unless its reclaim policy is Retain.",
         dedup_key=f"claim {claim.name}",
     )

@@ -9,7 +9,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.change_commands import Definitions, change_target
-from kschedctl.advice.fix import Fix, FixScope
+from kschedctl.advice.fix import Fix, FixScope, joined_instructions
+from kschedctl.advice.kubectl import for_all_nodes
+from kschedctl.advice.workload_changes import merged_changes
+from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.pools.new_node_fixes import add_nodes_text
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, Trait
@@ -18,13 +21,22 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names, lower_first
+from kschedctl.objects.phrases import format_names, join_sentences, lower_first
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.well_known import ZONE
-from kschedctl.reports.suggest.fixes import Correction, FixChange, FixPlacement, FixReport, RemedyChange, RemedyNodes
+from kschedctl.reports.suggest.edits import ReleaseEditor
+from kschedctl.reports.suggest.fixes import (
+    Correction,
+    FixChange,
+    FixPlacement,
+    FixReport,
+    RemedyChange,
+    RemedyNodes,
+    without_kind,
+)
 from kschedctl.whatif.changes.autoscaler_changes import SetPoolLimit
 from kschedctl.whatif.changes.change_entries import change_entry
-from kschedctl.whatif.changes.changes import AddNode, Change, Delete
+from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Scale
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.workloads import WorkloadKey
@@ -82,11 +94,40 @@ def _placement(fix: Fix) -> FixPlacement:
 
 def _step_reports(fix: Fix, definitions: Definitions) -> list[RemedyChange]:
     """Equal steps for several workloads become one, and so do all new nodes."""
-    steps_by_text = group_pairs((step.text, step) for step in fix.steps if step.text)
+    steps_by_text = group_pairs((step.text, step) for step in _by_object(fix.steps) if step.text)
+    editor = ReleaseEditor(definitions.release)
     return [
         *_new_nodes([step for step in fix.steps if not step.text], definitions),
-        *(_step_report(equal_steps, definitions, fix.scope) for equal_steps in steps_by_text.values()),
+        *(_step_report(equal_steps, definitions, editor, fix.scope) for equal_steps in steps_by_text.values()),
     ]
+
+
+def _by_object(steps: Sequence[ChangeStep]) -> list[ChangeStep]:
+    """Join consecutive steps of one kind that patch the same object, such as two limits of a NodePool."""
+    joined: list[ChangeStep] = []
+    for step in steps:
+        if not (joined and _patch_same_object(joined[-1], step)):
+            joined.append(step)
+            continue
+        first = joined[-1]
+        joined[-1] = replace(
+            first,
+            text=joined_instructions([first.text, step.text]),
+            changes=tuple(merged_changes([*first.changes, *step.changes])),
+            risk=highest_risk([first, step]),
+            consequence=first.effect if step.effect in first.effect else join_sentences(first.effect, step.effect),
+            loss=first.loss or step.loss,
+        )
+    return joined
+
+
+def _patch_same_object(first: ChangeStep, second: ChangeStep) -> bool:
+    if first.kind != second.kind or any(step.manual or step.needs_person for step in (first, second)):
+        return False
+    first_objects, second_objects = (
+        {change.reference for change in step.changes if isinstance(change, JsonPatch)} for step in (first, second)
+    )
+    return len(first_objects) == 1 and first_objects == second_objects
 
 
 def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterator[Correction]:
@@ -168,9 +209,9 @@ def _change_report(change: Change, commands: list[str], definitions: Definitions
 
 
 def _with_places(steps: Sequence[ChangeStep]) -> str:
-    places = sorted({place for step in steps for place in step.places})
+    places = sorted({without_kind(place) for step in steps for place in step.places})
     text = _instruction(steps[0])
-    return f"{text} in {format_names(places)}" if places else text
+    return f"{text} in {format_names(places, 3)}" if places else text
 
 
 def _instruction(step: ChangeStep) -> str:
@@ -178,27 +219,66 @@ def _instruction(step: ChangeStep) -> str:
     return f"At the cost of {step.loss}, {lower_first(step.text)}" if step.loss else step.text
 
 
-def _step_report(steps: Sequence[ChangeStep], definitions: Definitions, scope: FixScope) -> RemedyChange:
+def _step_report(
+    steps: Sequence[ChangeStep], definitions: Definitions, editor: ReleaseEditor, scope: FixScope
+) -> RemedyChange:
     """Report one step, or the same step in several workloads."""
     first = steps[0]
     changes = [change for step in steps for change in _change_reports(step, definitions)]
-    commands = [command for change in changes for command in change.commands]
-    sources = [first.change_in]
-    if scope == "workload":
-        deleted = {reference_key(change.reference).kind for change in first.changes if isinstance(change, Delete)}
-        if commands and (deleted - {"Pod"} or first.kind is FixKind.PDB):  # one would do harm without those before it
-            commands = [" && ".join(commands)]
-    elif not first.workloads:  # a cause names the manifest of a workload, but not that of its quota or PDB
-        sources.append(format_names(sorted({change.file for change in changes if change.file}), 2))
-    effects = [first.effect, *(f"change it in {source}" for source in sources if source)]
+    # The patch of a manual step may hold a value that only stands in for the real one.
+    edits = editor.edits([change for step in steps if not _has_stand_in(step) for change in step.changes])
+    cluster_commands = _commands(first, [change for change in changes if change.file is None])
     return RemedyChange(
         kind=first.kind.value,
         text=_instruction(first) if scope == "workload" else _with_places(steps),
         subject="" if steps[1:] else first.subject,
         risk=str(highest_risk(steps)),
-        consequence="; ".join(filter(None, effects)),
-        commands=commands,
+        consequence=join_sentences(first.effect, _source_sentence(steps, definitions, bool(cluster_commands))),
+        commands=_commands(first, changes),
+        edits=edits,
+        further_commands=cluster_commands if edits else [],
     )
+
+
+def _has_stand_in(step: ChangeStep) -> bool:
+    return any(part.is_manual or part.kind is FixKind.GATE for part in step.parts or [step])
+
+
+def _commands(step: ChangeStep, changes: Sequence[FixChange]) -> list[str]:
+    """Return the commands of a step. They are chained if one would do harm without those before it."""
+    commands = for_all_nodes([command for change in changes for command in change.commands])
+    deleted = {reference_key(change.reference).kind for change in step.changes if isinstance(change, Delete)}
+    return [" && ".join(commands)] if commands and (deleted - {"Pod"} or step.kind is FixKind.PDB) else commands
+
+
+def _source_sentence(steps: Sequence[ChangeStep], definitions: Definitions, has_commands: bool) -> str:
+    """Say where a change belongs, if Helm, a GitOps tool or an operator would undo it in the cluster."""
+    sources = {step.change_in for step in steps if step.change_in} or set(_sources(steps, definitions))
+    if not sources:
+        return ""
+    names = format_names(sorted(sources), 2)
+    if has_commands:
+        return f"Also change it in {names}, or it will be undone."
+    return f"A direct edit would be undone, so change it in {names}."
+
+
+def _sources(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterator[str]:
+    edits = (
+        change
+        for step in steps
+        if not step.needs_person
+        for change in step.changes
+        if isinstance(change, JsonPatch | Scale)
+    )
+    for target in filter(None, map(change_target, edits)):
+        obj = definitions.live_object(target)
+        if obj is None or isinstance(obj, Node) or definitions.file_of(target) is not None:
+            continue
+        if owner := obj.metadata.controller:
+            if target.kind not in ("Job", "Pod", "PersistentVolumeClaim", "ResourceClaim"):  # created once, then left
+                yield f"{owner.kind} {owner.name}"
+        elif source := deployment_source(obj):
+            yield source
 
 
 def _new_nodes(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterator[RemedyChange]:
@@ -217,13 +297,13 @@ def _new_nodes(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterato
         zones = sorted(filter(None, count_by_zone)) if names_zones else []
         zone_text = f" in {zones[0]}" if len(zones) == 1 else ""
         if zones[1:]:
-            zone_text = f": {', '.join(f'{count_by_zone[zone]} in {zone}' for zone in zones)}"
+            zone_text = f", {' and '.join(f'{count_by_zone[zone]} in {zone}' for zone in zones)}"
         phrases.append(add_nodes_text(nodes[name], count_by_zone.total(), continues=bool(phrases)) + zone_text)
     if phrases:
         riskiest = max(steps, key=lambda step: highest_risk([step]))
         yield RemedyChange(
             kind="new-node",
-            text="; and ".join(phrases),
+            text=", and ".join(phrases),
             subject="",
             risk=str(highest_risk(steps)),
             consequence=riskiest.effect,

@@ -155,7 +155,7 @@ def proof_text(fix: FixReport) -> str:
 
 def without_kind(workload: str) -> str:
     """Shorten `shop/Deployment/web` to `shop/web`, for a sentence."""
-    parts = workload.split("/")
+    parts = ["default", *workload.split("/")][-3:]
     return f"{parts[0]}/{parts[2]}" if len(parts) == 3 else workload
 
 
