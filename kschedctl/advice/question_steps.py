@@ -21,7 +21,7 @@ from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk, StepLoss
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.apps import DaemonSet, Deployment
-from kschedctl.objects.grouping import grouped
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
@@ -120,7 +120,8 @@ def autoscaler_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         )
     outcome = ScaleUpOutcome.from_simulation(result)
     if raised := raise_limits(replace(session.autoscaling, enabled=True), outcome, rerun):
-        steps = tuple(map(_pool_limit_step, grouped(raised[0], lambda limit: (limit.autoscaler, limit.pool))))
+        limits_by_pool = group_pairs(((limit.autoscaler, limit.pool), limit) for limit in raised[0])
+        steps = tuple(map(_pool_limit_step, limits_by_pool.values()))
         note = f"That adds the cost of {plural(len(raised[1].scale_up.nodes), 'node')}."
         if not session.autoscaling.enabled:
             note += " Pass --autoscale to count new nodes."
