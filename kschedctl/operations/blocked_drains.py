@@ -12,14 +12,10 @@ from kschedctl.causes.base import BlockedWorkload
 from kschedctl.operations.blocked import blocked_in
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import add_causes
-from kschedctl.operations.prepared import head_of
-from kschedctl.reports.drain.build import drain_report
-from kschedctl.reports.drain.model import Drain
-from kschedctl.reports.gate.sentences import drain_steps, surge_step
+from kschedctl.reports.gate.sentences import surge_step
 from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.drain import DrainSimulation
-from kschedctl.whatif.disruption.pending_until_node_removal import find_pending_until_node_removal
 from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 from kschedctl.whatif.risks.disruption import Disruption
@@ -29,7 +25,7 @@ from kschedctl.whatif.scenarios.scenario import UpgradableExpectation
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 
-_MAX_DRAINS_WITH_STEPS: Final = 3
+_MAX_DIAGNOSED_DRAINS: Final = 3
 
 
 def with_drain_advice(
@@ -38,10 +34,10 @@ def with_drain_advice(
     simulation_result: SimulationResult,
     cluster: Cluster,
 ) -> tuple[ExpectationResult, list[BlockedWorkload]]:
-    """Add the pods' reasons and the next steps of `drain` to a check about drains, and list what blocks them."""
+    """Add the pods' reasons and any surge that would help to a check about drains, and list what blocks them."""
     blocked: dict[WorkloadKey, BlockedWorkload] = {}
     violations = check_result.findings
-    drain_reports = list[Drain]()
+    diagnosed_count = 0
     upgrade = upgrade_expectation if check_result.upgrade else None
     settled = simulation_result.simulator
     for nodes in dict.fromkeys(violation.drained for violation in violations if violation.drained):
@@ -55,18 +51,13 @@ def with_drain_advice(
                 _with_explained_pod(violation, drain_result) if violation.drained == nodes else violation
                 for violation in violations
             )
-            # Pods without a controller always get the same advice, which must not crowd out other fixes.
-            only_unmanaged = bool(drain_result.unmanaged_pods) and not (
-                drain_result.pdb_blocked_pods or drain_result.unscheduled or drain_result.returning_pods
-            )
-            is_repeat = only_unmanaged and any(report.treated("refuse") for report in drain_reports)
-            if check_result.smallest_surge is None and len(drain_reports) < _MAX_DRAINS_WITH_STEPS and not is_repeat:
+            has_new_workload = any(pod.workload not in blocked for pod in drain_result.unscheduled)
+            if has_new_workload and diagnosed_count < _MAX_DIAGNOSED_DRAINS:
+                diagnosed_count += 1
                 add_causes(drain_result, cluster)
-                after_removal = find_pending_until_node_removal(drain_result)
-                drain_reports.append(drain_report(drain_result, head_of(cluster), after_removal=after_removal))
             for entry in blocked_in(drain_result):
                 blocked.setdefault(entry.workload, replace(entry, during="upgrade" if upgrade else "drain"))
-    next_steps = drain_steps(drain_reports)
+    next_steps = []
     if check_result.upgrade is not None and check_result.smallest_surge is not None:
         next_steps.append(surge_step(check_result.smallest_surge, check_result.upgrade.steps[-1].pool.strategy.name))
     return replace(check_result, findings=violations, next_steps=tuple(next_steps)), list(blocked.values())

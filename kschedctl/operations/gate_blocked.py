@@ -33,7 +33,10 @@ def blocked_in_scenario(
     outcomes: Sequence[ExpectationResult],
     by_drains: Sequence[BlockedWorkload],
 ) -> list[Blocked]:
-    """Return the workloads that the release itself blocks, and then those of the reported failures and drains."""
+    """Return the workloads that the release itself blocks, and then those of the reported failures and drains.
+
+    A workload is listed again if another event blocks it at another stage, as a PDB does after a lost node.
+    """
     blocked = [*blocked_in(result), *blocked_pods(pod for pod in result.tasks if pod.was_pending and not pod.placed)]
     findings = [*verdict.failures(), *verdict.blockers]
     for outcome in outcomes:
@@ -55,7 +58,14 @@ def blocked_in_scenario(
         blocked = list(blocked_in(result))
     entries = named_by_findings(blocked, findings, verdict.blockers)
     settled = blocked_cluster(baseline.cluster, result, baseline.release)
-    return list(map(blocked_report, blocked_workloads(entries, settled)))
+    stages = {entry.workload: entry.stage for entry in entries if entry.during or entry.stage is None}
+    further = {
+        entry.workload: entry
+        for entry in reversed(blocked)
+        if entry.during and stages.get(entry.workload, entry.stage) != entry.stage
+    }
+    traced = [*blocked_workloads(entries, settled), *blocked_workloads(further.values(), settled)]
+    return list(map(blocked_report, traced))
 
 
 def _with_code_of(outcome: ExpectationResult, entry: BlockedWorkload, blockers: Sequence[Caveat]) -> BlockedWorkload:

@@ -128,10 +128,21 @@ def _evaluate(
         *repeat_scenario(baseline.inputs(release), expectations, release, run.result, outcomes),
     )
     outcomes, blocked_by_drains = _explain_drains(baseline, run.result, outcomes)
+    outcomes = [_explain_preemptions(baseline, run.result, outcome) for outcome in outcomes]
     counted, excused = _split_caveats(baseline, summary.caveats, outcomes, revisions.shared_problems)
     simulation = replace(run.report, cluster=replace(summary, caveats=counted))
     verdict = scenario_verdict(scenario, outcomes, simulation, release, excused)
     return _Evaluation(run, outcomes, blocked_by_drains, impact, verdict)
+
+
+def _explain_preemptions(
+    baseline: Baseline, result: SimulationResult, outcome: ExpectationResult
+) -> ExpectationResult:
+    if outcome.rule != "no-preemption" or outcome.passed:
+        return outcome
+    from kschedctl.operations.gate_preemptors import with_preemption_causes  # only a failure needs it
+
+    return with_preemption_causes(outcome, baseline, result)
 
 
 def _explain_drains(

@@ -135,6 +135,7 @@ def scenario_report(
         repository_sources=list(repository_sources),
         remedies=_remedy_reports(fixes),
         fixes=fixes,
+        causes=list(diagnosis.blocked),
     )
 
 
@@ -268,6 +269,8 @@ def _finding_report(
         already_pending=finding.already_pending,
         next_step=_next_step(finding, result),
         failed=list(finding.failed),
+        drained=list(finding.drained),
+        wording=finding.wording,
     )
 
 

@@ -10,8 +10,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.wording import Wording
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.model import (
+    Blocked,
     Caveat,
     SchedulerSummary,
     SimulatedAnswer,
@@ -45,6 +47,8 @@ class GateFinding(ReportObject, frozen=True):
     pods: Annotated[int, doc("The number of pods without a node that it is about. 0 for other findings.")] = 0
     parts: Annotated[list[GateFinding], doc("If a failure affects several workloads, a finding for each.")] = []
     code: Annotated[str, doc("The code of what keeps its pods from the scheduler, if anything does.")] = ""
+    drained: Annotated[list[str], doc("The nodes of the first drain that it blocks, if any.")] = []
+    wording: Annotated[Wording | None, doc("Its cause and advice. Null if those of a blocked workload apply.")] = None
 
 
 class Expectation(ReportObject, frozen=True):
@@ -220,6 +224,7 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
     repository_sources: Annotated[list[RepositorySource], doc("The files behind rendered manifests.")] = []
     remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     fixes: Annotated[list[FixReport], OWN_FIXES_DOC] = []
+    causes: Annotated[list[Blocked], doc("The workloads that fail it, each with its cause. Empty before 0.9.")] = []
 
     @property
     def fixes_for_question(self) -> list[FixReport]:

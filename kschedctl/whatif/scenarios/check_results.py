@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.errors import Place
 from kschedctl.objects.phrases import plural
+from kschedctl.objects.wording import Wording
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
@@ -51,6 +52,7 @@ class Violation(Struct, frozen=True):
         parts: If it is about several workloads, one violation for each.
         code: The code of what keeps its pods from being created, if it has no `task`.
         size: How many pods or PDBs stop the drain or the failure. The search for fixes tries the largest first.
+        wording: Its cause and advice, unless those of a blocked workload explain it.
     """
 
     message: str
@@ -73,6 +75,7 @@ class Violation(Struct, frozen=True):
     parts: tuple[Violation, ...] = ()
     code: str = ""
     size: int = 0
+    wording: Wording | None = None
 
     @classmethod
     def of_pods(cls, effect: str, tracked_pods: Sequence[TrackedPod], **fields: Any) -> Violation:

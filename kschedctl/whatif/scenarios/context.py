@@ -9,6 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.wording import Wording
 from kschedctl.observer import Observer
 from kschedctl.parallel import Workers
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -107,7 +108,11 @@ class CheckContext:
             return []
         if self.nodes_by_pod(key) or any(self.belongs_to_any(pod, (key,)) for pod in self.result.tasks):
             return []
-        return [Violation(f"{key} has no pods", key)]
+        wording = Wording(
+            f"{key.kind} {key.full_name} has no pods, so its expectation cannot be checked",
+            advice="Pass its manifest with -f, or remove it from the scenario",
+        )
+        return [Violation(f"{key} has no pods", key, wording=wording)]
 
     def require_scheduled_pods(self, key: WorkloadKey) -> list[Violation]:
         """Report a workload without scheduled pods, which would otherwise pass placement checks."""
@@ -119,11 +124,15 @@ class CheckContext:
         return [Violation.of_pods(f"no pod of {key} is scheduled", [first_pod], workload=key, amounts=amounts)]
 
     def nodes_by_pod(self, key: WorkloadKey) -> dict[str, str]:
-        """Map a workload's pods to their final nodes, omitting terminating pods and those on unreachable nodes."""
+        """Map the `bound_pods` of a workload to their nodes."""
+        return {pod.full_name: pod.spec.node_name for pod in self.bound_pods(key)}
+
+    def bound_pods(self, key: WorkloadKey) -> list[Pod]:
+        """Return a workload's pods that have a node, omitting terminating pods and those on unreachable nodes."""
         api_state = self.result.api_state
         nodes = (node.name for node in api_state.nodes if not is_unreachable(node))
         pods = (pod for pod in api_state.pods_on(nodes) if pod.namespace == key.namespace and not pod.is_terminating)
-        return {pod.full_name: pod.spec.node_name for pod in pods if self._owns(pod, key)}
+        return [pod for pod in pods if self._owns(pod, key)]
 
     def domains(self, label_key: str) -> dict[str, str]:
         """Map the nodes that have a label to its value."""

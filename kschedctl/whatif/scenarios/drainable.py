@@ -196,7 +196,6 @@ DRAINABLE: Final = ExpectationType[DrainableExpectation](
     },
     parse=_parse,
     check=lambda wanted, context: [check_drainable(wanted, context.result, context.observer, context.max_findings)],
-    next_step="To see the fixes for another node, run kschedctl drain NODE on the same cluster",
     attributes=("drainable",),
     order=80,
 )

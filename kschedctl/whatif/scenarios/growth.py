@@ -82,7 +82,6 @@ GROWTH: Final = ExpectationType[tuple[Grow, ...]](
     },
     parse=_parse,
     check=_check,
-    next_step="To see how much growth fits in each pool, run kschedctl capacity on the same cluster",
     attributes=("growth",),
     order=65,
 )

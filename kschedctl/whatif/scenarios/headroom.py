@@ -5,8 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from fractions import Fraction
 from itertools import filterfalse
+from math import ceil
 from typing import Final
 
+from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.units import format_resource_amount, format_sums
+from kschedctl.objects.wording import Wording
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import ResourceUsage, is_tainted_control_plane
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
@@ -42,7 +46,9 @@ def check_headroom(expectation: PoolHeadroom, simulation_result: SimulationResul
     selector_text = f" on {expectation.nodes}" if expectation.nodes else ""
     violations = []
     if usage is None or not usage.allocatable:
-        violations.append(Violation(f"no schedulable node{selector_text} has any {resource}"))
+        message = f"no schedulable node{selector_text} has any {resource}"
+        advice = f"Add nodes that have {resource}, or correct that name in the scenario's headroom"
+        violations.append(Violation(message, wording=Wording(message, advice=advice)))
     elif (usage.allocatable - usage.requested) * 100 < Fraction(str(expectation.percent)) * usage.allocatable:
         free_percent = (usage.allocatable - usage.requested) * 1000 // usage.allocatable / 10
         shortfall_message = (
@@ -55,10 +61,29 @@ def check_headroom(expectation: PoolHeadroom, simulation_result: SimulationResul
                 f"{shortfall_message} ({usage.shortfall_text(resource, expectation.percent)}{pending_note})",
                 amounts={resource: usage.requested_fraction},
                 depends_on_placement=bool(expectation.nodes),
+                wording=_shortfall_wording(expectation, simulation_result, usage, free_percent),
             )
         )
     title = f"{expectation.percent:g}% of {resource} stays free{selector_text}"
     return ExpectationResult(ExpectationRule.HEADROOM, title, ("headroom", *expectation.path), tuple(violations))
+
+
+def _shortfall_wording(
+    expectation: PoolHeadroom, result: SimulationResult, usage: ResourceUsage, free_percent: float
+) -> Wording:
+    resource = expectation.resource
+    requested, allocatable = format_sums(resource, (usage.requested, usage.allocatable))
+    on_nodes = f" on {expectation.nodes}" if expectation.nodes else ""
+    excess = ceil(usage.requested - (1 - Fraction(str(expectation.percent)) / 100) * usage.allocatable)
+    advice = f"Lower the requests{on_nodes} by {format_resource_amount(resource, excess)} {resource} in total"
+    if missing := ceil(missing_capacity(expectation, result)):
+        advice = f"Add nodes with {format_resource_amount(resource, missing)} {resource}, or {lower_first(advice)}"
+    return Wording(
+        f"pods would request {requested} of {allocatable} {resource}{on_nodes}, which leaves {free_percent:g}% free "
+        f"instead of the expected {expectation.percent:g}%",
+        ("The pods that stay pending need capacity on top of that.",) if result.pending else (),
+        advice,
+    )
 
 
 def _parse(raw_expectation: Mapping[str, str] | list[Mapping[str, str]]) -> Iterator[PoolHeadroom]:

@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from kschedctl.objects.kinds import is_upstream_group, kind_of
-from kschedctl.objects.phrases import join_with_or
+from kschedctl.objects.phrases import as_sentence, join_with_or
+from kschedctl.objects.wording import Wording
 from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
@@ -35,13 +36,22 @@ def _api_version_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
         kind_name = skipped.kind
         if (removed_version := REMOVED_VERSIONS.get((api_version, kind_name))) is not None:
             problem_text = str(removed_version)
+            state = f"was removed in Kubernetes {removed_version.removed_in}"
+            replacement = removed_version.replacement
         elif is_upstream_group(api_version) and (kind := kind_of(api_version, kind_name)):
             problem_text = f"is not supported: use {join_with_or(kind.api_versions)}"
+            state = "is not supported"
+            replacement = join_with_or(kind.api_versions)
         else:
             continue
         count = manifest_set.skipped_counts.get((api_version, kind_name), 1)
         amounts: dict[str, float] = {f"{api_version} {kind_name}": count}
-        yield Violation(f"{kind_name} in version {api_version} {problem_text}", place=skipped.place, amounts=amounts)
+        wording = Wording(
+            f"the {kind_name} has apiVersion {api_version}, which {state}",
+            advice=f"Convert it to apiVersion {replacement}" if replacement else f"Remove the {kind_name}",
+        )
+        message = f"{kind_name} in version {api_version} {problem_text}"
+        yield Violation(message, place=skipped.place, amounts=amounts, wording=wording)
 
 
 def _unknown_field_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
@@ -50,7 +60,14 @@ def _unknown_field_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
         workload = workload_key(manifest_object) if isinstance(manifest_object, WORKLOAD_TYPES) else None
         hint = f"; {unknown_field.hint}" if unknown_field.hint else ""
         problem_text = f"{workload_key(manifest_object)}: unknown field {unknown_field.place.field}{hint}"
-        yield Violation(problem_text, workload, place=unknown_field.place.without_field, cause="unknown field")
+        key = workload_key(manifest_object)
+        wording = Wording(
+            f"{key.kind} {key.full_name} has the unknown field {unknown_field.place.field}",
+            (as_sentence(unknown_field.hint),) if unknown_field.hint else (),
+            "Correct or remove the field",
+        )
+        place = unknown_field.place.without_field
+        yield Violation(problem_text, workload, place=place, cause="unknown field", wording=wording)
 
 
 def _check_served_if_failing(_: None, context: CheckContext) -> Iterator[ExpectationResult]:

@@ -44,7 +44,9 @@ def lost_margins(impact: Impact, expectations: Expectations) -> Iterator[LostMar
         blocked_before = _blocked_evictions(impact.before) if blocked_after else {}
         for pdb_key, reason in blocked_after.items():
             if pdb_key not in blocked_before:
-                yield LostMargin("drain", f"{pdb_key} now blocks node drains: {reason}", pdb_key)
+                yield LostMargin(
+                    "drain", f"PodDisruptionBudget {pdb_key.full_name} now blocks node drains: {reason}", pdb_key
+                )
     if impact.may_need_more and not is_too_large(impact.after):
         if not expectations.survives_zones:
             yield from _lost_tolerance(impact, FailureUnit.ZONES)
@@ -107,11 +109,9 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
     domain = after[workloads[0]][0].domain
     cause = cause_of(after[workloads[0]][0].pods[0])
     kind: Literal["node", "zone"] = "zone" if unit is FailureUnit.ZONES else "node"
-    names = format_names([str(workload) for workload in workloads], 3)
-    lead = (
-        f"The loss of a {kind} now also leaves" if before else f"No longer survives the loss of a {kind}, which leaves"
-    )
-    yield LostMargin(kind, f"{lead} pods of {names} unschedulable (without {domain}: {cause})", workloads[0])
+    names = format_names([workload.full_name for workload in workloads], 3)
+    state = "now stay pending too" if before else "now stay pending"
+    yield LostMargin(kind, f"If {kind} {domain} fails, pods of {names} {state} ({cause})", workloads[0])
 
 
 def _lacks_only_capacity(pod: TrackedPod) -> bool:

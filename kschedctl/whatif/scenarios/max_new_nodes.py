@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.results import AutoscalerName, pool_title
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.wording import Wording
 from kschedctl.whatif.scenarios.baseline import unscheduled_amounts
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import ScenarioInputs
@@ -44,7 +45,12 @@ def check_new_nodes(
         node_count_by_pool = Counter(pool_title(new_node.autoscaler, new_node.pool) for new_node in new_nodes)
         pools_text = format_names([f"{node_count} in {pool}" for pool, node_count in node_count_by_pool.items()])
         message = f"autoscaling adds {plural(len(new_nodes), 'node')}, expected at most {max_new_nodes} ({pools_text})"
-        violations.append(Violation(message, amounts={"nodes": len(new_nodes)}))
+        wording = Wording(
+            f"the pods need {plural(len(new_nodes), 'new node')}, but maxNewNodes allows {max_new_nodes}",
+            (f"Autoscaling would add {pools_text}.",),
+            f"Set maxNewNodes to {len(new_nodes)} if that cost is acceptable, or lower the replicas or requests",
+        )
+        violations.append(Violation(message, amounts={"nodes": len(new_nodes)}, wording=wording))
     unscheduled = list(filter(inputs.must_schedule, (*result.pending, *result.not_created, *result.kubelet_rejected)))
     if len(unscheduled) > max_pending:
         if unscheduled[0].pending and not result.session.has_autoscaler:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Sequence
+from math import ceil
 from typing import Final
 
 from msgspec.structs import replace
@@ -11,6 +12,7 @@ from msgspec.structs import replace
 from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.phrases import plural
+from kschedctl.objects.wording import Wording
 from kschedctl.observer import SILENT, Observer
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.capacity.node_count import fewest_nodes
@@ -67,7 +69,8 @@ def check_nodes_needed(
         return unscheduled_count - _unscheduled(trial_simulation, scenario_inputs)[1]
 
     count = f"at most {plural(expectation.max_nodes, 'more node')}" if expectation.max_nodes else "no more nodes"
-    title = f"needs {count} like {expectation.node_type.removeprefix('like=')}"
+    like = f"like {expectation.node_type.removeprefix('like=')}"
+    title = f"needs {count} {like}"
     violation = None
     if unscheduled_pods:
         search = fewest_nodes(pods_gained_with, unscheduled_count)
@@ -86,6 +89,11 @@ def check_nodes_needed(
                 f"{summary}. Without new nodes, {_describe_unscheduled(unscheduled_pods)}",
                 _single_workload(unscheduled_pods),
                 amounts={"nodes": search.nodes},
+                wording=Wording(
+                    f"the pods need {plural(search.nodes, 'more node')} {like}, "
+                    f"but nodesNeeded allows {expectation.max_nodes}",
+                    advice=f"Set nodesNeeded.atMost to {search.nodes} in the scenario, or lower replicas or requests",
+                ),
             )
     if violation is not None:
         violation = replace(violation, already_pending=all(pod.was_pending for pod in unscheduled_pods))
@@ -127,7 +135,14 @@ def check_cost(
         bound_text = "" if plan.lower_bound is None else f"; the lower bound is {plan.lower_bound:.2f}"
         cost_text = f"new nodes cost {plan.cost:.2f} per hour ({_describe_added_nodes(plan, requirements)})"
         violation = Violation(
-            f"{cost_text}, expected at most {expectation.max_cost:.2f}{bound_text}", amounts={"cost": plan.cost}
+            f"{cost_text}, expected at most {expectation.max_cost:.2f}{bound_text}",
+            amounts={"cost": plan.cost},
+            wording=Wording(
+                f"the pods need new nodes for {plan.cost:.2f} per hour, "
+                f"but the scenario allows {expectation.max_cost:.2f}",
+                (f"The cheapest nodes found are {_describe_added_nodes(plan, requirements)}.",),
+                f"Set cost.atMost to {ceil(round(plan.cost * 100, 6)) / 100:.2f}, or lower the replicas or requests",
+            ),
         )
     if violation is not None and scenario_inputs.base_session.pending():
         result = simulate(scenario_inputs.base_session, scenario_inputs.options, scenario_inputs.spec)

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.karpenter.resources import scheduler_unit
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names, join_with_remainder, plural
+from kschedctl.objects.phrases import format_names, join_with_remainder, nodes_phrase, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU, MEMORY, pod_requests
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.wording import Wording
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
 from kschedctl.scheduler.cache.mutation.vertical_autoscaler import vpa_target
 from kschedctl.simulation.tracked_pod import PodOrigin, PreemptedPod, TrackedPod, pod_count
@@ -42,7 +43,8 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
         title = "all pods are scheduled" if expectation == ALL else "all pods from the manifests are scheduled"
         selected = {*context.manifests, *_resized_by_vpas(context)} if expectation == MANIFEST_PODS else None
         if expectation == MANIFEST_PODS and context.release.raw_input is None and context.release.base_objects is None:
-            violations.append(Violation("the scenario has no manifests; pass them with -f"))
+            wording = Wording("the scenario has no manifests to check", advice="Pass them with -f")
+            violations.append(Violation("the scenario has no manifests; pass them with -f", wording=wording))
     else:
         selected = {context.workload_key(reference) for reference in expectation}
         title = f"all pods of {', '.join(expectation)} are scheduled"
@@ -108,22 +110,40 @@ def _check_no_preemption(context: CheckContext) -> ExpectationResult:
     ignored_pods = {pod.name for pod in context.result.tasks if pod.was_pending and context.result.spec.ignore_pending}
     evictions = [eviction for eviction in context.result.evictions if eviction.preemptor not in ignored_pods]
     violations = [_preemption_finding(eviction, context) for eviction in evictions]
+    victims = group_pairs(zip((violation.workload for violation in violations), evictions, strict=True))
+    wordings = {key: _preemption_wording(key, own_victims, context) for key, own_victims in victims.items()}
     # Which pods are the victims depends on placement, so only their number is compared.
-    victim_counts = Counter(violation.workload for violation in violations)
     violations = [
-        replace(violation, cause="preemption", amounts={str(violation.workload): victim_counts[violation.workload]})
+        replace(
+            violation,
+            cause="preemption",
+            amounts={str(violation.workload): len(victims[violation.workload])},
+            wording=wordings[violation.workload],
+        )
         for violation in violations
     ]
-    nodes_by_workload: dict[WorkloadKey | None, set[str]] = {}
-    for eviction, violation in zip(evictions, violations, strict=True):
-        nodes_by_workload.setdefault(violation.workload, set()).add(eviction.node)
-    steps = dict.fromkeys(_preemption_step(key, nodes, context) for key, nodes in nodes_by_workload.items())
     return ExpectationResult(
         ExpectationRule.NO_PREEMPTION,
         "no pod is preempted",
         ("noPreemption",),
         tuple(violations),
-        next_steps=(*steps,),
+        next_steps=tuple(dict.fromkeys(wording.advice for wording in wordings.values())),
+    )
+
+
+def _preemption_wording(
+    workload: WorkloadKey | None, victims: Sequence[PreemptedPod], context: CheckContext
+) -> Wording:
+    """Name the victims of one workload. Why it needs their place takes another simulation, which the gate adds."""
+    preemptor = workload.full_name if workload else victims[0].preemptor
+    owners = format_names(list(dict.fromkeys(victim.workload.full_name for victim in victims)), 2)
+    nodes = {victim.node for victim in victims}
+    priority = max(victim.priority for victim in victims)
+    return Wording(
+        f"{preemptor} would preempt {plural(len(victims), 'running pod')}",
+        (f"It takes the place of {owners} on {nodes_phrase(sorted(nodes))}, whose priority is only {priority}.",),
+        _preemption_step(workload, nodes, context),
+        names_workload=True,
     )
 
 
@@ -145,7 +165,7 @@ def _preemption_step(workload: WorkloadKey | None, node_names: set[str], context
         if 0 < (free := min(free_amounts, default=0)) < max((_request(pod, resource) for pod in new_pods), default=0):
             limits.append(f"{format_resource_amount(resource, free // scheduler_unit(resource))} {resource}")
     limit_text = f" to at most {' and '.join(limits)} per pod" if limits else ""
-    return f"Lower the requests of {workload}{limit_text}, or move to larger nodes first. It runs on new nodes too"
+    return f"Lower the requests of {workload.full_name}{limit_text}, or move to larger nodes first"
 
 
 def _request(pod: Pod, resource: str) -> int:

@@ -126,7 +126,6 @@ UPGRADABLE: Final = ExpectationType[UpgradableExpectation](
     },
     parse=_parse,
     check=lambda wanted, context: [check_upgradable(wanted, context.result, context.observer, context.max_findings)],
-    next_step="To see the steps and fixes, run kschedctl drain -l POOL --replace on the same cluster",
     attributes=("upgradable",),
     order=90,
 )

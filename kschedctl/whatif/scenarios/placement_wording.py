@@ -1,0 +1,106 @@
+"""Say why scheduled pods are not where a scenario expects them, and what to change."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.objects.wording import Wording
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
+from kschedctl.whatif.scenarios.values import SpreadExpectation
+from kschedctl.workloads import WorkloadKey
+
+_SINGLE_LABEL: Final = re.compile(r"([\w./-]+)==?([\w.-]+)")
+
+
+def misplaced_wording(workload: WorkloadKey, expected_nodes: str, misplaced: Sequence[Pod]) -> Wording:
+    """Describe the pods that are not on the expected nodes."""
+    name = workload.full_name
+    advice = f"Restrict {name} to {expected_nodes} with required node affinity"
+    reason = "no nodeSelector or required node affinity keeps it on those nodes"
+    if label := _SINGLE_LABEL.fullmatch(expected_nodes):
+        advice = f'Set "{label[1]}: {label[2]}" in the nodeSelector of {name}'
+        selected = misplaced[0].spec.node_selector.get(label[1])
+        if selected == label[2]:
+            reason = "Kubernetes does not move running pods when node labels change"
+            advice = f"Restart the pods of {name}"
+        elif selected:
+            reason = f"its nodeSelector asks for {label[1]}={selected}"
+    nodes = format_names(sorted({pod.spec.node_name for pod in misplaced}))
+    return Wording(
+        f"{name} would run outside {expected_nodes}, because {reason}",
+        (f"{plural(len(misplaced), 'pod')} would be on {nodes}.",),
+        advice,
+    )
+
+
+def unlabeled_wording(workload: WorkloadKey, label: str, nodes: Sequence[str], *, is_label_used: bool) -> Wording:
+    """Describe the pods on nodes that belong to no domain."""
+    if not is_label_used:
+        return Wording(
+            f"{workload.full_name} cannot be spread over {label}, because no node has that label",
+            advice="Correct the label in the scenario's spread, or add it to the nodes",
+        )
+    names = format_names(sorted(set(nodes)))
+    return Wording(
+        f"{workload.full_name} would run on {names}, where the label {label} is missing",
+        advice=f"Add the label {label} to {names}",
+    )
+
+
+def uneven_wording(
+    workload: WorkloadKey, expectation: SpreadExpectation, pods: Sequence[Pod], pods_by_domain: Mapping[str, int]
+) -> Wording:
+    """Describe the pods that have too large a skew, or use too few domains."""
+    label = expectation.topology_key
+    noun = "node" if label == HOSTNAME else "zone" if label in ZONE_KEYS else f"{label} domain"
+    counts = sorted(pods_by_domain.items(), key=lambda entry: -entry[1])
+    used_count = sum(count > 0 for _, count in counts)
+    if used_count < (expectation.min_domains or 0):
+        state = f"would use only {plural(used_count, noun)}"
+        expected = f"at least {expectation.min_domains} {noun}s"
+    else:
+        state = f"would be spread unevenly over {noun}s"
+        expected = f"a skew of at most {expectation.max_skew}"
+    fullest, most = counts[0]
+    emptiest, fewest = counts[-1]
+    placement = f"It would have {plural(most, 'pod')} in {fullest} and {fewest} in {emptiest}."
+    reason, advice = _spread_cause(expectation, pods, noun, len(counts), emptiest)
+    evidence = ([placement] if counts[1:] else []) + [f"The scenario expects {expected}."]
+    return Wording(f"{workload.full_name} {state}, because {reason}", tuple(evidence), advice)
+
+
+def _spread_cause(
+    expectation: SpreadExpectation, pods: Sequence[Pod], noun: str, domain_count: int, emptiest: str
+) -> tuple[str, str]:
+    """Return the reason and the advice."""
+    label = expectation.topology_key
+    min_domains = expectation.min_domains or 0
+    max_skew = expectation.max_skew or 1
+    if domain_count < min_domains:
+        return f"the cluster has {plural(domain_count, noun)}", f"Add nodes, so that there are {min_domains} {noun}s"
+    if len(pods) < min_domains:
+        return f"it has {plural(len(pods), 'scheduled pod')}", f"Run at least {min_domains} replicas"
+    constraints = (item for item in pods[0].spec.topology_spread_constraints if item.topology_key == label)
+    constraint = min(constraints, key=lambda item: item.when_unsatisfiable != "DoNotSchedule", default=None)
+    if constraint is None:
+        return (
+            "it has no spread constraint for them",
+            f"Add an entry to topologySpreadConstraints with topologyKey: {label}, maxSkew: {max_skew}, "
+            "whenUnsatisfiable: DoNotSchedule and a labelSelector for its pods",
+        )
+    if constraint.when_unsatisfiable != "DoNotSchedule":
+        return (
+            "its ScheduleAnyway spread constraint is only a preference",
+            f"Set whenUnsatisfiable: DoNotSchedule. Pods then stay pending if {emptiest} is full",
+        )
+    if constraint.max_skew > max_skew:
+        return f"its spread constraint has maxSkew {constraint.max_skew}", f"Set maxSkew: {max_skew}"
+    return (
+        "its spread constraint applies only when a pod is scheduled, to nodes that it can use",
+        f"Make sure that its pods can run in {emptiest}, then restart them",
+    )
