@@ -4,11 +4,19 @@ from __future__ import annotations
 
 from typing import Final
 
-from kschedctl.reports.gate.model import Expectation, GateFinding, Margin, ScenarioResult
-from kschedctl.reports.gate.sentences import advice_rows, source_location_text
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import as_sentence
+from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.document import DocumentContext, ReportDocument
+from kschedctl.reports.gate.failures import failing_workloads, findings_about, workload_state
+from kschedctl.reports.gate.model import Expectation, Gate, GateFinding, Margin, ScenarioResult
+from kschedctl.reports.gate.sentences import detail_rows, excused_rows, source_location_text
+from kschedctl.reports.gate.subject import with_gate_diagnostic
 from kschedctl.reports.model import Caveat, SourcePlace
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.writers.headings import sentence_case
+from kschedctl.writers.plain_text import diagnostic_text
 
 _STDIN_NAME: Final = "stdin"
 
@@ -23,15 +31,45 @@ def finding_annotation(
     """
     scenario = owner if isinstance(owner, ScenarioResult) else scenario
     locate = scenario.in_repository if scenario else lambda place: place
+    message = finding_text(finding, scenario) if scenario and isinstance(finding, GateFinding) else finding.message
     source_location = locate(finding.source or owner.source)
     if source_location.file == _STDIN_NAME or (source_location.file or "").startswith(KUSTOMIZE_PREFIX):
-        return locate(owner.source), f"{finding.message}, at {source_location_text(source_location)}"
+        return locate(owner.source), f"{message.removesuffix('.')}, at {source_location_text(source_location)}"
     template_suffix = f" ({source_location.template})" if source_location.template else ""
-    return source_location, finding.message + template_suffix
+    return source_location, message + template_suffix
 
 
-def advice_text(scenario: ScenarioResult) -> str:
-    """Format a scenario's fixes and already pending pods as plain lines. Empty if it has neither."""
-    return "\n".join(
-        f"{sentence_case(label)}: {text}" if label else f"  {text}" for label, text in advice_rows(scenario)
-    )
+def finding_text(finding: GateFinding, scenario: ScenarioResult) -> str:
+    """Word a finding as the headline and the evidence of a screen would, and add kube-scheduler's event."""
+    if finding.wording is not None:
+        # The victims of one workload share their wording, and only the message tells them apart.
+        evidence = [as_sentence(finding.message)] if finding.cause == "preemption" else finding.wording.evidence
+        return " ".join([as_sentence(finding.wording.reason), *evidence])
+    workload = finding.workload and named_workload(finding.workload)
+    for entry in failing_workloads(scenario):
+        if entry.workload == workload and findings_about(scenario, entry)[:1] == [finding]:
+            cause = entry.cause
+            text = cause.reason if cause.names_workload else f"{workload_state(scenario, entry)}: {cause.reason}"
+            event = "".join(finding.message.partition(" Event: ")[1:])
+            return " ".join([as_sentence(text), *cause.evidence]) + event
+    return finding.message
+
+
+def diagnosed(report: Gate) -> ReportDocument:
+    """Return the headline and the diagnostic of a gate."""
+    return with_gate_diagnostic(ReportDocument(), report, DocumentContext(), in_repository=True)
+
+
+def advice_text(scenario: ScenarioResult, report: Gate) -> str:
+    """Format a scenario's diagnostic and details as plain lines. Empty for a pass that needs neither."""
+    if scenario.error is not None:
+        return ""
+    document = diagnosed(replace(report, scenarios=[scenario], passed=scenario.passed))
+    assert document.diagnostic is not None
+    lines = []
+    if not scenario.passed or document.diagnostic.steps:
+        # Doubts and notes are annotations of their own.
+        lines.append(diagnostic_text(replace(document, diagnostic=replace(document.diagnostic, doubts=(), notes=()))))
+    rows = dict.fromkeys([*detail_rows(scenario), *excused_rows(scenario)])
+    lines += (f"{sentence_case(label)}: {text}" if label else f"  {text}" for label, text in rows)
+    return "\n".join(lines)

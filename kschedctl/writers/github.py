@@ -8,10 +8,9 @@ from pathlib import Path
 
 from kschedctl.reports.document import CAVEAT_LABEL
 from kschedctl.reports.gate.model import Gate, ScenarioResult
-from kschedctl.reports.gate.sentences import headline
 from kschedctl.reports.model import SourcePlace
 from kschedctl.safe_text import with_safe_text
-from kschedctl.writers.ci_annotations import advice_text, finding_annotation
+from kschedctl.writers.ci_annotations import advice_text, diagnosed, finding_annotation
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.paths import relative_path
 
@@ -20,12 +19,12 @@ def github_pieces(reports: Iterable[Gate], display: DisplayOptions) -> Iterator[
     """Yield one workflow command per line, and a notice if the gate passes."""
     for report in map(with_safe_text, reports):
         for scenario in report.scenarios:
-            yield from _annotations(scenario)
+            yield from _annotations(scenario, advice_text(scenario, report))
         if report.passed:
-            yield f"::notice title=kschedctl gate::{_escape_data(headline(report).text)}\n"
+            yield f"::notice title=kschedctl gate::{_escape_data(diagnosed(report).verdict.text)}\n"
 
 
-def _annotations(scenario: ScenarioResult) -> Iterator[str]:
+def _annotations(scenario: ScenarioResult, advice: str) -> Iterator[str]:
     if scenario.error is not None:
         yield _workflow_command("error", f"{scenario.name} could not be run", scenario.source, scenario.error)
     for blocker in scenario.blockers:
@@ -36,7 +35,7 @@ def _annotations(scenario: ScenarioResult) -> Iterator[str]:
             yield _workflow_command("error", title, *finding_annotation(finding, expectation, scenario))
     for margin in scenario.impact.lost_margins if scenario.impact else ():
         yield _workflow_command("warning", f"{scenario.name}: margin lost", *finding_annotation(margin, scenario))
-    if advice := advice_text(scenario):
+    if advice:
         yield _workflow_command("notice", scenario.name, scenario.source, advice)
     for caveat in scenario.caveats:
         if not caveat.blocks:

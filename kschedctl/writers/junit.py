@@ -10,10 +10,9 @@ from xml.etree import ElementTree as Xml
 from kschedctl.reports.document import CAVEAT_LABEL
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.gate.sentences import place_text
-from kschedctl.reports.model import SourcePlace
-from kschedctl.reports.verdicts import caveat_facts
+from kschedctl.reports.model import Caveat, SourcePlace
 from kschedctl.safe_text import with_safe_text
-from kschedctl.writers.ci_annotations import advice_text
+from kschedctl.writers.ci_annotations import advice_text, finding_text
 from kschedctl.writers.formats import DisplayOptions
 
 _INVALID_XML_CHARS = re.compile("[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
@@ -29,19 +28,19 @@ def junit_pieces(reports: Iterable[Gate], display: DisplayOptions) -> Iterator[s
     root = Xml.Element("testsuites", name="kschedctl gate")
     for report in map(with_safe_text, reports):
         for scenario in report.scenarios:
-            root.append(_build_test_suite(scenario, display.allowed_caveats))
+            root.append(_build_test_suite(scenario, advice_text(scenario, report), display.allowed_caveats))
     for counter in ("tests", "failures", "errors"):
         root.set(counter, str(sum(int(suite.get(counter, "0")) for suite in root)))
     Xml.indent(root)
     yield ('<?xml version="1.0" encoding="UTF-8"?>\n' + Xml.tostring(root, encoding="unicode") + "\n")
 
 
-def _build_test_suite(scenario: ScenarioResult, allowed_caveats: Collection[str] | None) -> Xml.Element:
+def _build_test_suite(scenario: ScenarioResult, advice: str, allowed_caveats: Collection[str] | None) -> Xml.Element:
     suite = Xml.Element("testsuite", name=_xml_safe(scenario.name))
     if scenario.source.file:
         suite.set("file", scenario.source.file)
     for expectation in scenario.expectations:
-        suite.append(_build_test_case(scenario, expectation))
+        suite.append(_build_test_case(scenario, expectation, advice))
     add_case = partial(Xml.SubElement, suite, "testcase")
     class_name = _xml_safe(scenario.name)
     if scenario.error is not None:
@@ -59,7 +58,7 @@ def _build_test_suite(scenario: ScenarioResult, allowed_caveats: Collection[str]
             tag = "skipped" if caveat.accepted or is_allowed else "error"
             Xml.SubElement(test_case, tag, message=text).text = text
     suite.set("tests", str(len(suite)))
-    output = [advice_text(scenario), *(f"{CAVEAT_LABEL}: {text}" for _, text in caveat_facts(scenario.caveats))]
+    output = [advice, *(_caveat_line(caveat) for caveat in scenario.caveats if not caveat.blocks)]
     if any(output):
         Xml.SubElement(suite, "system-out").text = _xml_safe("\n".join(filter(None, output)))
     suite.set("failures", str(len(suite.findall("testcase/failure"))))
@@ -68,7 +67,7 @@ def _build_test_suite(scenario: ScenarioResult, allowed_caveats: Collection[str]
     return suite
 
 
-def _build_test_case(scenario: ScenarioResult, expectation: Expectation) -> Xml.Element:
+def _build_test_case(scenario: ScenarioResult, expectation: Expectation, advice: str) -> Xml.Element:
     test_case = Xml.Element("testcase", name=_xml_safe(expectation.title), classname=_xml_safe(scenario.name))
     if expectation.source.file:
         test_case.set("file", expectation.source.file)
@@ -77,14 +76,21 @@ def _build_test_case(scenario: ScenarioResult, expectation: Expectation) -> Xml.
     if not expectation.passed:
         first_finding = expectation.findings[0]
         other_finding_count = len(expectation.findings) - 1
-        message = first_finding.message + (f" (and {other_finding_count} more)" if other_finding_count else "")
+        message = finding_text(first_finding, scenario) + (
+            f" (and {other_finding_count} more)" if other_finding_count else ""
+        )
         failure = Xml.SubElement(test_case, "failure", message=_xml_safe(message), type=expectation.rule)
         failure.text = "\n".join(
             _xml_safe(_located(scenario, finding.source, finding.message)) for finding in expectation.findings
         )
-        if advice := advice_text(scenario):
+        if advice:
             failure.text += _xml_safe(f"\n{advice}")
     return test_case
+
+
+def _caveat_line(caveat: Caveat) -> str:
+    suffix = " (accepted)" if caveat.accepted and caveat.may_change_answer else ""
+    return f"{CAVEAT_LABEL}: {caveat.message}{suffix}"
 
 
 def _located(scenario: ScenarioResult, place: SourcePlace, message: str) -> str:

@@ -81,7 +81,7 @@ def _invocation(report: Gate) -> dict[str, Any]:
     notifications += [
         _notification("note", scenario, f"{scenario.name}: {advice}")
         for scenario in report.scenarios
-        if (advice := advice_text(scenario))
+        if (advice := advice_text(scenario, report))
     ]
     invocation: dict[str, Any] = {"executionSuccessful": not report.errors}
     return invocation | ({"toolExecutionNotifications": notifications} if notifications else {})

@@ -230,6 +230,7 @@ def _expectation_report(scenario: Scenario, result: ExpectationResult, manifest_
             for finding in result.excused
         ],
         next_steps=[*result.next_steps, *_failure_commands(scenario, result)],
+        smallest_surge=result.smallest_surge,
     )
 
 

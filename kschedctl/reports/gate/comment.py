@@ -8,7 +8,6 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.cause.settings import setting_rows
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
@@ -21,12 +20,11 @@ from kschedctl.reports.gate import sentences
 from kschedctl.reports.gate.document import frame, summary_table
 from kschedctl.reports.gate.impact_tables import pool_table, workload_table
 from kschedctl.reports.gate.model import Gate, ScenarioResult
-from kschedctl.reports.gate.problems import gate_causes
+from kschedctl.reports.gate.subject import with_gate_diagnostic
 from kschedctl.reports.header import cluster_text
 from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.table import Column, Row, Table
 from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import caveat_facts
 
 MAX_CHARACTERS: Final = 60_000
 """GitHub rejects a comment of more than 65,536. The rest is left for what a workflow adds."""
@@ -38,11 +36,11 @@ _MAX_ROW_LENGTH: Final = 1_500
 def documents(reports: Iterable[Gate], context: DocumentContext) -> Iterator[ReportDocument]:
     """Lay out each report."""
     for report in reports:
-        document = frame(report, context)
         if report.passed and all(map(_has_nothing_to_show, report.scenarios)):
             yield ReportDocument(Headline(Tone.YES, _one_line(report, context)))
         else:
-            yield replace(document, blocks=list(_blocks(report)), max_characters=MAX_CHARACTERS)
+            layout = replace(frame(report, context), blocks=list(_blocks(report)), max_characters=MAX_CHARACTERS)
+            yield with_gate_diagnostic(layout, report, context, in_repository=True)
 
 
 def _has_nothing_to_show(scenario: ScenarioResult) -> bool:
@@ -66,16 +64,7 @@ def _blocks(report: Gate) -> Iterator[Block]:
     shown_rows: set[tuple[str, str]] = set()
     for scenario in sorted(report.scenarios, key=lambda scenario: scenario.passed):
         title = scenario.name if has_several else ""
-        all_causes = [] if scenario.error else gate_causes([scenario], in_repository=True)
-        rows = sentences.advice_rows(scenario)
-        if scenario.error is not None and not has_several:
-            rows = [("error", scenario.error)]
-        open_caveats = [caveat for caveat in scenario.caveats if caveat.is_open]
-        visible_rows = [*sentences.margin_rows(scenario), *caveat_facts(open_caveats)]
-        changed = [] if scenario.passed else setting_rows(report.blocked_workloads)
-        visible_rows[:0] = [*changed, *sentences.main_rows(rows)[:_MAX_VISIBLE]]
-        blocks: list[Block] = [FactList(all_causes[:_MAX_VISIBLE])] if all_causes else []
-        blocks += _facts(visible_rows, shown_rows, 3 * _MAX_VISIBLE)
+        blocks: list[Block] = []
         if (impact := scenario.impact) is not None and impact not in shown_impacts:
             shown_impacts.append(impact)
             blocks += (
@@ -86,14 +75,11 @@ def _blocks(report: Gate) -> Iterator[Block]:
                 table = workload_table(other_workloads, {OutputMedium.MARKDOWN: _MAX_FOLDED})
                 blocks.append(Section(plural(len(other_workloads), "more workload"), [table], is_folded=True))
         blocks += _facts(sentences.scope_rows(scenario), shown_rows, _MAX_VISIBLE)
-        if other_causes := all_causes[_MAX_VISIBLE:]:
-            folded_causes = [FactList(other_causes[:_MAX_FOLDED])]
-            blocks.append(Section(plural(len(other_causes), "more cause"), folded_causes, is_folded=True))
         yield from _titled(title, blocks)
-        other_rows = [*rows, *caveat_facts(scenario.caveats)]
+        other_rows = sentences.detail_rows(scenario)
         details += _titled(title, [*_expectation_table(scenario), *_facts(other_rows, shown_rows, _MAX_FOLDED)])
     if details:
-        excused_count = sum(len(scenario.excused) for scenario in report.scenarios)
+        excused_count = sum(len(scenario.excused) for scenario in report.failed)
         suffix = (
             f", and {plural(excused_count, 'finding')} that the base revision already has" if excused_count else ""
         )

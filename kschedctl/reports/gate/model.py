@@ -63,6 +63,7 @@ class Expectation(ReportObject, frozen=True):
     excused: Annotated[
         list[GateFinding], doc("Violations that the base revision has too, and that are no worse.")
     ] = []
+    smallest_surge: Annotated[int | None, doc("The smallest maxSurge with which a failed upgrade completes.")] = None
 
 
 class WorkloadRequests(ReportObject, frozen=True):

@@ -3,28 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
 from types import MappingProxyType
 from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.cause.settings import setting_rows
+from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
     FactList,
-    Headline,
     MediaSpecificBlock,
     ReportDocument,
-    default_only,
-    wide_only,
 )
-from kschedctl.reports.header import cluster_blocks, header_line
+from kschedctl.reports.header import already_pending_facts, header_line
 from kschedctl.reports.key_figures import simulate_key_figures
 from kschedctl.reports.output_media import FULL_MEDIA, OutputMedium
 from kschedctl.reports.placeholders import node_placeholder
-from kschedctl.reports.scale_up.document import with_autoscaler
+from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
 from kschedctl.reports.simulate import queue_statistics, sentences
 from kschedctl.reports.simulate.allocation import allocation_table
 from kschedctl.reports.simulate.charts import build_charts
@@ -39,22 +37,16 @@ from kschedctl.reports.simulate.model import (
     WorkloadPlacement,
 )
 from kschedctl.reports.simulate.pod_groups import group_blocks
-from kschedctl.reports.simulate.problems import (
-    note_rows,
-    pod_problems,
-    simulation_steps,
-    split_waiting_replicas,
-    stranded_victims,
-    stuck_rollouts,
-    unexplained_groups,
+from kschedctl.reports.simulate.subject import (
+    is_about_pending_pods,
+    main_notes,
+    simulation_answer,
+    simulation_subject,
+    with_notes,
 )
 from kschedctl.reports.simulate.timeline import timeline_blocks
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
-from kschedctl.reports.suggest.fixes import without_spare_advice
-from kschedctl.reports.summary import cause_facts
 from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
-from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import caveat_blocks, with_findings
 
 _POD_KIND: Final = "Pod"
 _MAX_ROWS: Final = 20
@@ -76,43 +68,46 @@ def names(reports: Iterable[Simulation]) -> Iterator[str]:
 
 def document(report: Simulation, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
-    report_document = ReportDocument(
-        Headline(Tone.YES if report.fits else Tone.NO, sentences.verdict(report)),
+    layout = ReportDocument(
         header_line=header_line(report, context.now),
         nodes=report.rooms,
         changes=report.changes,
         build_charts=lambda: build_charts(report),
-        key_figures=simulate_key_figures(report),
+        key_figures=[*simulate_key_figures(report), *scale_up_figures(report.cluster)],
         blocks=list(_blocks(report)),
-        fits_screen=True,
+        screen_blocks=list(_screen_blocks(report)),
     )
-    caveats = without_spare_advice(report.cluster.caveats, report.fixes_for_question)
-    return with_findings(with_autoscaler(report_document, report.cluster), caveats, report.simulated_answer())
+    diagnosed = with_diagnostic(layout, simulation_subject(report), simulation_answer(report), context)
+    return with_notes(diagnosed, main_notes(report))
+
+
+def _screen_blocks(report: Simulation) -> Iterator[Block]:
+    """Yield where the pods go, and what an option has asked for. A yes has room for its side effects too."""
+    is_failure = report.verdict == "no"
+    if any(workload.placed for workload in report.workloads) or report.workloads[1:]:
+        yield _workloads_table(report.workloads, report.pending)
+    if not is_failure:
+        yield from preemption_blocks(report.evictions)
+        yield FactList.from_pairs(row for row in sentences.notes(report) if row[0] == "deleted")
+        yield from islice(utilization_blocks(report), 1)
+    if report.queue is not None:
+        yield from _queue_blocks(report.queue)
+    if report.timeline is not None:
+        yield from timeline_blocks(report.timeline, report.seconds)
 
 
 def _blocks(report: Simulation) -> Iterator[Block]:
-    yield FactList.from_pairs(stranded_victims(report, report.blocked_workloads))
-    yield FactList(cause_facts(pod_problems(report, unexplained_groups(report))))
-    _, waiting_rows = split_waiting_replicas(report.not_created, [*report.pending, *report.refused])
-    yield FactList.from_pairs([*waiting_rows, *stuck_rollouts(report)])
-    yield FactList.from_pairs(setting_rows(report.blocked_workloads))
-    yield default_only(FactList.from_pairs(sentences.completed_rollouts(report, is_brief=True)))
-    yield wide_only(FactList.from_pairs(sentences.completed_rollouts(report, is_brief=False)))
-    yield FactList.from_pairs([*sentences.notes(report), *simulation_steps(report), *note_rows(report)])
-    yield wide_only(FactList.from_pairs(sentences.background_notes(report)))
-    is_about_pending_pods = _is_about_pending_pods(report)
-    if is_about_pending_pods:
-        yield from caveat_blocks(report.cluster.caveats)
-    else:
-        is_blocked = any(caveat.blocks for caveat in report.cluster.caveats)
-        yield from cluster_blocks(report.cluster, is_only_cause=report.only_already_pending and not is_blocked)
+    yield from scale_up_blocks(report.cluster)
+    yield FactList.from_pairs([*sentences.not_created_rows(report.not_created), *sentences.stuck_rollouts(report)])
+    yield FactList.from_pairs(sentences.completed_rollouts(report, is_brief=False))
+    yield FactList.from_pairs([*sentences.notes(report), *sentences.background_notes(report)])
+    if not is_about_pending_pods(report):
+        yield FactList.from_pairs(already_pending_facts(report.cluster))
     yield from group_blocks(report.groups)
     yield from pending_reasons(report.pending)
     yield from preemption_blocks(report.evictions)
     if report.workloads:
-        table = _workloads_table(report.workloads, report.pending)
-        repeats_reasons = is_about_pending_pods and not any(workload.placed for workload in report.workloads)
-        yield wide_only(table) if repeats_reasons else table
+        yield _workloads_table(report.workloads, report.pending)
     if report.pods:
         yield MediaSpecificBlock(FULL_MEDIA, lambda: _pods_table(report.pods))
     yield MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs([("order", report.order)]))
@@ -124,11 +119,6 @@ def _blocks(report: Simulation) -> Iterator[Block]:
     allocation = allocation_table(report.allocation, _total_allocatable(report))
     if allocation is not None:
         yield MediaSpecificBlock(_WIDE_MEDIA, lambda: allocation)
-
-
-def _is_about_pending_pods(report: Simulation) -> bool:
-    """Return whether the cluster's pending pods are the whole request, so that ignoring them would leave none."""
-    return bool(report.pending) and not report.changes and all(pod.origin == "pending" for pod in report.pods)
 
 
 def _total_allocatable(report: Simulation) -> dict[str, int]:
@@ -143,9 +133,9 @@ def preemption_blocks(evictions: Sequence[EvictedVictim]) -> Iterator[Block]:
 
 
 def _workloads_table(workloads: Sequence[WorkloadPlacement], pending_groups: Sequence[PendingGroup]) -> Table:
-    """Tabulate pods by workload. If rows are cut, workloads with unscheduled pods come first."""
+    """Tabulate pods by workload. Those with unscheduled pods come first, as rows may be cut."""
     titled_workloads = [*_titled_workloads(workloads, pending_groups)]
-    if len(titled_workloads) > _MAX_ROWS:
+    if len(titled_workloads) > 1:
         titled_workloads.sort(key=lambda pair: not (pair[1].pending or pair[1].refused or pair[1].not_created))
     has_rejected = any(workload.refused for workload in workloads)
     has_not_created = any(workload.not_created for workload in workloads)

@@ -14,12 +14,11 @@ from kschedctl.reports.document import (
     ReasonsTable,
 )
 from kschedctl.reports.explain.rejection_reasons import eligible_first
+from kschedctl.reports.grouping import grouped
 from kschedctl.reports.output_media import DEFAULT_MEDIA, NON_DEFAULT_MEDIA
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.model import PendingGroup
 from kschedctl.reports.simulate.other_schedulers import pending_message
-from kschedctl.reports.simulate.problems import pending_problems
-from kschedctl.reports.summary import by_cause
 
 _MAX_SEPARATE_GROUPS: Final = 3
 
@@ -40,8 +39,7 @@ def reasons_table(title: str, groups: Iterable[PendingGroup]) -> ReasonsTable:
 def _brief_reasons_table(title: str, groups: Sequence[PendingGroup]) -> ReasonsTable:
     """Of many groups, show only the one that each cause names. Groups without reasons have only their cause."""
     if len(groups) > _MAX_SEPARATE_GROUPS:
-        by_name = {group.workload: group for group in reversed(groups)}
-        groups = [by_name[first.name] for first, *_ in by_cause(pending_problems(groups)) if first.name in by_name]
+        groups = [same[0] for same in grouped(groups, lambda group: group.cause.key if group.cause else group.message)]
     rows = [_reasons_row(group, eligible_first(group.reasons)) for group in groups if group.reasons]
     return ReasonsTable(title, rows)
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kschedctl.objects.phrases import count_of_total, lower_first, plural
 from kschedctl.objects.units import format_sums
+from kschedctl.reports.blocked import key_of_title
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.model import (
@@ -113,18 +114,33 @@ def pending_group_title(group: PendingGroup, max_width: int | None = None) -> st
 
 def notes(report: Simulation) -> list[tuple[str, str]]:
     """Return the rows below the fixes: rollouts that keep old pods, and deleted pods."""
-    rows = [("rollout", _rollout_text(rollout)) for rollout in report.rollouts if rollout.old and not rollout.stuck]
+    rows = partial_rollouts(report)
     rows += [("deleted", deletion_text) for deletion_text in _removed_pod_texts(report.removed)]
     if report.lost:
         rows.append(("lost", f"{join_names(report.lost, 6)}: not recreated by any controller"))
     return rows
 
 
+def partial_rollouts(report: Simulation) -> list[tuple[str, str]]:
+    """Describe the rollouts that complete, but keep old pods."""
+    return [("rollout", _rollout_text(rollout)) for rollout in report.rollouts if rollout.old and not rollout.stuck]
+
+
+def stuck_rollouts(report: Simulation) -> list[tuple[str, str]]:
+    """Say how far each stuck rollout gets."""
+    state = rollout_state(report)
+    return [
+        ("rollout", f"{rollout.workload} is {state} ({rollout.updated} updated, {rollout.old} old): {rollout.stuck}")
+        for rollout in report.rollouts
+        if rollout.stuck
+    ]
+
+
 def completed_rollouts(report: Simulation, *, is_brief: bool) -> list[tuple[str, str]]:
     """Describe the rollouts that replace every pod. A brief report only counts several."""
     rollouts = [rollout for rollout in report.rollouts if not (rollout.old or rollout.stuck)]
     if is_brief and len(rollouts) > 1:
-        return [("rollout", f"{len(rollouts)} rollouts complete")]
+        return [("rollout", f"{len(rollouts)} workloads completes")]
     return [("rollout", _rollout_text(rollout)) for rollout in rollouts]
 
 
@@ -140,7 +156,7 @@ def _rollout_text(rollout: Rollout) -> str:
     old_pods_clause = f", {rollout.old} old" if rollout.old else ""
     kept_clause = f" ({rollout.kept})" if rollout.kept else ""
     return (
-        f"{rollout.workload} completes in {plural(rollout.steps, 'step')}: "
+        f"{key_of_title(rollout.workload).full_name} completes in {plural(rollout.steps, 'step')}: "
         f"{rollout.updated} updated{old_pods_clause}{kept_clause}"
     )
 

@@ -1,0 +1,141 @@
+"""Match the findings of a scenario with its blocked workloads, so that each failure is stated once."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from kschedctl.objects.phrases import as_sentence, format_names, nodes_phrase
+from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.diagnostic.model import NextStep, Statement
+from kschedctl.reports.diagnostic.subject import predicted_state, short_name
+from kschedctl.reports.gate.model import Expectation, GateFinding, ScenarioResult
+from kschedctl.reports.gate.sentences import place_text
+from kschedctl.reports.model import Blocked
+from kschedctl.reports.simulate.subject import blocked_state, pods_phrase
+from kschedctl.whatif.scenarios.check_results import OMITTED
+from kschedctl.whatif.scenarios.registry import expectation_types
+
+_RULE_BY_EVENT: Final = {
+    "node-loss": "survives",
+    "zone-loss": "survives",
+    "drain": "drainable",
+    "upgrade": "upgradable",
+    "growth": "growth",
+}
+_ORIGINS: Final = {
+    "new": "That does not happen without this change.",
+    "worse": "That can already happen, and this change makes it worse.",
+    "existing": "That happens without this change too.",
+}
+
+
+def failing_workloads(scenario: ScenarioResult) -> list[Blocked]:
+    """Return the blocked workloads, unless every finding has a cause of its own."""
+    if not scenario.blockers and all(finding.wording for finding in scenario.findings):
+        return []
+    return [entry for entry in scenario.causes if entry.stage is not None]
+
+
+def findings_about(scenario: ScenarioResult, entry: Blocked) -> list[GateFinding]:
+    """Return the findings that a blocked workload explains. Its figures are those of the first."""
+    event_rule = _RULE_BY_EVENT.get(entry.during or "")
+    findings = [
+        part
+        for expectation in scenario.expectations
+        if expectation.rule == event_rule or (not event_rule and expectation.rule not in _RULE_BY_EVENT.values())
+        for finding in expectation.findings
+        for part in finding.parts or [finding]
+        if part.wording is None and part.cause != OMITTED
+    ]
+    own = [finding for finding in findings if finding.workload and named_workload(finding.workload) == entry.workload]
+    return own or [finding for finding in findings if finding.workload is None]
+
+
+def workload_state(scenario: ScenarioResult, entry: Blocked) -> str:
+    """Say what happens to a blocked workload and when, as in `if zone a fails, 3 pods of shop/web stay pending`."""
+    assert scenario.simulation is not None
+    if not entry.during:
+        return blocked_state(scenario.simulation, entry)
+    state = predicted_state(entry)
+    if entry.during == "growth":
+        title = next(expectation.title for expectation in scenario.expectations if expectation.rule == "growth")
+        return f"with {title.removeprefix('has capacity for ')}, {state}"
+    finding = next(iter(findings_about(scenario, entry)), None)
+    if finding is None:
+        return (
+            f"during {'an upgrade' if entry.during == 'upgrade' else 'a ' + entry.during.replace('-', ' ')}, {state}"
+        )
+    if finding.failed:
+        noun = entry.during.removesuffix("-loss")
+        names = " and ".join(finding.failed)
+        names = names if noun in names or finding.failed[1:] else f"{noun} {names}"
+        return f"if {names} {'fail' if finding.failed[1:] else 'fails'}, {state}"
+    nodes = nodes_phrase(finding.drained)
+    action = f"{'upgrading' if entry.during == 'upgrade' else 'draining'} {nodes}"
+    if entry.stage == "evict":
+        return f"{action} would be blocked"
+    return (
+        f"{action} would leave {pods_phrase(entry)} pending"
+        if entry.stage == "schedule"
+        else f"after {action}, {state}"
+    )
+
+
+def disruption_sentences(scenario: ScenarioResult, entry: Blocked) -> Iterator[str]:
+    """Say which other failures block a workload, and whether the change is to blame."""
+    if not (findings := findings_about(scenario, entry)):
+        return
+    first = findings[0]
+    if first.change and not scenario.unchanged and (entry.during or first.change != "new"):
+        yield _ORIGINS[first.change]
+    failures = dict.fromkeys(" with ".join(finding.failed) for finding in findings if finding.failed != first.failed)
+    if failures:
+        yield f"The scenario also fails for the loss of {format_names(list(failures), 3)}."
+
+
+def unmet_expectations(scenario: ScenarioResult, *, in_repository: bool) -> list[Statement]:
+    """Word the findings that neither a blocked workload nor a blocker explains."""
+    if scenario.error is not None:
+        return [Statement(scenario.error)]
+    explained = {entry.workload for entry in failing_workloads(scenario)}
+    statements: dict[str, Statement] = {}
+    for expectation in scenario.expectations:
+        for finding in (part for whole in expectation.findings for part in whole.parts or [whole]):
+            if finding.workload:
+                is_explained = named_workload(finding.workload) in explained or scenario.repeats_blocker(finding)
+            else:
+                is_about_pods = (
+                    finding.pods or finding.drained or expectation_types()[expectation.rule].covers_all_pods
+                )
+                is_explained = finding.cause == OMITTED or bool(explained and is_about_pods)
+            if finding.wording or not is_explained:
+                location = place_text(scenario, finding.source, in_repository=in_repository)
+                statement = _statement(scenario, expectation, finding, location)
+                statements.setdefault(statement.text, statement)
+    return list(statements.values())
+
+
+def _statement(scenario: ScenarioResult, expectation: Expectation, finding: GateFinding, location: str) -> Statement:
+    if (wording := finding.wording) is None:  # as in every report before 0.9
+        text, *facts = finding.facts or [finding.summary or finding.message]
+        hints = [finding.next_step, *expectation.next_steps, expectation_types()[expectation.rule].next_step]
+        step = next((NextStep.untested(hint) for hint in hints if hint), None)
+        return Statement(text, list(map(as_sentence, facts)), step, location)
+    evidence = list(wording.evidence)
+    if finding.change == "worse":
+        evidence.append(_ORIGINS["worse"])
+    if not failing_workloads(scenario):
+        evidence += _pending_sentences(scenario, expectation)
+    step = NextStep.untested(wording.advice, *wording.commands) if wording.advice else None
+    return Statement(wording.reason, evidence, step, location)
+
+
+def _pending_sentences(scenario: ScenarioResult, expectation: Expectation) -> Iterator[str]:
+    """Name the pending pods that follow from a failure, or that lead to it."""
+    pending = [entry for entry in scenario.causes if entry.stage == "schedule"]
+    victims = [short_name(entry.workload) for entry in pending if entry.cause.type == "Preempted"]
+    if victims and expectation.rule == "no-preemption":
+        yield f"The replacement pods of {format_names(victims, 2)} would stay pending."
+    elif pending and expectation_types()[expectation.rule].covers_all_pods:
+        yield f"Without them, {predicted_state(pending[0])}: {pending[0].cause.reason}."

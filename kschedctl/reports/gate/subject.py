@@ -1,0 +1,147 @@
+"""What a gate contributes to its diagnostic, for all of its scenarios or for one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.reports.diagnostic.build import with_diagnostic
+from kschedctl.reports.diagnostic.model import Action, NextStep, Statement
+from kschedctl.reports.diagnostic.subject import Answer, Subject
+from kschedctl.reports.document import DocumentContext, ReportDocument
+from kschedctl.reports.gate import sentences
+from kschedctl.reports.gate.failures import (
+    disruption_sentences,
+    failing_workloads,
+    unmet_expectations,
+    workload_state,
+)
+from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.model import Blocked, Caveat
+from kschedctl.reports.scale_up.document import with_new_nodes_subject
+from kschedctl.reports.simulate.subject import (
+    ONLY_ALREADY_PENDING,
+    lost_pod_warnings,
+    main_notes,
+    with_notes,
+    with_workload_fixes,
+)
+from kschedctl.reports.suggest.fixes import FixReport
+
+
+def with_gate_diagnostic(
+    document: ReportDocument, report: Gate, context: DocumentContext, *, in_repository: bool = False
+) -> ReportDocument:
+    """Add the headline and the diagnostic. See `sentences.visible_place` for `in_repository`."""
+    scenarios = sorted(report.scenarios, key=lambda scenario: scenario.passed)
+    clusters = [scenario.simulation.cluster for scenario in scenarios if scenario.simulation]
+    answer = Answer(
+        simulated=report.simulated_answer(),
+        blocked=[entry for scenario in scenarios for entry in failing_workloads(scenario)],
+        caveats=[caveat for scenario in scenarios for caveat in _caveats(scenario, in_repository=in_repository)],
+        fixes=_fixes(report),
+        cluster=next(iter(clusters), None),
+    )
+    subject = _subject(report, scenarios, in_repository=in_repository)
+    if clusters and all(cluster.scale_up == clusters[0].scale_up for cluster in clusters):
+        subject = with_new_nodes_subject(subject, clusters[0])
+    notes = (note for scenario in scenarios for note in _notes(scenario))
+    return with_notes(with_diagnostic(document, subject, answer, context), notes)
+
+
+def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository: bool) -> Subject:
+    """Word the result. The `scenarios` that fail come first."""
+    first = scenarios[0]
+    is_release = len(scenarios) == 1 and first.is_default
+    margins = {margin for scenario in scenarios for margin in sentences.margin_rows(scenario)}
+    result = sentences.verdict(report)
+    if margins and report.passed:
+        result += f", but the cluster loses {plural(len(margins), 'safety margin')}"
+    failed_names = [scenario.name for scenario in scenarios if not scenario.passed]
+    if is_release:
+        failure = "The release fails"
+    else:
+        failure = f"Scenario {failed_names[0]} fails" if len(failed_names) == 1 else "The gate fails"
+    return Subject(
+        result=result,
+        question="whether the release fits" if is_release else "whether the gate passes",
+        failure=failure,
+        state=partial(_state, scenarios),
+        evidence=[text for entry in failing_workloads(first)[:1] for text in disruption_sentences(first, entry)],
+        warnings=list(dict.fromkeys(warning for scenario in scenarios for warning in _warnings(scenario))),
+        is_qualified=bool(margins),
+        steps=list(_surge_steps(first)),
+        failures=list(_failures(scenarios, in_repository=in_repository)),
+    )
+
+
+def _state(scenarios: Sequence[ScenarioResult], entry: Blocked) -> str:
+    scenario = next(scenario for scenario in scenarios if entry in scenario.causes)
+    state = workload_state(scenario, entry)
+    return f"in scenario {scenario.name}, {state}" if scenarios[1:] else state
+
+
+def _failures(scenarios: Sequence[ScenarioResult], *, in_repository: bool) -> Iterator[Statement]:
+    for scenario in scenarios:
+        if scenario.error is None:
+            prefix = f"in scenario {scenario.name}, " if scenarios[1:] else ""
+        elif scenario.is_default:
+            prefix = "the release could not be checked: "
+        else:
+            prefix = f"scenario {scenario.name} could not be run: "
+        for statement in unmet_expectations(scenario, in_repository=in_repository):
+            yield replace(statement, text=prefix + statement.text)
+
+
+def _caveats(scenario: ScenarioResult, *, in_repository: bool) -> Iterator[Caveat]:
+    for caveat in scenario.caveats:
+        source = caveat.source and sentences.visible_place(scenario, caveat.source, in_repository=in_repository)
+        yield replace(caveat, source=source)
+
+
+def _fixes(report: Gate) -> list[FixReport]:
+    """Return the fix for all scenarios, if there are several, and then those of each."""
+    fixes = [fix for fix in report.fixes[:1] if report.scenarios[1:] and fix.steps]
+    for scenario in report.failed:
+        if scenario.simulation is not None:
+            own_fixes = with_workload_fixes(scenario.fixes_for_question, scenario.simulation)
+            known_texts = {fix.text for fix in fixes}
+            fixes += [fix for fix in own_fixes if fix.text not in known_texts]
+    return fixes
+
+
+def _surge_steps(scenario: ScenarioResult) -> Iterator[NextStep]:
+    for expectation in scenario.expectations:
+        if expectation.smallest_surge is not None:
+            is_setting = expectation.next_steps == [sentences.surge_step(expectation.smallest_surge, "")]
+            yield NextStep([Action(expectation.next_steps[-1])], "tested" if is_setting else "")
+
+
+def _warnings(scenario: ScenarioResult) -> Iterator[str]:
+    if (simulation := scenario.simulation) is None:
+        return
+    yield from lost_pod_warnings(simulation)
+    yield from (as_sentence(text) for _, text in sentences.margin_rows(scenario))
+    findings = scenario.findings
+    if findings and not scenario.blockers and all(finding.already_pending for finding in findings):
+        yield ONLY_ALREADY_PENDING if simulation.only_already_pending else "These pods were already pending."
+    if scenario.passes_with_autoscaling and simulation.cluster.scale_up is None:
+        yield "It passes with the nodes that an autoscaler would add, which count only with --autoscale."
+
+
+def _notes(scenario: ScenarioResult) -> Iterator[str]:
+    """Yield what explains a failure, or what a pass leaves out."""
+    if (simulation := scenario.simulation) is None:
+        return
+    for note in main_notes(simulation):
+        kind = simulation.note_kinds.get(note)
+        if kind == "deletion" or (scenario.findings and kind is None):
+            yield note
+    if not scenario.passed:
+        return
+    if pods := simulation.cluster.already_pending:
+        yield f"{format_names(pods)} {'were' if pods[1:] else 'was'} already pending, which does not fail this gate"
+    yield from (f"the base revision already has this problem: {text}" for _, text in sentences.excused_rows(scenario))

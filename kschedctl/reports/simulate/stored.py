@@ -1,0 +1,61 @@
+"""List the blocked workloads of a report that an earlier release wrote, from its groups of pods."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.causes.filter_wording import STEP_BY_OUTCOME
+from kschedctl.objects.phrases import as_sentence
+from kschedctl.reports.blocked import merged_entries, named_workload
+from kschedctl.reports.cause.build import cause_of_reasons
+from kschedctl.reports.model import Blocked, BlockedCause, StageName
+from kschedctl.reports.simulate import sentences
+from kschedctl.reports.simulate.model import NotCreatedGroup, PendingGroup, RefusedGroup, Rollout
+from kschedctl.reports.simulate.other_schedulers import pending_message
+
+
+def blocked_of_groups(
+    stored: Sequence[Blocked],
+    pending: Iterable[PendingGroup],
+    not_created: Iterable[NotCreatedGroup] = (),
+    refused: Iterable[RefusedGroup] = (),
+    rollouts: Iterable[Rollout] = (),
+) -> list[Blocked]:
+    """Return the `stored` entries if they have the words of a diagnostic, and otherwise make them from the groups."""
+    if any(entry.cause.reason for entry in stored):
+        return list(stored)
+    entries = list(_pending_entries(pending))
+    entries += (
+        _entry(group.workload, "start", group.count, sentences.kubelet_rejection_facts(group)) for group in refused
+    )
+    for group in not_created:
+        advice = group.blocked_by.advice() if group.blocked_by else ""
+        entries.append(_entry(group.workload, "create", group.count, [sentences.waiting_text(group)], advice))
+    entries += (_entry(rollout.workload, "start", None, [rollout.stuck]) for rollout in rollouts if rollout.stuck)
+    stored_by_workload = {entry.workload: entry for entry in stored}
+    for index, entry in enumerate(entries):
+        if same := stored_by_workload.get(entry.workload):
+            entries[index] = replace(same, cause=replace(entry.cause, settings=same.cause.settings))
+    return merged_entries([entries, stored])
+
+
+def _pending_entries(groups: Iterable[PendingGroup]) -> Iterator[Blocked]:
+    for group in groups:
+        cause = group.cause or cause_of_reasons(group.reasons)
+        facts = cause.lines() if cause else [pending_message(group)]
+        if group.held_by:
+            advice = group.held_by.advice()
+        else:
+            advice = cause.next_step if cause else STEP_BY_OUTCOME.get(group.outcome, "")
+        stage: StageName = "create" if group.outcome == "Invalid" else "schedule"
+        names = [group.workload, *group.other_workloads]
+        for name, count in zip(names, group.workload_pods or [group.count], strict=False):
+            yield _entry(name, stage, count, facts, advice)
+
+
+def _entry(workload: str, stage: StageName, pods: int | None, facts: Sequence[str], advice: str = "") -> Blocked:
+    evidence = list(map(as_sentence, facts[1:]))
+    cause = BlockedCause(code=stage, text=facts[0], reason=facts[0], evidence=evidence, next_step=advice)
+    return Blocked(workload=named_workload(workload), stage=stage, pods=pods, cause=cause)

@@ -1,0 +1,159 @@
+"""What a simulation contributes to a diagnostic. A gate uses the same parts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.well_known import ZONE
+from kschedctl.reports.blocked import key_of_title, named_workload
+from kschedctl.reports.diagnostic.model import Statement
+from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state, short_name
+from kschedctl.reports.document import ReportDocument
+from kschedctl.reports.model import Blocked
+from kschedctl.reports.scale_up.document import with_new_nodes_subject
+from kschedctl.reports.simulate import sentences
+from kschedctl.reports.simulate.model import Simulation
+from kschedctl.reports.suggest.fixes import FixReport, is_complete
+
+ONLY_ALREADY_PENDING: Final = "Nothing else fails. To leave out pods that were already pending, add --ignore-pending."
+_CONDITIONS: Final = {
+    "cordon": "with {} cordoned",
+    "drain": "with {} drained",
+    "remove-node": "without {}",
+    "fail-domain": "if {} fails",
+    "grow": "with growth of {}",
+}
+"""The changes that a headline names. The footer lists them all."""
+_MAX_CONDITION: Final = 45
+
+
+def simulation_subject(report: Simulation) -> Subject:
+    """Word the question and the result of `simulate`."""
+    warnings = [*lost_pod_warnings(report), *_preemption_warnings(report)]
+    is_blocked = any(caveat.blocks for caveat in report.cluster.caveats)
+    if report.only_already_pending and not (is_blocked or is_about_pending_pods(report)):
+        warnings.append(ONLY_ALREADY_PENDING)
+    rollouts = [*sentences.completed_rollouts(report, is_brief=True), *sentences.partial_rollouts(report)]
+    subject = Subject(
+        result=sentences.verdict(report),
+        question="whether all pods can run",
+        state=partial(blocked_state, report),
+        evidence=[f"The rollout of {text}." for _, text in rollouts if report.verdict != "no"],
+        warnings=warnings,
+        is_qualified=bool(report.lost),
+    )
+    return with_new_nodes_subject(subject, report.cluster)
+
+
+def simulation_answer(report: Simulation) -> Answer:
+    """Return the causes and fixes of `simulate`."""
+    answer = Answer.of(report, with_workload_fixes(report.fixes_for_question, report))
+    if report.fits or answer.simulated == "undecided":
+        return answer
+    from kschedctl.reports.simulate.stored import blocked_of_groups  # only a failure needs it
+
+    blocked = blocked_of_groups(answer.blocked, report.pending, report.not_created, report.refused, report.rollouts)
+    earlier = already_pending_workloads(report)
+    blocked.sort(key=lambda entry: (entry.workload in earlier, entry.cause.type == "Preempted"))
+    return replace(answer, blocked=blocked)
+
+
+def with_workload_fixes(fixes: Sequence[FixReport], report: Simulation) -> list[FixReport]:
+    """Add the fixes for single workloads, unless the first fix for the question is enough."""
+    if is_complete(fixes):
+        return list(fixes)
+    for_gangs = [fix for group in report.groups for fix in group.fixes_for_workload]
+    for_workloads = [
+        replace(fix, helps=fix.helps or [named_workload(group.workload)])
+        for group in report.pending
+        for fix in group.fixes_for_workload
+    ]
+    return [*fixes, *for_gangs, *for_workloads]
+
+
+def is_about_pending_pods(report: Simulation) -> bool:
+    """Return whether the cluster's pending pods are the whole request, so that ignoring them would leave none."""
+    return bool(report.pending) and not report.changes and all(pod.origin == "pending" for pod in report.pods)
+
+
+def already_pending_workloads(report: Simulation) -> set[NamedObject]:
+    """Return the workloads whose pending pods were all pending before any change."""
+    earlier = set[str]()
+    new = set[str]()
+    for group in report.pending:
+        (earlier if group.already_pending else new).update([group.workload, *group.other_workloads])
+    return set(map(named_workload, earlier - new))
+
+
+def blocked_state(report: Simulation, entry: Blocked) -> str:
+    """Say what happens to a blocked workload, as in `the rollout of shop/web would get stuck`."""
+    name = short_name(entry.workload)
+    is_stuck = any(rollout.stuck and named_workload(rollout.workload) == entry.workload for rollout in report.rollouts)
+    if is_stuck and entry.stage != "apply":
+        predicate = "get stuck" if sentences.rollout_state(report) == "stuck" else "wait for new nodes"
+        state = f"the rollout of {name} would {predicate}"
+    elif entry.stage == "schedule" and entry.workload in already_pending_workloads(report):
+        verb = "are" if (entry.pods or 1) > 1 else "is"
+        return f"{pods_phrase(entry)} {verb} {'pending' if is_about_pending_pods(report) else 'already pending'}"
+    else:
+        state = predicted_state(entry)
+    condition = _condition(report.changes) if entry.stage in ("schedule", "evict") else ""
+    return f"{condition}, {state}" if condition else state
+
+
+def pods_phrase(entry: Blocked) -> str:
+    """Name the affected pods, as in `3 pods of shop/web`."""
+    name = short_name(entry.workload)
+    return f"{plural(entry.pods, 'pod')} of {name}" if entry.pods and entry.workload.kind != "Pod" else name
+
+
+def _condition(changes: Sequence[str]) -> str:
+    """Word the changes that take nodes away or add pods, as in `with n1 cordoned`. Empty if there are none."""
+    kinds_and_targets = [change.removeprefix("--").partition(" ")[::2] for change in changes]
+    kinds = {kind for kind, _ in kinds_and_targets if kind in _CONDITIONS}
+    if not kinds:
+        return ""
+    targets = [target.removesuffix(" (unreachable)") for kind, target in kinds_and_targets if kind in kinds]
+    names = format_names([target.replace(f"{ZONE}=", "zone ") for target in targets], 2)
+    template = _CONDITIONS[min(kinds)]
+    condition = (template.replace("fails", "fail") if targets[1:] else template).format(names)
+    return condition if len(kinds) == 1 and len(condition) <= _MAX_CONDITION else "with the simulated changes"
+
+
+def lost_pod_warnings(report: Simulation) -> Iterator[str]:
+    """Name the pods that are gone for good."""
+    victims = (victim for victim in report.evictions if not victim.recreated)
+    preempted = [victim.pod for victim in victims if key_of_title(victim.workload).kind == "Pod"]
+    removed = [pod for pod in report.lost if pod not in preempted]
+    for pods, fate in ((preempted, "preempted and lost"), (removed, "lost")):
+        if pods:
+            pronoun = "them" if pods[1:] else "it"
+            yield f"{format_names(pods)} would be {fate}, because no controller recreates {pronoun}."
+
+
+def _preemption_warnings(report: Simulation) -> Iterator[str]:
+    """Name the victims that neither the headline of a yes nor a cause does."""
+    explained = {entry.workload for entry in report.blocked_workloads if entry.cause.type == "Preempted"}
+    owners = [named_workload(victim.workload) for victim in report.evictions if victim.recreated]
+    owners = [owner for owner in owners if owner not in explained]
+    if owners and report.verdict == "no":
+        names = format_names(list(dict.fromkeys(map(short_name, owners))), 2)
+        yield f"{plural(len(owners), 'running pod')} of {names} would be preempted."
+
+
+def main_notes(report: Simulation) -> list[str]:
+    """Return the remarks on the changes and rollouts that may need action."""
+    return [note for note in report.notes if note not in (*report.next_steps, *report.background_notes)]
+
+
+def with_notes(document: ReportDocument, notes: Iterable[str]) -> ReportDocument:
+    """Add a simulation's remarks to the notes of a diagnostic."""
+    assert document.diagnostic is not None
+    statements = [*document.diagnostic.notes, *map(Statement, dict.fromkeys(notes))]
+    return replace(document, diagnostic=replace(document.diagnostic, notes=statements))
