@@ -29,6 +29,11 @@ class WorkloadKey(NamedTuple):
     namespace: str
     name: str
 
+    @property
+    def full_name(self) -> str:
+        """`namespace/name`, as sentences name it."""
+        return f"{self.namespace}/{self.name}" if self.namespace else self.name
+
     def __str__(self) -> str:
         """Format as `Kind/name`, prefixed with the namespace unless it is `default` or empty."""
         kind_and_name = f"{self.kind}/{self.name}"
