@@ -716,6 +716,7 @@ MOVED: Final = {
     "objects.sidecar_injectors": "products.sidecar_injectors",
     "sources.podless_kinds": "products.podless_kinds",
     "operations.heads": "_compat.caveats",
+    "findings.start_failures": "products.start_failures",
     "operations.heads:adds_nodes": "findings.subjects",
     "operations.simulate:caveats_of_run": "_compat.caveats",
     "reports.caveats.absent_kinds": "_compat.caveats",

@@ -82,7 +82,7 @@ def _quota_step(failures: Failures, quota: ResourceQuota, needed: Mapping[str, s
     target = Reference("ResourceQuota", quota.namespace, quota.name)
     operations = tuple(add_op(value, "spec", "hard", name) for name, value in hard.items())
     limits_text = " and ".join(
-        f"{name}: {format_quantity(name, value)} (now {format_quantity(name, old.get(name, 0))})"
+        f"{name} from {format_quantity(name, old.get(name, 0))} to {format_quantity(name, value)}"
         for name, value in hard.items()
     )
     is_doubled = any(
@@ -93,7 +93,7 @@ def _quota_step(failures: Failures, quota: ResourceQuota, needed: Mapping[str, s
         note = "it has a scope, so first ask its owner whether that should cover these pods"
     return ChangeStep(
         FixKind.QUOTA,
-        f"Raise ResourceQuota {quota.full_name} to at least {limits_text}",
+        f"Raise {limits_text} in ResourceQuota {quota.full_name}",
         changes=(JsonPatch(target.path, operations),),
         subject=f"ResourceQuota {quota.full_name}",
         consequence=note,
@@ -224,7 +224,7 @@ def _minimum_step(trials: Trials, key: WorkloadKey, violation: BrokenBound, spec
         FixKind.REQUEST,
         f"Raise {side}.{name} of {violation.subject} to {minimum}",
         changes=tuple(patch_changes(Reference(*key), [operation], question.definitions)),
-        consequence="the pods reserve more",
+        consequence="each pod then reserves more of its node",
         workloads=frozenset([key]),
         places=(str(key),),
         evidence=(SuspectField(key, pointer(*path)),),
@@ -235,7 +235,7 @@ def _widening_step(target: Reference, violation: BrokenBound, amount: Quantity |
     *_, kind, name = violation.rule
     place = f"LimitRange {violation.limit_range.full_name}"
     now = _bound_of(violation)
-    text = f"{'Lower' if kind == 'min' else 'Raise'} {kind} in {place} to {name}: {amount} (now {now})"
+    text = f"{'Lower' if kind == 'min' else 'Raise'} {kind}.{name} from {now} to {amount} in {place}"
     operation = remove_op(*violation.rule) if amount is None else add_op(str(amount), *violation.rule)
     return ChangeStep(
         FixKind.QUOTA,
@@ -243,7 +243,7 @@ def _widening_step(target: Reference, violation: BrokenBound, amount: Quantity |
         changes=(JsonPatch(target.path, (operation,)),),
         subject=f"{target.path} {kind}.{name}",
         risk=Risk.TRADE_OFF,
-        consequence="that holds for the whole namespace",
+        consequence="that applies to the whole namespace",
     )
 
 

@@ -37,7 +37,7 @@ def recreate_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
         operation = add_op({"type": "Recreate"}, "spec", "strategy")
         step = ChangeStep(
             FixKind.ROLLOUT,
-            "Set the strategy to Recreate, without rollingUpdate,",
+            "Set the strategy to Recreate",
             changes=tuple(JsonPatch(Reference(*key).path, (operation,)) for key in keys),
             consequence="in every rollout, the old pod stops and releases the volume before the new one starts",
             loss=StepLoss.OUTAGE,

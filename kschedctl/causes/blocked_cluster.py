@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.owners import SettingOwners
+from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.witnesses import Witnesses
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.records import Records
@@ -50,6 +51,8 @@ class BlockedCluster(Struct, frozen=True, dict=True):
 
     def traced(self, entry: BlockedWorkload) -> BlockedWorkload:
         """Return an entry with the settings of its cause, each at its owner and any changed one first."""
+        if isinstance(entry.cause, StageCause):
+            entry = replace(entry, cause=entry.cause.in_cluster(entry, self))
         settings = self._owners.trace(entry.cause.settings(), named(entry.workload), entry.pod)
         changed = Witnesses.of(self.session).changed_settings(entry, settings, self.session)
         return replace(entry, settings=list(dict.fromkeys([*map(self._owners.described, changed), *settings])))

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from kschedctl.causes.base import BlockCause
+from collections.abc import Iterator
+
+from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.objects.pod import Pod
 from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS
 from kschedctl.scheduler.framework.recorded_message import recorded_scheduler_message
@@ -28,13 +30,18 @@ class SchedulerRefuses(BlockCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return f"{self.scheduler} has rejected the pod" + f": {self.message}" * bool(self.message)
+        return f"its scheduler {self.scheduler} has rejected the pod"
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        if self.message:
+            yield Remark(self.code, f"it says: {self.message}")
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         return (
             f"Resolve what {self.scheduler} recorded. If it is based on kube-scheduler, pass its configuration with "
-            "--scheduler-config FILE"
+            "--scheduler-config"
         )
 
 

@@ -8,7 +8,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
+from kschedctl.admission.quota import QuotaShortage
 from kschedctl.apiserver.plugins.pod_security import host_access_step
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.simulation.stages import BlockCode, BlockReason
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import setting_of
@@ -26,6 +28,7 @@ _RULES: Final = (
     (" (?:usage|request ratio) per ", "limit-range-rejected", ""),
 )
 """A part of a message of kube-apiserver 1.34, its rule, and the kind of the object that it names."""
+_QUOTA_AMOUNTS: Final = r"exceeded quota: \S+, requested: (\S+), used: (\S+), limited: (\S+)$"
 _HOST_ACCESS: Final = r'(?:hostPath volumes|host namespaces|hostPort|privileged) \(|volume type "hostPath"'
 
 
@@ -47,5 +50,24 @@ def _with_details(reason: BlockReason, details: str, namespace: str) -> BlockRea
         next_step = host_access_step(namespace) if re.search(_HOST_ACCESS, details) else ""
         return replace(reason, settings=settings, next_step=next_step)
     if reason.rule == BlockCode.QUOTA and (unset := details.partition(": must specify ")[2]):
-        return replace(reason, unset_fields=tuple(entry.partition(" for:")[0] for entry in unset.split("; ")))
+        entries = [entry.partition(" for: ") for entry in unset.split("; ")]
+        names = dict.fromkeys(name for *_, containers in entries for name in containers.split(",") if name)
+        unset_in = " and ".join(f"container {name}" for name in names)
+        return replace(reason, unset_fields=tuple(entry[0] for entry in entries), unset_in=unset_in)
     return reason
+
+
+def recorded_shortages(message: str) -> tuple[QuotaShortage, ...]:
+    """Return the limits that a refused pod exceeds. Empty if the message is cut off, or about something else."""
+    if (match := re.search(_QUOTA_AMOUNTS, message)) is None:
+        return ()
+    try:
+        requested, used, hard = (
+            {name: parse_quantity(amount) for name, _, amount in (entry.partition("=") for entry in text.split(","))}
+            for text in match.groups()
+        )
+    except ValueError:
+        return ()
+    if not requested.keys() == used.keys() == hard.keys():
+        return ()
+    return tuple(QuotaShortage(name, hard[name], used[name], requested[name]) for name in hard)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from shlex import join
 from typing import Annotated
 
 from kschedctl.objects.report_object import ReportObject, doc
@@ -15,3 +16,20 @@ class Wording(ReportObject, frozen=True):
     advice: Annotated[str, doc("What to do, if that cannot be simulated. May be empty.")] = ""
     commands: Annotated[tuple[str, ...], doc("Shell commands for `advice`.")] = ()
     names_workload: Annotated[bool, doc("Whether `reason` itself says what happens to which workload.")] = False
+
+
+def object_title(kind: str, namespace: str, name: str) -> str:
+    """Name an object in a sentence, as `Deployment shop/web`."""
+    return f"{kind} {namespace}/{name}" if namespace else f"{kind} {name}"
+
+
+def describe_command(kind: str, namespace: str, name: str = "") -> str:
+    """Return the command that describes an object, or all objects of a kind."""
+    return join(
+        ["kubectl", "describe", kind.lower(), *filter(None, [name]), *(["-n", namespace] if namespace else [])]
+    )
+
+
+def quotation(speaker: str, message: str) -> tuple[str, ...]:
+    """Return the sentence that quotes a message. A redacted snapshot has no messages, and gets no sentence."""
+    return (f"{speaker}: {message.rstrip('.')}.",) if message else ()

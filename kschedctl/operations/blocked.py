@@ -21,6 +21,7 @@ from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.wording import Wording
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import add_causes
 from kschedctl.reports.blocked import DiagnosedReport, key_of_title
@@ -122,7 +123,9 @@ def _with_checks(entry: BlockedWorkload, blockers: Sequence[Caveat]) -> BlockedW
     if not blockers or not isinstance(cause, StageCause):
         return entry
     if same := next((blocker for blocker in blockers if blocker.code == cause.reason.code), None):
-        reason = replace(cause.reason, text=same.message, next_step=same.next_step, wording=wording_of(same))
+        reason = replace(
+            cause.reason, text=same.message, next_step=same.next_step, wording=wording_of(same) or cause.reason.wording
+        )
         return replace(entry, cause=replace(cause, reason=reason))
     other = blocked_by_finding(blockers[0], entry.workload)
     if isinstance(cause, RolloutStuck):
@@ -135,6 +138,8 @@ def _with_checks(entry: BlockedWorkload, blockers: Sequence[Caveat]) -> BlockedW
 def blocked_by_finding(finding: Caveat, workload: WorkloadKey) -> BlockedWorkload:
     """Return a workload that only a finding blocks. An unmet expectation has no stage."""
     reason = blocked_by_caveat(replace(finding, stage=finding.stage or "schedule")).reason
+    if reason.wording is None and finding.stage is None:
+        reason = replace(reason, wording=Wording(finding.message, names_workload=True))
     return BlockedWorkload(workload, reason.stage if finding.stage else None, cause_of_reason(reason, workload))
 
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from itertools import groupby, product
+from itertools import groupby
 from typing import TYPE_CHECKING, Annotated, Final
 
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.objects.units import format_quantity
+from kschedctl.simulation.tracked_pod import quota_blocked_pods
 
 if TYPE_CHECKING:
     from kschedctl.objects.core import LimitRange
@@ -41,10 +41,7 @@ def quota_increases(exceeded_limits: Iterable[ExceededLimit]) -> list[QuotaIncre
 
 def increases_for_blocked_pods(tracked_pods: Sequence[TrackedPod], quota_ledger: QuotaLedger) -> list[QuotaIncrease]:
     """Count the pods that a quota blocks, and the StatefulSet replicas that wait for them."""
-    blocked_workloads = {pod.workload for pod in tracked_pods if pod.blocked_by_quota}
-    uncreated_pods = (pod for pod in tracked_pods if pod.not_created and pod.workload in blocked_workloads)
-    pods_with_counts = [(pod.record.pod, 1 + pod.extra_copies) for pod in uncreated_pods if pod.record is not None]
-    return quota_increases(quota_ledger.exceeded_limits(pods_with_counts))
+    return quota_increases(quota_ledger.exceeded_limits(quota_blocked_pods(tracked_pods)))
 
 
 def recorded_increases(message: str, namespace: str, refusals: Iterable[tuple[str, int]]) -> list[QuotaIncrease]:
@@ -82,28 +79,9 @@ def quota_refusal_facts(message: str) -> list[str]:
 
 def defaults_remark(increases: Iterable[QuotaIncrease], spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> str:
     """Name the LimitRange default that counts toward an exceeded limit, since the template does not show it."""
-    items = [
-        (limit_range, item)
-        for limit_range in limit_ranges
-        for item in limit_range.spec.limits
-        if item.type == "Container"
-    ]
-    defaults: dict[str, list[str]] = {}
-    for increase, (limit_range, item) in product(increases, items):
-        resource = increase.resource.removeprefix("limits.").removeprefix("requests.")
-        is_limit = increase.resource.startswith("limits.")
-        default = (item.default if is_limit else {**item.default, **item.default_request}).get(resource)
-        unset = [
-            container.name
-            for container in spec.containers
-            if resource not in container.resources.limits
-            and (is_limit or resource not in container.resources.requests)
-        ]
-        if default is not None and unset:
-            containers = f"each of containers {format_names(unset)}" if unset[1:] else f"container {unset[0]}"
-            source = f"LimitRange {limit_range.full_name} gives {containers}"
-            defaults.setdefault(source, []).append(f"{increase.resource}: {default}")
-    return next((f"{source} {' and '.join(values)} by default" for source, values in defaults.items()), "")
+    from kschedctl.causes.stages.quota import defaults_text  # only a failure needs it
+
+    return defaults_text([increase.resource for increase in increases], spec, limit_ranges)
 
 
 def _parse_refusal(message: str) -> tuple[str, _Amounts, _Amounts, _Amounts] | None:

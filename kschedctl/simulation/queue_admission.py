@@ -21,6 +21,7 @@ from kschedctl.kueue.manager import QueueManager
 from kschedctl.kueue.mismatches import wait_mismatches
 from kschedctl.kueue.unmodeled import fair_sharing_evidence
 from kschedctl.kueue.waiting import Waiting
+from kschedctl.kueue.wording import wait_wording
 from kschedctl.kueue.workload_info import AssignedPodSet, WorkloadInfo
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import LimitRange, Namespace
@@ -38,6 +39,7 @@ from kschedctl.objects.kueue import (
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.mismatch import POD_SPEC, Mismatch, field_of, mismatch_settings
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.wording import Wording
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.queued_pod_sets import (
     as_submitted,
@@ -180,7 +182,15 @@ class QueueAdmission:
         mismatches = tuple(wait_mismatches(self.manager, workload, labels))
         settings = mismatch_settings(mismatches)
         code = _block_code(workload.waiting.code)
-        return BlockReason(Stage.HOLD, code, blocking_object(workload), text, settings=settings, mismatches=mismatches)
+        return BlockReason(
+            Stage.HOLD,
+            code,
+            blocking_object(workload),
+            text,
+            settings=settings,
+            mismatches=mismatches,
+            wording=wait_wording(self.manager, workload),
+        )
 
     def contradicting_record(self, workload: WorkloadInfo) -> str:
         """Return the status of a Workload that waits in the cluster, if nothing has changed that could admit it."""
@@ -285,7 +295,11 @@ class QueueAdmission:
             needs = field_of(POD_SPEC, "priorityClassName") if kind == "PriorityClass" else label
             settings = mismatch_settings([Mismatch(needs, replace(setting_of(missing_class), value=""))])
             code = "kueue-no-priority-class"
-            self._refused[key] = BlockReason(Stage.HOLD, code, missing_class, text, settings=settings)
+            wording = Wording(
+                f"it uses {kind} {name}, which does not exist, so Kueue creates no Workload",
+                advice=f"Create {kind} {name}, or correct its name",
+            )
+            self._refused[key] = BlockReason(Stage.HOLD, code, missing_class, text, settings=settings, wording=wording)
         elif self._max_copies and (job.owner.kind != "Pod" or job.group):
             self._submit_largest(source, job)
         else:

@@ -7,6 +7,8 @@ from functools import cached_property
 from operator import add, sub
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.quota import (
     QuotaShortage,
@@ -110,13 +112,15 @@ class QuotaLedger:
             if missing := dict(missing_required_resources(quota, pod.spec)):
                 init_names = {container.name for container in pod.spec.init_containers}
                 containers = (f"{'init ' * (name in init_names)}container {name}" for name in missing.values())
-                fields = f"{', '.join(missing)} in {' and '.join(dict.fromkeys(containers))}"
-                reason_text = f"{fields}, which ResourceQuota {quota.full_name} requires"
-                return self._over_quota(quota, reason_text, pod, tuple(missing), are_unset=True)
+                unset_in = " and ".join(dict.fromkeys(containers))
+                reason_text = f"{', '.join(missing)} in {unset_in}, which ResourceQuota {quota.full_name} requires"
+                reason = self._over_quota(quota, reason_text, pod, tuple(missing), are_unset=True)
+                return replace(reason, unset_in=unset_in)
             if (shortfall := first_exceeded_entry(quota, self.used(quota), total_usage(quota, [pod]))) is not None:
                 hard_limit, used, requested = shortfall.formatted_amounts
                 amounts = f"{shortfall.name}: {used} of {hard_limit} used, {requested} requested"
-                return self._over_quota(quota, f"ResourceQuota {quota.full_name} ({amounts})", pod, [shortfall.name])
+                reason = self._over_quota(quota, f"ResourceQuota {quota.full_name} ({amounts})", pod, [shortfall.name])
+                return replace(reason, shortages=(shortfall,))
         return None
 
     def _over_quota(
@@ -164,8 +168,9 @@ class QuotaLedger:
         if (rejection := self.objects.admit(pod, quotas)) is None:
             return None
         quota = next(quota for quota in quotas if quota.name == rejection.name)
-        entries = [shortage.name for shortage in self.objects.shortages(quota, [pod])]
-        return self._over_quota(quota, rejection.text, pod, entries)
+        shortages = tuple(self.objects.shortages(quota, [pod]))
+        reason = self._over_quota(quota, rejection.text, pod, [shortage.name for shortage in shortages])
+        return replace(reason, shortages=shortages)
 
     def max_sets(self, pods: Sequence[AdmittedPod], set_limit: int) -> int:
         """Return how many times a set of pods can be created, up to a limit."""

@@ -6,11 +6,13 @@ from enum import StrEnum
 from typing import ClassVar, Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from kschedctl.admission.quota import QuotaShortage
 from kschedctl.admission.rejection import AdmissionRejection, RequiredValues, RuleViolation
 from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.report_object import Setting
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.wording import Wording, object_title
 from kschedctl.workloads import WorkloadKey
 
 REFUSED_REQUEST: Final = "Ask the owner of that admission rule for an exception"
@@ -93,6 +95,8 @@ class BlockReason(Struct, frozen=True):
         server_message: The API server's own words, if a dry run gave the refusal.
         mismatches: The comparisons behind its `settings`, if the stage has them.
         wording: The words for a diagnostic, if they need facts that only the component has.
+        shortages: The limits of a quota that one more pod exceeds.
+        unset_in: The containers that lack the `unset_fields`, in words.
     """
 
     stage: Stage
@@ -107,6 +111,8 @@ class BlockReason(Struct, frozen=True):
     server_message: str = ""
     mismatches: tuple[Mismatch, ...] = ()
     wording: Wording | None = None
+    shortages: tuple[QuotaShortage, ...] = ()
+    unset_in: str = ""
 
     @property
     def is_waiting(self) -> bool:
@@ -144,4 +150,19 @@ def refusal_reason(rejection: AdmissionRejection) -> BlockReason:
         next_step=error.next_step,
         required_values=error.required_values,
         server_message=error.message if error.rule == "dry-run-pod-rejected" else "",
+        wording=_refusal_wording(error, rejection.explained),
     )
+
+
+def _refusal_wording(error: RuleViolation, message: str) -> Wording:
+    from kschedctl.admission.refusal_wording import refusal_wording  # only a refusal needs it
+
+    kind, namespace, name = error.culprit or ("", "", "")
+    if error.rule == "service-account-missing":
+        return Wording(f"it uses {object_title(kind, namespace, name)}, which does not exist")
+    if kind in ("PriorityClass", "RuntimeClass") and not error.rule:  # the cluster may have it
+        advice = f"Add the manifest of {kind} {name}, or take the snapshot with that kind"
+        return Wording(f"it uses {kind} {name}, which is not in the input", advice=advice)
+    wording = refusal_wording(message, name if kind == "Namespace" else namespace)
+    has_own_advice = error.hint and (not error.limit_range or error.path)
+    return replace(wording, advice=str(error.hint).rstrip("."), commands=()) if has_own_advice else wording

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from enum import StrEnum
 from typing import Any
 
@@ -259,6 +259,13 @@ def group_by_reason(tracked_pods: Iterable[TrackedPod], key: Callable[[TrackedPo
         group_key = first_reason if waits_for_replica else (reason, key(tracked_pod))
         pods_by_reason.setdefault(group_key, []).append(tracked_pod)
     return list(pods_by_reason.values())
+
+
+def quota_blocked_pods(tracked_pods: Sequence[TrackedPod]) -> list[tuple[AdmittedPod, int]]:
+    """Count the pods that a quota blocks, and the StatefulSet replicas that wait for them."""
+    workloads = {pod.workload for pod in tracked_pods if pod.blocked_by_quota}
+    uncreated_pods = (pod for pod in tracked_pods if pod.not_created and pod.workload in workloads)
+    return [(pod.record.pod, 1 + pod.extra_copies) for pod in uncreated_pods if pod.record is not None]
 
 
 def pod_count(tracked_pods: Iterable[TrackedPod]) -> int:

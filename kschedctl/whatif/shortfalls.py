@@ -12,6 +12,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.admission.refusal_wording import refusal_wording
 from kschedctl.admission.refused_fields import recorded_settings
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.request import AdmissionRequest, Refused
@@ -20,6 +21,7 @@ from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
+from kschedctl.objects.wording import Wording, describe_command, quotation
 from kschedctl.products.podless_kinds import MACHINE_KINDS, podless_kind
 from kschedctl.products.sidecar_injectors import injector_of
 from kschedctl.simulation.api_state import TERMINATION_GRACE
@@ -36,6 +38,13 @@ from kschedctl.simulation.records import (
 )
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
+from kschedctl.whatif.shortfall_wording import (
+    down_node_wording,
+    failed_job_wording,
+    stalled_wording,
+    start_wording,
+    terminating_wording,
+)
 from kschedctl.whatif.stuck_revisions import stuck_revision
 from kschedctl.workloads import Workload, WorkloadKey, expand, replica_count
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
@@ -47,6 +56,7 @@ from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals,
 from kschedctl.workloads.workload import is_status_outdated, key_of, pod_template
 
 CONTROLLER_STALLED: Final = "control-plane-stalled"
+_STALL_STEP: Final = "Check that kube-controller-manager runs and reaches the API server, and read its logs"
 _NAMED_CONTAINERS: Final = re.compile(r'(?:cpu|memory) for: ([-a-z0-9,]+)(?=;|$)|\bcontainers? "([-a-z0-9]+)"')
 """How ResourceQuota and Pod Security name containers."""
 
@@ -97,7 +107,7 @@ def find_shortfalls(
     stall = controller_manager_stall(records)
     for workload in workloads:
         if stall is not None and key_of(workload) in stall.waiting:
-            reason = BlockReason(Stage.CREATE, CONTROLLER_STALLED, None, stall.text)
+            reason = BlockReason(Stage.CREATE, CONTROLLER_STALLED, None, stall.text, next_step=_STALL_STEP)
             count = max(desired_count(workload) - len(records.store.pods_of(workload)), 1)
             shortfalls.append(Shortfall(root_key(records, workload), reason, count, is_certain=stall.is_proven))
         else:
@@ -217,14 +227,6 @@ def _first_missing_ordinal(records: Records, stateful_set: StatefulSet) -> int:
     return next((ordinal for ordinal in ordinals if ordinal not in used_ordinals), ordinals.stop)
 
 
-def down_node_step(node: str) -> str:
-    """Say how to release the pods of a node that is down. While it may still run them, two would share a volume."""
-    return (
-        f"Restore node {node}. Only once it is certainly shut down, delete the Node or taint it with "
-        "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
-    )
-
-
 def _bound_pod_shortfall(records: Records, pod: Pod) -> Shortfall | None:
     # A mirror pod is owned by its Node, which is no workload.
     workload = key_of(pod) if is_static_pod(pod) else records.store.workload_of(pod)
@@ -238,22 +240,36 @@ def _bound_pod_shortfall(records: Records, pod: Pod) -> Shortfall | None:
             return None
         cause = f"node {node_key.name} is not ready" if is_node_down else "check its finalizers"
         text = f"the old pod is stuck terminating; {cause}"
-        step = down_node_step(node_key.name) if is_node_down else ""
-        reason = BlockReason(Stage.CREATE, BlockCode.OLD_POD_TERMINATING, key_of(pod), text, next_step=step)
+        wording = terminating_wording(pod, is_node_down=is_node_down)
+        reason = BlockReason(
+            Stage.CREATE, BlockCode.OLD_POD_TERMINATING, key_of(pod), text, next_step=wording.advice, wording=wording
+        )
         return Shortfall(workload, reason, 1, (pod,))
     record = records.start_failure(pod)
     if is_node_down and (record is None or record.reason in (*STARTING_REASONS, "Pending")):
         # Nodes that join or leave have such DaemonSet pods, and no other node needs them.
-        reason = BlockReason(Stage.START, "node-not-ready", node_key, f"node {node_key.name} is not ready")
+        reason = BlockReason(
+            Stage.START,
+            "node-not-ready",
+            node_key,
+            f"node {node_key.name} is not ready",
+            wording=down_node_wording(pod),
+        )
         if node is not None and (taint := _taint_tolerated_forever(pod, node)):
             text = f"{reason.text}, and {pod.name} is never evicted or replaced, because it tolerates {taint} forever"
-            reason = replace(reason, code=BlockCode.NEVER_EVICTED, text=text)
+            wording = replace(
+                down_node_wording(pod),
+                reason=f"node {node_key.name} is not ready, and its pod there is never evicted or replaced",
+                evidence=(f"Pod {pod.name} tolerates {taint} forever.",),
+            )
+            reason = replace(reason, code=BlockCode.NEVER_EVICTED, text=text, wording=wording)
         return None if is_daemon_set_pod(pod) else Shortfall(workload, reason, 1, (pod,))
     if not is_node_down and (outdated := stuck_revision(records, pod, record)):
         return Shortfall(workload, outdated, 1, (pod,), record)
     if record is None:
         return None
-    return Shortfall(workload, BlockReason(Stage.START, "not-started", node_key, record.text), 1, (pod,), record)
+    reason = BlockReason(Stage.START, "not-started", node_key, record.text, wording=start_wording(pod, record))
+    return Shortfall(workload, reason, 1, (pod,), record)
 
 
 def _taint_tolerated_forever(pod: Pod, node: Node) -> str:
@@ -292,7 +308,9 @@ def _controller_shortfalls(
         yield from _cron_job_shortfalls(records, controller)
     elif isinstance(controller, Job) and (failure := _job_failure(records, controller)) is not None:
         if is_named or not (records.is_older(MAX_AGE, failure.time) or _has_later_run(records, controller)):
-            yield _recorded(root_key(records, controller), Stage.START, "job-failed", failure)
+            yield _recorded(
+                root_key(records, controller), Stage.START, "job-failed", failure, failed_job_wording(failure)
+            )
     elif (rejection := records.kubelet_rejection(controller)) is not None:
         # The latest replacement exists for a moment, so count what is not ready.
         if (count := desired_count(controller) - sum(map(is_ready, records.store.pods_of(controller)))) > 0:
@@ -316,7 +334,7 @@ def _missing_pods(records: Records, session: Session, controller: Workload, stuc
         text = f"waits for {earlier_pod.name} to be ready (podManagementPolicy: OrderedReady)"
         return Shortfall(workload, BlockReason(Stage.CREATE, BlockCode.EARLIER_REPLICA, key_of(earlier_pod), text))
     if (refusal := records.refusal(controller)) is not None:
-        shortfall = _with_injector(_recorded(workload, Stage.CREATE, "failed-create", refusal), session, controller)
+        shortfall = _with_injector(_refused(workload, refusal), session, controller)
         return _with_settings(shortfall, session, next_pod(records, controller), controller)
     if not _was_observed(controller) or any(pod.is_terminating for pod in pods):
         return None
@@ -334,7 +352,15 @@ def _missing_pods(records: Records, session: Session, controller: Workload, stuc
     if not records.is_older(SILENT_GRACE, changed_at, *creation_times):
         return None
     text = "the input does not record why; a webhook or a policy may refuse the pods"
-    return Shortfall(workload, BlockReason(Stage.CREATE, "pods-missing", None, text), is_certain=False)
+    wording = Wording(
+        "its controller has not created them, and no Event says why",
+        ("A webhook or a policy may refuse the pods.",),
+        "Read its latest Events",
+        (describe_command(*key_of(controller)),),
+    )
+    return Shortfall(
+        workload, BlockReason(Stage.CREATE, "pods-missing", None, text, wording=wording), is_certain=False
+    )
 
 
 def _was_observed(controller: Workload) -> bool:
@@ -361,7 +387,13 @@ def _suspended_job(records: Records, job: Job) -> Shortfall | None:
     # The Job controller's own Event only repeats the spec. Another component's may say what the Job waits for.
     record = next((event for event in records.events_of(job) if event.component != "job-controller"), None)
     text = "the Job is suspended" + (f"; {record.text}" if record else "")
-    reason = BlockReason(Stage.HOLD, "job-suspended", key_of(job), text)
+    wording = Wording(
+        "the Job is suspended",
+        quotation("Its latest Event says", record.text if record else ""),
+        "Find out what has set spec.suspend, and whether it will resume the Job",
+        (describe_command(*key_of(job)),),
+    )
+    reason = BlockReason(Stage.HOLD, "job-suspended", key_of(job), text, wording=wording)
     return Shortfall(root_key(records, job), reason, record=record, is_certain=False)
 
 
@@ -394,7 +426,7 @@ def _has_later_run(records: Records, job: Job) -> bool:
 def _cron_job_shortfalls(records: Records, cron_job: CronJob) -> Iterator[Shortfall]:
     refusal = None if cron_job.spec.suspend else records.refusal(cron_job)
     if refusal is not None and not created_after(_jobs_of(records, key_of(cron_job)), refusal.seconds):
-        yield _recorded(root_key(records, cron_job), Stage.CREATE, "failed-create", refusal)
+        yield _refused(root_key(records, cron_job), refusal)
 
 
 def _custom_shortfalls(records: Records) -> Iterator[Shortfall]:
@@ -406,7 +438,7 @@ def _custom_shortfalls(records: Records) -> Iterator[Shortfall]:
             and not podless_kind(record.event.involved_object.api_version, record.subject.kind, MACHINE_KINDS)
             and not created_after(records.store.descendant_pods(record.subject), record.seconds)
         ):
-            yield replace(_recorded(record.subject, Stage.CREATE, "failed-create", record), is_certain=False)
+            yield replace(_refused(record.subject, record), is_certain=False)
 
 
 def _stalled_rollout(records: Records, deployment: Deployment) -> Shortfall | None:
@@ -420,7 +452,8 @@ def _stalled_rollout(records: Records, deployment: Deployment) -> Shortfall | No
     if count <= 0 and record.reason != "ReplicaSetCreateError":
         return None
     stage = Stage.START if unready_pods else Stage.CREATE
-    shortfall = _recorded(root_key(records, deployment), stage, BlockCode.ROLLOUT_STUCK, record)
+    wording = stalled_wording(record, next(iter(unready_pods), None))
+    shortfall = _recorded(root_key(records, deployment), stage, BlockCode.ROLLOUT_STUCK, record, wording)
     return replace(shortfall, count=max(count, 1), pods=unready_pods)
 
 
@@ -437,8 +470,14 @@ def _with_injector(shortfall: Shortfall, session: Session, controller: Workload)
     webhooks = likely_injectors(session.cluster.objects, controller.namespace, template.metadata.labels, name)
     source = f"webhook {' or '.join(webhooks)}" if webhooks else "a mutating webhook"
     source = injector.name if (injector := injector_of(name)) else source
-    text = f"{text}. Container {name} is not in the template: {source} injects it"
-    reason = BlockReason(Stage.CREATE, shortfall.reason.code, WorkloadKey("Container", "", name), text)
+    origin = f"Container {name} is not in the template: {source} injects it"
+    wording = shortfall.reason.wording or Wording(text)
+    reason = replace(
+        shortfall.reason,
+        blocker=WorkloadKey("Container", "", name),
+        text=f"{text}. {origin}",
+        wording=replace(wording, evidence=(f"{origin}.", *wording.evidence)),
+    )
     return replace(shortfall, reason=reason)
 
 
@@ -456,9 +495,29 @@ def _with_settings(shortfall: Shortfall, session: Session, pod: Pod | None, cont
         return replace(shortfall, reason=replace(reason, settings=settings))
     limit_range = WorkloadKey("LimitRange", pod.namespace, error.limit_range)
     text = f"{reason.text}; {error.origin}"
-    reason = replace(reason, blocker=limit_range, text=text, settings=error.settings, rule="limit-range-rejected")
+    reason = replace(
+        reason,
+        blocker=limit_range,
+        text=text,
+        settings=error.settings,
+        rule="limit-range-rejected",
+        wording=refusal_wording(text, pod.namespace),
+    )
     return replace(shortfall, reason=reason)
 
 
-def _recorded(workload: WorkloadKey, stage: Stage, code: str, record: Record) -> Shortfall:
-    return Shortfall(workload, BlockReason(stage, code, None, record.text), record=record)
+def _refused(workload: WorkloadKey, record: Record) -> Shortfall:
+    wording = refusal_wording(record.message or record.reason, workload.namespace)
+    if not wording.advice:
+        wording = replace(
+            wording,
+            advice="Read the whole refusal, and change what it names",
+            commands=(describe_command(*record.subject),),
+        )
+    return _recorded(workload, Stage.CREATE, "failed-create", record, wording)
+
+
+def _recorded(
+    workload: WorkloadKey, stage: Stage, code: str, record: Record, wording: Wording | None = None
+) -> Shortfall:
+    return Shortfall(workload, BlockReason(stage, code, None, record.text, wording=wording), record=record)

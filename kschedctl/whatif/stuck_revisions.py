@@ -13,6 +13,7 @@ from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.times import epoch_seconds
+from kschedctl.objects.wording import Wording
 from kschedctl.simulation.records import SILENT_GRACE, Record, Records, created_after
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.workloads import daemon_set_update, stateful_set_update
@@ -59,6 +60,10 @@ def stuck_revision(
         settings=(Setting(object=reference, path=pointer("metadata", "labels", REVISION_LABEL)),),
         rule=OLD_REVISION,
         next_step=f"Delete pod {pod.full_name}{purpose}",
+        wording=Wording(
+            f"pod {pod.name} fails with an old revision, and its {kind} does not replace it",
+            (f"The pod is {'in ' * bool(failure)}{state}.", "It gets the current template only when it is deleted."),
+        ),
     )
 
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kschedctl.findings.start_failures import start_failure_of
+from kschedctl.products.start_failures import start_failure_of
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.recorded_states import BASE, IGNORED, LIVE, LIVE_RS, OTHER, WEB, recorded

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from string import Template
 from typing import Final
 
 from msgspec.structs import replace
@@ -11,6 +12,7 @@ from kschedctl.causes.base import BlockedWorkload, WaitChain, WaitLink
 from kschedctl.causes.blocked_cluster import BlockedCluster
 from kschedctl.causes.chain.links import LINKS
 from kschedctl.causes.chain.states import WorkloadStates
+from kschedctl.workloads import WorkloadKey
 
 _MAX_LINKS: Final = 20
 
@@ -55,7 +57,14 @@ class _Walk:
                 if awaited := candidate.entry or self._states.blocked(
                     candidate.workload, entry.during, candidate.node
                 ):
-                    yield awaited, WaitLink(entry.workload, candidate.workload, candidate.code, candidate.text)
+                    text = Template(candidate.text).safe_substitute(
+                        waiter=_name(entry.workload), awaited=_name(candidate.workload)
+                    )
+                    yield awaited, WaitLink(entry.workload, candidate.workload, candidate.code, text)
+
+
+def _name(key: WorkloadKey) -> str:
+    return f"{key.namespace}/{key.name}" if key.namespace else key.name
 
 
 def _root_order(entry: BlockedWorkload) -> tuple[object, ...]:

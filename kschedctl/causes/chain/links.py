@@ -58,7 +58,7 @@ class LinkCandidate(NamedTuple):
     Attributes:
         workload: The workload.
         code: The kind of link.
-        text: The link as a noun phrase.
+        text: The link as a sentence, with `$waiter` and `$awaited` for the two workloads.
         node: The node whose pod of it matters, if only one does.
         entry: Why it is blocked, if the link has found that out.
     """
@@ -74,20 +74,26 @@ def _from_diagnosis(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[
     """Yield the workloads that the cause of an unschedulable pod names."""
     cause = entry.cause
     if isinstance(cause, AgentFault) and cause.fault.node:
-        yield LinkCandidate(key_of(cause.fault.agent), "NodeAgent", cause.need, cause.fault.node)
+        text = f"$waiter needs DaemonSet $awaited on its nodes, and without it, {cause.need}."
+        yield LinkCandidate(key_of(cause.fault.agent), "NodeAgent", text, cause.fault.node)
     if awaited := states.awaited_pods(entry):
         keys = (key for key in awaited.workloads if key != entry.workload)
-        yield from (LinkCandidate(key, "PodAffinity", "required pod affinity") for key in keys)
+        text = "$waiter must run next to a pod of $awaited, because of its required pod affinity."
+        yield from (LinkCandidate(key, "PodAffinity", text) for key in keys)
     for remark in cause.remarks:
         if isinstance(remark, AutoscalerDown) and (owner := remark.deployment):
             key = WorkloadKey(owner.kind, owner.namespace or "", owner.name)
-            yield LinkCandidate(key, "Autoscaler", f"a new node from {remark.autoscaler}")
+            yield LinkCandidate(
+                key, "Autoscaler", f"$waiter needs a new node from {remark.autoscaler}, which runs as $awaited."
+            )
 
 
 def _release_order(entry: BlockedWorkload, _: WorkloadStates) -> Iterator[LinkCandidate]:
     reason = entry.cause.reason if isinstance(entry.cause, StageCause) else None
     if reason and reason.blocker and reason.code in (BlockCode.HELM_HOOK, BlockCode.SYNC_WAVE):
-        text = "Helm hook" if reason.code == BlockCode.HELM_HOOK else "earlier sync wave or dependency"
+        text = "$waiter is applied only after $awaited, which is in an earlier sync wave or dependency."
+        if reason.code == BlockCode.HELM_HOOK:
+            text = "$waiter is applied only after the Helm hook $awaited has finished."
         yield LinkCandidate(reason.blocker, "ReleaseOrder", text)
 
 
@@ -102,7 +108,8 @@ def _old_replica(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[Lin
     for pod, outdated in outdated_replicas(entry.workload, states.cluster.records, states.store):
         outdated = replace(outdated, next_step="")  # the search for fixes tests the deletion
         root = states.cluster.traced(cause_of_reason(outdated, entry.workload).entry(1, pod))
-        yield LinkCandidate(entry.workload, "OldReplica", "podManagementPolicy: OrderedReady", entry=root)
+        text = f"With podManagementPolicy: OrderedReady, $waiter waits until {pod.name} is ready."
+        yield LinkCandidate(entry.workload, "OldReplica", text, entry=root)
 
 
 def outdated_replicas(key: WorkloadKey, records: Records, settled: Store) -> Iterator[tuple[Pod, BlockReason]]:
@@ -120,7 +127,7 @@ def outdated_replicas(key: WorkloadKey, records: Records, settled: Store) -> Ite
 
 def _disruption_budget(entry: BlockedWorkload, _: WorkloadStates) -> Iterator[LinkCandidate]:
     if isinstance(cause := entry.cause, PdbBlocks):
-        text = f"PDB {cause.pdb.pdb_name} allows no eviction"
+        text = f"PDB {cause.pdb.pdb_name} allows no eviction until $awaited has more ready pods."
         yield from (LinkCandidate(key, "DisruptionBudget", text) for key in cause.short_workloads)
 
 
@@ -149,7 +156,12 @@ def _webhook(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[LinkCan
                 if backend.namespace == service.namespace
                 and pod_template(backend).metadata.labels.items() >= service.spec.selector.items()
             ]
-            yield from _unless_served(backends, "Webhook", f"webhook {webhook.name}", states)
+            yield from _unless_served(
+                backends,
+                "Webhook",
+                f"Each pod of $waiter must pass webhook {webhook.name}, which $awaited serves.",
+                states,
+            )
 
 
 def _scheduler(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[LinkCandidate]:
@@ -158,7 +170,9 @@ def _scheduler(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[LinkC
         name = entry.pod.spec.scheduler_name
         wanted = name if "scheduler" in name else f"{name}-scheduler"
         keys = [key_of(deployment) for deployment in states.store.all(Deployment) if deployment.name == wanted]
-        yield from _unless_served(keys, "Scheduler", f"schedulerName {name}", states)
+        yield from _unless_served(
+            keys, "Scheduler", f"$waiter has schedulerName {name}, so only $awaited can schedule it.", states
+        )
 
 
 def _provisioner(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[LinkCandidate]:
@@ -168,7 +182,9 @@ def _provisioner(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[Lin
     for pvc in states.cluster.records.pvcs_of(entry.pod):
         if not pvc.spec.volume_name and (storage_class := states.store.find(StorageClass, claim_class_name(pvc))):
             keys = list(map(key_of, csi_provisioners(states.cluster.session.cluster, storage_class.provisioner)))
-            yield from _unless_served(keys, "Provisioner", f"a volume for PVC {pvc.name}", states)
+            yield from _unless_served(
+                keys, "Provisioner", f"$waiter needs a volume for PVC {pvc.name}, which $awaited provisions.", states
+            )
 
 
 def _unless_served(keys: Sequence[WorkloadKey], code: str, text: str, states: WorkloadStates) -> list[LinkCandidate]:
@@ -181,15 +197,15 @@ def _node_plugin(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[Lin
     if entry.reasons and (main := main_reason(entry.reasons)).cause.key in _NOT_READY_TAINTS:
         node = narrow(entry.reasons).nodes[0]
         agents = network_agents(cluster)
-        text = f"node {node} has taint {main.cause.key}"
+        text = f"$waiter cannot use node {node}, which keeps the taint {main.cause.key} until $awaited runs there."
     elif entry.stage is Stage.START and entry.pod and (record := states.cluster.records.start_failure(entry.pod)):
         node = entry.pod.spec.node_name
         if match := _NO_DRIVER.search(record.message):
             agents = csi_agents(cluster, match[1] or match[2])
-            text = f"CSI driver on {node}"
+            text = f"$waiter needs the CSI driver on {node}, which $awaited provides."
         else:
             agents = network_agents(cluster) if _NO_NETWORK.search(record.text) else []
-            text = f"pod network on {node}"
+            text = f"$waiter needs the pod network on {node}, which $awaited provides."
     else:
         return
     keys = (key for key in map(key_of, agents) if key != entry.workload)
@@ -210,7 +226,12 @@ def _volume_holder(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[L
     for pod in states.store.pods_in(entry.pod.namespace) if claim else ():
         if pod.spec.node_name and not pod.is_terminal and pod.name != entry.pod.name and claim in pvc_names(pod):
             key = states.store.workload_of(pod)
-            candidate = LinkCandidate(key, "VolumeHolder", f"PVC {claim} is in use", pod.spec.node_name)
+            candidate = LinkCandidate(
+                key,
+                "VolumeHolder",
+                f"$waiter needs PVC {claim}, which is in use by pod {pod.name}.",
+                pod.spec.node_name,
+            )
             if stuck := states.stuck_terminating(pod):
                 yield candidate._replace(entry=states.cluster.traced(BlockedWorkload(key, None, stuck, 1, pod)))
             elif _runs_to_completion(pod) and key != entry.workload:
@@ -230,7 +251,10 @@ def _quota_holder(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[Li
             pods = pods[: _surge(key, states)]
         if pods and _fits_quota_without(entry.pod, max(entry.pod_count, 1), pods, states.cluster.session):
             yield LinkCandidate(
-                key, "QuotaHolder", f"stuck pods use up ResourceQuota {reason.blocker.name}", entry=holder
+                key,
+                "QuotaHolder",
+                f"The stuck pods of $awaited use up ResourceQuota {reason.blocker.name}, which $waiter needs too.",
+                entry=holder,
             )
 
 

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import cached_property
-from shlex import join
 
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, BlockedWorkload, named
 from kschedctl.causes.blocked_cluster import BlockedCluster
-from kschedctl.causes.nodes.node_agents import inspection_command
 from kschedctl.causes.pods.awaited_pods import AwaitedPods
 from kschedctl.causes.refusals import with_recorded_rule
 from kschedctl.causes.stages.registry import cause_of_reason
@@ -18,13 +16,15 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.wording import Wording, object_title
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.api_state import TERMINATION_GRACE
 from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store, pod_key
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.shortfalls import Shortfall, down_node_step, find_shortfalls, next_pod
+from kschedctl.whatif.shortfall_wording import terminating_wording
+from kschedctl.whatif.shortfalls import Shortfall, find_shortfalls, next_pod
 from kschedctl.workloads import Ownership, Workload, WorkloadKey
 from kschedctl.workloads.daemon_set import pinned_node
 from kschedctl.workloads.readiness import is_ready
@@ -36,6 +36,7 @@ class ScaledToZero(BlockCause, frozen=True, kw_only=True):
 
     code: str = "ScaledToZero"
     field: str = "spec.replicas"
+    workload: WorkloadKey
 
     def text(self) -> str:
         """See `BlockCause.text`."""
@@ -43,7 +44,7 @@ class ScaledToZero(BlockCause, frozen=True, kw_only=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        return "Scale it up. If it is retired, remove what depends on it"
+        return f"Scale {object_title(*self.workload)} up. If it is retired, remove what depends on it"
 
 
 class StuckTerminating(BlockCause, frozen=True, kw_only=True):
@@ -53,16 +54,25 @@ class StuckTerminating(BlockCause, frozen=True, kw_only=True):
     pod: Pod
     is_node_down: bool
 
+    @property
+    def _words(self) -> Wording:
+        return terminating_wording(self.pod, is_node_down=self.is_node_down)
+
     def text(self) -> str:
         """See `BlockCause.text`."""
-        node = f" on unreachable node {self.pod.spec.node_name}" if self.is_node_down else ""
-        return f"pod {self.pod.name} is stuck terminating{node}"
+        return self._words.reason
+
+    def evidence(self) -> list[str]:
+        """See `BlockCause.evidence`."""
+        return list(self._words.evidence)
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        if self.is_node_down:
-            return down_node_step(self.pod.spec.node_name)
-        return f"Check its finalizers and its kubelet (kubectl describe pod {self.pod.name} -n {self.pod.namespace})"
+        return self._words.advice
+
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`."""
+        return list(self._words.commands)
 
     def own_settings(self) -> Iterator[Setting]:
         """See `BlockCause.own_settings`."""
@@ -157,7 +167,7 @@ class WorkloadStates:
         yield from cluster.describe(unplaced)
         workload = self.ownership.workload(key)
         if is_scaled_to_zero(workload):
-            yield BlockedWorkload(key, Stage.CREATE, ScaledToZero())
+            yield BlockedWorkload(key, Stage.CREATE, ScaledToZero(workload=key))
         pending = [pod for pod in self.store.descendant_pods(key) if not pod.spec.node_name and _is_for(node, pod)]
         record = cluster.session.find(*pod_key(pending[0])) if pending else None
         if record is not None and (entry := cluster.diagnose(record)):
@@ -183,16 +193,9 @@ class WorkloadStates:
             pod = pod or (next_pod(self.cluster.records, workload) if workload else None)
             if shortfall.record is not None:
                 reason = with_recorded_rule(reason, shortfall.record.message, shortfall.workload.namespace)
-                if not cause_of_reason(reason, shortfall.workload).hint():
-                    reason = replace(reason, next_step=f"Resolve that refusal ({_describe(shortfall.record.subject)})")
         elif pod is not None and shortfall.record is not None and not reason.next_step:
-            step = f"Repair that pod ({inspection_command(pod, shortfall.record.reason)})"
-            reason = replace(reason, text=f"pod {pod.name} is not ready: {reason.text}", next_step=step)
+            reason = replace(reason, text=f"pod {pod.name} is not ready: {reason.text}")
         return cause_of_reason(reason, shortfall.workload).entry(shortfall.count, pod)
-
-
-def _describe(key: WorkloadKey) -> str:
-    return join(["kubectl", "describe", key.kind.lower(), key.name, "-n", key.namespace])
 
 
 def _is_for(node: str, pod: Pod | None) -> bool:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
+from kschedctl.admission.refusal_wording import refusal_wording
 from kschedctl.admission.rejection import RequiredValues
 from kschedctl.causes.base import named
 from kschedctl.causes.stages.base import StageCause
@@ -16,7 +17,7 @@ from kschedctl.causes.suspect import value_text
 from kschedctl.objects.json_patch import pointer, split_pointer
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import Setting
-from kschedctl.products.sidecar_injectors import injector_of
+from kschedctl.objects.wording import Wording, object_title
 from kschedctl.whatif.changes.object_changes import AddObject
 
 _FIELD_BY_MISSING_KIND: Final = {
@@ -31,11 +32,15 @@ class AdmissionDenied(StageCause, frozen=True, kw_only=True):
 
     usual_hint = "Change the object as the message asks, or change the rule that it names"
 
+    def own_words(self) -> Wording:
+        """See `StageCause.own_words`."""
+        return refusal_wording(self.reason.text, self.workload.namespace)
+
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         if container := self._injected_container:
-            return f"Change {container} in its injector's settings; the template cannot set its fields"
-        return self.reason.next_step or self._rule_hint()
+            return f"Change {container} in its injector's settings, since the template cannot set its fields"
+        return self.reason.next_step or self.words.advice or self._rule_hint()
 
     def _rule_hint(self) -> str:
         return self.usual_hint
@@ -63,34 +68,6 @@ class RecordedRefusal(AdmissionDenied, frozen=True, kw_only=True):
     """A controller has recorded a refusal by a rule that is not simulated."""
 
     usual_hint = ""
-
-
-class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
-    """A ResourceQuota is too low, or demands requests or limits that the pods lack."""
-
-    rule_kind = "ResourceQuota"
-    usual_hint = (
-        "Raise the ResourceQuota to what is used plus what the blocked pods request, or change the pods' requests and "
-        "limits to satisfy it (kubectl describe resourcequota -A shows its usage)"
-    )
-
-    field: str = "spec.hard"
-
-    def key(self) -> str:
-        """See `BlockCause.key`."""
-        return f"{super().key()} {bool(self.reason.unset_fields)}"
-
-    def hint(self) -> str:
-        """See `BlockCause.hint`. No limit is high enough for pods that lack a field."""
-        if not self.reason.unset_fields:
-            return super().hint()
-        step = f"Set {', '.join(dict.fromkeys(self.reason.unset_fields))} on every container and init container"
-        if container := self._injected_container:
-            step = f"Set requests and limits for {container} in its injector's settings"
-            if injector := injector_of(container):
-                keys = ", ".join([*injector.request_annotations.values(), *injector.limit_annotations.values()])
-                step = f"Annotate the pod template with {keys}"
-        return f"{step}, or add a LimitRange with defaults to the namespace"
 
 
 class QuotaRequired(AdmissionDenied, frozen=True, kw_only=True):
@@ -123,6 +100,11 @@ class MissingReference(AdmissionDenied, frozen=True, kw_only=True):
     """The pods name an object that does not exist."""
 
     is_lasting = True
+
+    def own_words(self) -> Wording:
+        """See `StageCause.own_words`."""
+        missing = self.reason.blocker
+        return Wording(f"it uses {object_title(*missing)}, which does not exist") if missing else super().own_words()
 
     def _rule_hint(self) -> str:
         kind = self.reason.blocker.kind if self.reason.blocker else "object"
@@ -157,7 +139,7 @@ class PodSecurityViolated(AdmissionDenied, frozen=True, kw_only=True):
     def candidates(self) -> Iterator[ChangeStep]:
         """Add the fields that the restricted level demands."""
         if values := self.reason.required_values:
-            text = "Set the restricted level's securityContext"
+            text = "Set the securityContext that the restricted level requires"
             yield ChangeStep(FixKind.SECURITY_CONTEXT, text, (_pod_patch(values),))
 
 
@@ -173,7 +155,7 @@ class PolicyDenied(AdmissionDenied, frozen=True, kw_only=True):
 class WebhookUnavailable(AdmissionDenied, frozen=True, kw_only=True):
     """The API server cannot call a webhook that must not be skipped."""
 
-    usual_hint = "Restore the Service and pods behind that webhook; the controller then retries"
+    usual_hint = "Restore the Service and pods behind that webhook. The controller then retries by itself"
 
 
 def _pod_patch(values: RequiredValues) -> PodPatch:

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar, Self
 
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, BlockedWorkload, Remark, named
 from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.workloads import WorkloadKey
+
+if TYPE_CHECKING:
+    from kschedctl.causes.blocked_cluster import BlockedCluster
 
 
 class StageCause(BlockCause, frozen=True, kw_only=True):
@@ -23,30 +27,46 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
         workload: The blocked workload.
         reason: What the component has found.
         further_facts: What follows from that.
+        pod: One of the blocked pods, if it is known.
         rule_kind: The kind of object that holds such rules, at `field`. Without one, `field` is the workload's.
         usual_hint: The advice, unless the reason has its own.
         is_fixable: Whether a simulation can verify a fix.
         is_lasting: Whether every pod of a template gets the same answer, so that a running one shows a change.
+        is_typed_by_code: Whether reports have always given its code as its type.
     """
 
     rule_kind: ClassVar[str] = ""
     usual_hint: ClassVar[str] = ""
     is_fixable: ClassVar[bool] = True
     is_lasting: ClassVar[bool] = False
+    is_typed_by_code: ClassVar[bool] = False
 
     workload: WorkloadKey
     reason: BlockReason
     further_facts: tuple[str, ...] = ()
+    pod: Pod | None = None
+
+    def in_cluster(self, entry: BlockedWorkload, cluster: BlockedCluster) -> Self:
+        """Return it with the facts that only the cluster has."""
+        return replace(self, pod=entry.pod)
 
     @property
     def precise_code(self) -> str:
         """The name of the subclass, or else the code."""
-        return self.code if type(self) is StageCause else type(self).__name__
+        return self.code if type(self) is StageCause or self.is_typed_by_code else type(self).__name__
 
     @property
     def words(self) -> Wording:
         """What the diagnostic says."""
-        return self.reason.wording or Wording(self.reason.text)
+        return self.reason.wording or self.own_words()
+
+    def own_words(self) -> Wording:
+        """Word a reason that its component has not worded."""
+        return Wording(self.reason.text.replace("not created: waits for", "it waits for", 1))
+
+    def facts(self) -> list[Remark]:
+        """Start with the component's message, which has Kubernetes' exact words."""
+        return [Remark(self.code, self.reason.text), *self.details(), *self.remarks]
 
     @property
     def names_workload(self) -> bool:
@@ -59,11 +79,11 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
 
     def evidence(self) -> list[str]:
         """See `BlockCause.evidence`."""
-        return [*self.words.evidence, *super().evidence()]
+        return [*self.words.evidence, *(as_sentence(fact.text) for fact in self.facts()[1:])]
 
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""
-        return list(self.words.commands)
+        return list(self.words.commands) if self.advice() == self.words.advice else []
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
@@ -72,12 +92,12 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
     def key(self) -> str:
         """See `BlockCause.key`."""
         reason = self.reason
-        is_shared = reason.blocker not in (None, self.workload)
-        return f"{self.code} {reason.stage} {reason.blocker}" if is_shared else reason.text
+        is_shared = reason.blocker and reason.blocker != self.workload and reason.blocker.kind not in ("Node", "Pod")
+        return f"{self.code} {reason.stage} {reason.blocker}" if is_shared else self.text()
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        return self.reason.next_step or self.usual_hint
+        return self.reason.next_step or self.words.advice or self.usual_hint
 
     def own_settings(self) -> Iterator[Setting]:
         """Yield the fields that the component names, and `field` if it names none of that object."""
@@ -99,4 +119,4 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
 
     def entry(self, pod_count: int = 0, pod: Pod | None = None) -> BlockedWorkload:
         """Return its workload as blocked by it."""
-        return BlockedWorkload(self.workload, self.reason.stage, self, pod_count, pod)
+        return BlockedWorkload(self.workload, self.reason.stage, replace(self, pod=pod), pod_count, pod)

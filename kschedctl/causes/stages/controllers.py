@@ -2,13 +2,87 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING, Self
+
+from msgspec.structs import replace
+
+from kschedctl.causes.base import BlockedWorkload
 from kschedctl.causes.stages.base import StageCause
+from kschedctl.objects.node import Node
+from kschedctl.objects.wording import Wording, describe_command
+from kschedctl.simulation.stages import Stage
+from kschedctl.whatif.shortfall_wording import start_wording, terminating_wording
+from kschedctl.workloads.readiness import is_ready
+
+if TYPE_CHECKING:
+    from kschedctl.causes.blocked_cluster import BlockedCluster
 
 
-class RolloutStuck(StageCause, frozen=True, kw_only=True):
+class WaitsForPod(StageCause, frozen=True, kw_only=True):
+    """A controller waits for one of its bound pods. `awaited` says what is wrong with that pod, if it is known."""
+
+    awaited: Wording = Wording("")
+
+    def in_cluster(self, entry: BlockedWorkload, cluster: BlockedCluster) -> Self:
+        """Look up the pod in the cluster as loaded."""
+        blocker = self.reason.blocker
+        store = cluster.records.store
+        for pod in store.descendant_pods(self.workload):
+            is_named = blocker and blocker.kind == "Pod" and blocker.name == pod.name
+            if pod.spec.node_name and (is_named or pod.full_name in self.reason.text.split()):
+                node = store.find(Node, pod.spec.node_name)
+                if node is not None and node.is_down:
+                    return replace(self, awaited=terminating_wording(pod, is_node_down=True))
+                if record := cluster.records.start_failure(pod):
+                    return replace(self, awaited=start_wording(pod, record))
+                if not is_ready(pod):
+                    command = describe_command("Pod", pod.namespace, pod.name)
+                    return replace(self, awaited=Wording("", (), f"Find out why {pod.name} is not ready", (command,)))
+        return self
+
+
+class RolloutStuck(WaitsForPod, frozen=True, kw_only=True):
     """A rollout cannot go on, although no new pod lacks a node."""
 
     field: str = "spec.strategy"
+
+    def own_words(self) -> Wording:
+        """See `StageCause.own_words`."""
+        return replace(self.awaited, reason=self.reason.text.removeprefix("the rollout is stuck: "))
+
+
+class EarlierReplica(WaitsForPod, frozen=True, kw_only=True):
+    """A StatefulSet creates its pods in order."""
+
+    is_typed_by_code = True
+
+    def own_words(self) -> Wording:
+        """See `StageCause.own_words`."""
+        name = self.reason.blocker.name if self.reason.blocker else "an earlier replica"
+        order = "With podManagementPolicy: OrderedReady, a StatefulSet creates one pod after the other."
+        return replace(
+            self.awaited, reason=f"it waits for {name}, which is not ready", evidence=(*self.awaited.evidence, order)
+        )
+
+
+class OldPodTerminating(WaitsForPod, frozen=True, kw_only=True):
+    """A pod is not replaced until it is gone."""
+
+    is_typed_by_code = True
+
+    def own_words(self) -> Wording:
+        """See `StageCause.own_words`."""
+        blocker = self.reason.blocker
+        if blocker is None or blocker.kind != "Pod":
+            return super().own_words()
+        return Wording(
+            f"its old pod {blocker.name} never finishes terminating, and the replacement waits for that",
+            ("A pod on an unreachable node stays, since only its kubelet can confirm that it has stopped.",),
+            self.awaited.advice
+            or "Once the node is certainly shut down, delete the Node or taint it with "
+            "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute",
+            self.awaited.commands,
+        )
 
 
 class MaxReplicas(StageCause, frozen=True, kw_only=True):
@@ -25,12 +99,29 @@ class NeverEvicted(StageCause, frozen=True, kw_only=True):
 
     field: str = "spec.tolerations"
 
+    def own_words(self) -> Wording:
+        """See `StageCause.own_words`."""
+        return Wording(
+            "its pod tolerates an unreachable node forever, so it is never evicted or replaced",
+            ("Its toleration of node.kubernetes.io/unreachable:NoExecute has no tolerationSeconds.",),
+        )
+
 
 class NoController(StageCause, frozen=True, kw_only=True):
     """Nothing would replace a pod."""
 
     usual_hint = "Run it in a Deployment or a Job"
     is_fixable = False
+
+    def own_words(self) -> Wording:
+        """See `StageCause.own_words`."""
+        if self.reason.stage is not Stage.EVICT:
+            return Wording("it has no controller, so nothing replaces it")
+        return Wording(
+            f"pod {self.workload.namespace}/{self.workload.name} has no controller, so nothing would recreate it",
+            ("kubectl drain refuses such a pod, and --force would delete it permanently.",),
+            "Ask the pod's owner to move it, or to agree to its deletion with --force",
+        )
 
     def key(self) -> str:
         """See `BlockCause.key`."""

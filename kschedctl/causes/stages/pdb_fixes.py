@@ -21,6 +21,7 @@ from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.selectors import parse_label_selector
+from kschedctl.objects.wording import object_title
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
@@ -58,7 +59,7 @@ def pdb_candidates(api_state: ApiState, pdb_state: PdbState, workload: TopLevel 
         # With three replicas or more, one can be spared.
         return [[*relax_fixes, *scale_fixes] if pdb_state.expected_pods > 2 else [*scale_fixes, *relax_fixes]]
     fix_text = f"Set unhealthyPodEvictionPolicy: AlwaysAllow on PDB {pdb_state.name}"
-    note = "unready pods can always be evicted, so find out why they are unready; ready pods stay protected"
+    note = "unready pods can then always be evicted, while ready pods stay protected"
     policy_fix = _patch_step(
         FixKind.PDB, fix_text, pdb, [add_op("AlwaysAllow", "spec", "unhealthyPodEvictionPolicy")], note
     )
@@ -185,7 +186,7 @@ def _narrowed_selector(api_state: ApiState, pdb: PdbState) -> Iterator[ChangeSte
         key = WorkloadKey("PodDisruptionBudget", *object_key(pdb.source))
         yield ChangeStep(
             FixKind.PDB,
-            f"Narrow the selector of PDB {pdb.name} to the pods of {workload_key(workload)}",
+            f"Narrow the selector of PDB {pdb.name} to the pods of {object_title(*workload_key(workload))}",
             changes=(
                 JsonPatch(Reference(*key).path, (add_op(to_document(workload.spec.selector), "spec", "selector"),)),
             ),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from kschedctl.causes.refusals import with_recorded_rule
-from kschedctl.causes.stages import admission, controllers, holds, start
+from kschedctl.causes.stages import admission, controllers, holds, quota, start
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.simulation.stages import BlockCode, BlockReason
 from kschedctl.workloads import WorkloadKey
@@ -16,7 +16,7 @@ CAUSE_BY_RULE: Final[dict[str, type[StageCause]]] = {
     BlockCode.INVALID: admission.InvalidPod,
     "failed-create": admission.RecordedRefusal,
     BlockCode.MAX_REPLICAS: controllers.MaxReplicas,
-    BlockCode.QUOTA: admission.QuotaExceeded,
+    BlockCode.QUOTA: quota.QuotaExceeded,
     "quota-scope": admission.QuotaRequired,
     "priority-needs-quota": admission.QuotaRequired,
     "limit-range-rejected": admission.OutsideLimitRange,
@@ -31,6 +31,8 @@ CAUSE_BY_RULE: Final[dict[str, type[StageCause]]] = {
     "admission-policy": admission.PolicyDenied,
     "webhook-unavailable": admission.WebhookUnavailable,
     BlockCode.ROLLOUT_STUCK: controllers.RolloutStuck,
+    BlockCode.EARLIER_REPLICA: controllers.EarlierReplica,
+    BlockCode.OLD_POD_TERMINATING: controllers.OldPodTerminating,
     BlockCode.NEVER_EVICTED: controllers.NeverEvicted,
     BlockCode.NO_CONTROLLER: controllers.NoController,
     "single-replica": controllers.SingleReplica,

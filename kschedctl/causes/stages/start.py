@@ -10,22 +10,55 @@ from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.objects.wording import Wording, describe_command, quotation
 
 
 class KubeletRejects(StageCause, frozen=True, kw_only=True):
     """The kubelet does not admit a pod that bypasses the scheduler."""
 
-    usual_hint = "Find out whether the pods need that node's data or hardware, since spec.nodeName ties them to it"
+    usual_hint = "Remove spec.nodeName, unless the pods need that node's data or hardware"
     field: str = "spec.nodeName"
+
+    def own_words(self) -> Wording:
+        """See `StageCause.own_words`."""
+        status, _, details = self.reason.text.partition(": ")
+        node = self.reason.blocker.name if self.reason.blocker else self.pod.spec.node_name if self.pod else ""
+        if status == "NodeNotFound":
+            return Wording(
+                f"spec.nodeName ties it to node {node}, which does not exist", advice="Correct or remove spec.nodeName"
+            )
+        problem = "rejects it"
+        if status.startswith("OutOf"):
+            problem = f"has too little free {status.removeprefix('OutOf').replace('pods', 'pod capacity')}"
+        rejection = f"The kubelet rejects the pod with {status}"
+        evidence = quotation(rejection, details) or (f"{rejection}.",)
+        if self.reason.blocker is None:  # a recorded rejection can also follow the scheduler's choice
+            advice = "Check whether the template sets spec.nodeName, which bypasses the scheduler's checks"
+            return Wording(
+                f"its pods fail on a node that {problem.replace(' it', ' them')}",
+                (*evidence, self._retries),
+                advice,
+                (describe_command(*self.workload),),
+            )
+        return Wording(
+            f"spec.nodeName bypasses the scheduler and ties it to {node}, which {problem}", (*evidence, self._retries)
+        )
+
+    @property
+    def _retries(self) -> str:
+        match self.workload.kind:
+            case "Pod":
+                return "No controller recreates it."
+            case "Job" | "CronJob":
+                return "The Job retries until it reaches its backoffLimit."
+            case kind:
+                return f"The {kind} keeps creating pods that fail the same way."
 
 
 class SchedulerBypassed(StageCause, frozen=True, kw_only=True):
     """A PVC waits for the scheduler to select a node, but its pod sets `nodeName`."""
 
-    @property
-    def precise_code(self) -> str:
-        """The id of the finding, which reports have always given as the type."""
-        return self.code
+    is_typed_by_code = True
 
     def candidates(self) -> Iterator[ChangeStep]:
         """See `BlockCause.candidates`."""

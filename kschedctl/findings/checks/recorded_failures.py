@@ -10,7 +10,6 @@ from kschedctl.admission.limit_range import apply_limit_ranges
 from kschedctl.findings.checks.lifted_failures import find_webhook, is_refusal_lifted, is_supplied, is_webhook_lifted
 from kschedctl.findings.finding import CheckResult, Finding, Weight, blocker_if, unknown_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.start_failures import start_failure_of
 from kschedctl.findings.subjects import (
     CreatedPods,
     Disruptions,
@@ -27,6 +26,7 @@ from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.manifest_spec import dry_run_of
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
+from kschedctl.products.start_failures import start_failure_of
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.evidence import bounded

@@ -13,10 +13,10 @@ from kschedctl.reports.cause.model import CauseFact, RootCause
 from kschedctl.reports.model import Blocked, BlockedCause, ChainLink, ChainRoot
 
 _CYCLE_STEPS: Final = {
-    "PodAffinity": "Make its pod affinity preferred, or start the other workload first",
-    "Webhook": "Exclude its pods from that webhook with a namespaceSelector or an objectSelector",
-    "Autoscaler": "Add a node for it by hand",
-    "Scheduler": "Let default-scheduler schedule its pods",
+    "PodAffinity": "Make the pod affinity of {} preferred, or start the other workload first",
+    "Webhook": "Exclude the pods of {} from that webhook with a namespaceSelector or an objectSelector",
+    "Autoscaler": "Add a node for {} by hand",
+    "Scheduler": "Let default-scheduler schedule the pods of {}",
 }
 
 
@@ -106,7 +106,20 @@ def chain_report(chain: WaitChain) -> ChainRoot:
     if not chain.is_cycle:
         return root
     code = next(link.code for link in chain.links if link.workload == chain.root.workload)
-    step = _CYCLE_STEPS.get(code, "Let it start without the workload that it waits for")
-    return replace(
-        root, code="Cycle", facts=["it is in a cycle, so waiting does not help", root.facts[0]], next_step=step
+    name = f"{chain.root.workload.namespace}/{chain.root.workload.name}"
+    step = _CYCLE_STEPS.get(code, "Let {} start without the workload that it waits for").format(name)
+    awaited = next(link.waits_for for link in chain.links if link.workload == chain.root.workload)
+    members = f"and {awaited.namespace}/{awaited.name} wait for each other"
+    reason = f"{name} {'waits for its own pods' if awaited == chain.root.workload else members}"
+    cycle = BlockedCause(
+        code="Cycle",
+        type="Cycle",
+        text=reason,
+        reason=reason,
+        names_workload=True,
+        evidence=["That is a cycle, so waiting does not help."],
+        key=f"Cycle {chain.root.workload}",
+        next_step=step,
     )
+    facts = ["it is in a cycle, so waiting does not help", root.facts[0]]
+    return replace(root, code="Cycle", facts=facts, next_step=step, cause=cycle)

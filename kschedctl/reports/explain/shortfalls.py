@@ -12,9 +12,9 @@ from kschedctl.causes.base import named
 from kschedctl.causes.filter_wording import kueue_next_step
 from kschedctl.findings.checks.control_plane import CONTROL_PLANE_STALLED, repair_step
 from kschedctl.findings.checks.volumes import MULTI_ATTACH, RECREATE_STEP
-from kschedctl.findings.start_failures import StartFailure, start_failure_of
 from kschedctl.objects.leases import CONTROLLER_MANAGER_LEASE
 from kschedctl.objects.phrases import plural
+from kschedctl.products.start_failures import StartFailure, start_failure_of
 from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.cause.chains import only_root
 from kschedctl.reports.cause.since import since_rows

@@ -14,6 +14,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.wording import Wording, object_title
 from kschedctl.products.deploy_tools import FLUX, Phase
 from kschedctl.simulation.api_state import ApiState, AppliedWorkload
 from kschedctl.simulation.apply import apply_object, delete_old_pods, delete_workload
@@ -290,4 +291,7 @@ def _holds_back(api_state: ApiState, step: ReleaseStep, key: WorkloadKey) -> boo
 def _block_reason(step: ReleaseStep, key: WorkloadKey, obj: TopLevel) -> BlockReason:
     code = BlockCode.HELM_HOOK if is_hook(obj) and not step.tool.has_waves else BlockCode.SYNC_WAVE
     group = "a Flux dependency" if step.tool is FLUX else f"{step.tool.name} sync wave {step.wave}"
-    return BlockReason(Stage.APPLY, code, key, f"{step.tool.name} hook {key}" if is_hook(obj) else f"{key} in {group}")
+    text = f"{step.tool.name} hook {key}" if is_hook(obj) else f"{key} in {group}"
+    title = object_title(*key)
+    awaited = f"{step.tool.name} hook {title}, which does not finish" if is_hook(obj) else f"{title} in {group}"
+    return BlockReason(Stage.APPLY, code, key, text, wording=Wording(f"it waits for {awaited}"))

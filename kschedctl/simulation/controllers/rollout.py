@@ -80,7 +80,7 @@ class WorkloadRollout(Controller):
             (f"{tracked_pod.name}: {tracked_pod.unbound_reason}" for tracked_pod in self._unscheduled_pods()), ""
         ) or self._blocking_reason(old_pods)
         if old_pods and not self._unscheduled_pods() and (unready_pods := self._unready_updated_pods()):
-            stuck_reason = f"{unready_pods[0].full_name}: already updated, but not ready"
+            stuck_reason = f"pod {unready_pods[0].full_name} is already updated, but not ready"
         # Pods that the unfinished rollout had left pending are this rollout's too.
         inherited_pods = [
             tracked_pod
@@ -114,7 +114,7 @@ class WorkloadRollout(Controller):
         if not self._stuck_pods:
             return ""
         return (
-            f"{self._stuck_pods[0].full_name}: stuck terminating on unreachable "
+            f"pod {self._stuck_pods[0].full_name} is stuck terminating on unreachable "
             f"node {self._stuck_pods[0].spec.node_name}"
         )
 

@@ -147,7 +147,7 @@ class StatefulSetRollout(WorkloadRollout):
         if not (unready_pods := self._split_by_readiness(old_pods)[0]):
             return super()._blocking_reason(old_pods)
         effect = "OrderedReady waits for it" if creates_in_order(self._workload) else "it counts toward maxUnavailable"
-        return f"{min(unready_pods, key=lambda pod: pod_ordinal(pod.name)).full_name}: not ready, and {effect}"
+        return f"pod {min(unready_pods, key=lambda pod: pod_ordinal(pod.name)).full_name} is not ready, and {effect}"
 
     def _kept_reason(self) -> str:
         return (

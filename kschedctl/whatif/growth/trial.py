@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.request import Refused
 from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.wording import Wording, object_title
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
@@ -52,6 +53,7 @@ def _bounds_reason(workload: GrowingWorkload, percent: float) -> BlockReason:
     assert workload.bounds is not None
     autoscaler = workload_key(workload.bounds.source)
     field = "maxReplicaCount" if autoscaler.kind == "ScaledObject" else "maxReplicas"
+    replicas = workload.replicas_at(percent)
     text = f"it {workload.bounds_text(percent)}"
     return BlockReason(
         Stage.CREATE,
@@ -59,7 +61,10 @@ def _bounds_reason(workload: GrowingWorkload, percent: float) -> BlockReason:
         autoscaler,
         text,
         settings=(Setting(object=NamedObject(**autoscaler._asdict()), path=f"/spec/{field}"),),
-        next_step=f"Raise {field} of {autoscaler}",
+        next_step=f"Raise {field} of {object_title(*autoscaler)} to {replicas}",
+        wording=Wording(
+            f"it needs {replicas} replicas, but {object_title(*autoscaler)} allows {workload.bounds.maximum}"
+        ),
     )
 
 

@@ -6,72 +6,79 @@ import re
 from typing import Final, NamedTuple
 
 _MOVE: Final = "Cordon the node, delete the pod so that it is recreated elsewhere, and uncordon the node"
+_ATTACHMENTS: Final = "kubectl get volumeattachments"
+_PODS_ON_NODE: Final = "kubectl get pods -A --field-selector spec.nodeName={node}"
 
 
 class StartFailure(NamedTuple):
-    """A pattern for `reason: message`, the cause as a sentence, and the step."""
+    """A pattern for `reason: message`, the cause as a clause, the step, and any command for it."""
 
     pattern: str
     cause: str
     next_step: str
+    command: str = ""
 
 
 _START_FAILURES: Final = (
     StartFailure(
         r"^FailedAttachVolume.*(ResourceExhausted|LimitExceeded|max(imum)? number of)",
-        "The node can attach no more volumes, although the limit that its CSI driver reports allows this one",
+        "the node can attach no more volumes, although the limit that its CSI driver reports allows this one",
         f"{_MOVE}. To prevent it, make the CSI driver report a lower limit (allocatable.count in the CSINode): "
         "boot disks and other devices may use attachment slots",
     ),
     StartFailure(
         r"^FailedAttachVolume.*(Multi-Attach|Waiting for detach|Volume is already (exclusively attached|used by))",
-        "The volume is still attached to another node",
-        "Find that node with kubectl get volumeattachments, and stop the pod that uses the volume there. Do not "
+        "the volume is still attached to another node",
+        "Find that node in the VolumeAttachments, and stop the pod that uses the volume there. Do not "
         "force a detach while that pod may write",
+        _ATTACHMENTS,
     ),
     StartFailure(
         r"not found in the list of registered CSI drivers|CSINode \S+ does not contain driver",
-        "The volume's CSI driver is not registered on the node",
+        "the volume's CSI driver is not registered on the node",
         "Get the driver's DaemonSet pod running on that node: check its tolerations, nodeSelector and logs",
+        _PODS_ON_NODE,
     ),
     StartFailure(
         r"^FailedAttachVolume",
-        "The volume cannot be attached to the node",
-        "Check the error in its VolumeAttachment (kubectl get volumeattachments) and the CSI controller's logs",
+        "the volume cannot be attached to the node",
+        "Check the error in its VolumeAttachment and the CSI controller's logs",
+        _ATTACHMENTS,
     ),
     StartFailure(
         r"^FailedMount.*((secret|configmap)s? \S+ not found|non-existent (secret|config) key)",
-        "A Secret or ConfigMap that the pod mounts is missing or lacks a key",
+        "a Secret or ConfigMap that the pod mounts is missing or lacks a key",
         "Create what the message names in the pod's namespace, or correct the volume. The kubelet then retries",
     ),
     StartFailure(
         r"^FailedMount.*hostPath type check failed",
-        "The node lacks the pod's hostPath",
+        "the node lacks the pod's hostPath",
         "Create that path on the node, or limit the pod to nodes that have it",
     ),
     StartFailure(
         r"^Failed(Mount|MapVolume)",
-        "A volume cannot be mounted on the node",
+        "a volume cannot be mounted on the node",
         "Check the volume that the message names, and the logs of its CSI driver on that node. Keep the PVC",
     ),
     StartFailure(
         r"^FailedCreatePodSandBox.*(assign an IP|allocate (an )?IP|no (available )?IP|range is full)",
-        "The network plugin has no IP address for the pod",
+        "the network plugin has no IP address for the pod",
         f"Free or add addresses in the node's subnet or pod CIDR. If other nodes have some: {_MOVE.lower()}",
     ),
     StartFailure(
         r"^FailedCreatePodSandBox.*(no runtime for|RuntimeHandler \S+ not supported)",
-        "The node's container runtime lacks the handler of the pod's RuntimeClass",
+        "the node's container runtime lacks the handler of the pod's RuntimeClass",
         "Install that handler, or set scheduling.nodeSelector in the RuntimeClass to nodes that have it",
     ),
     StartFailure(
         r"^NetworkNotReady|^FailedCreatePodSandBox.*(network|cni)",
-        "The node's network plugin cannot set up the pod",
+        "the node's network plugin cannot set up the pod",
         "Check the CNI plugin's pod on that node and its logs",
+        _PODS_ON_NODE,
     ),
     StartFailure(
         r"^FailedCreatePodSandBox",
-        "The node cannot create the pod's sandbox",
+        "the node cannot create the pod's sandbox",
         f"Check the container runtime on that node. If other nodes work: {_MOVE.lower()}",
     ),
 )

@@ -1,0 +1,188 @@
+"""Word the API server's refusal of a pod. A simulated and a recorded refusal have the same message."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import Final
+
+from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
+from kschedctl.objects.wording import Wording, describe_command, quotation
+
+_NAME: Final = r"[\w.-]{1,253}"
+_AMOUNT: Final = r"\d+(?:\.\d+)?\w*"
+_MAX_INLINE: Final = 60
+_REQUEST_PREFIX: Final = re.compile(r'^(?:FailedCreate: )?(?:Error creating: )?(?:pods "[^"]*" is )?(?:forbidden: )?')
+
+
+def refusal_wording(message: str, namespace: str) -> Wording:
+    """Word a message, which may end with the clauses that `AdmissionRejection.explained` adds."""
+    for pattern, word in _WORDINGS:
+        if match := re.search(pattern, message, re.DOTALL):
+            return word(match, f"namespace {namespace}" if namespace else "its namespace")
+    return Wording("the API server rejects its pods", quotation("It says", _REQUEST_PREFIX.sub("", message)))
+
+
+def _limit_range(match: re.Match[str], namespace: str) -> tuple[str, str]:
+    """Name the LimitRange and what breaks its rule. The API server's own message names neither."""
+    origin = re.search(r"; (container \S+|the pod) .*? of (LimitRange [\w./-]+)", match.string)
+    return (origin[2], origin[1]) if origin else (f"a LimitRange in {namespace}", "it")
+
+
+def _broken_bound(match: re.Match[str], namespace: str) -> Wording:
+    rule, subject = _limit_range(match, namespace)
+    resource = match["resource"]
+    is_maximum = match["bound"] == "maximum"
+    bound = f"{'at most' if is_maximum else 'at least'} {match['value']}"
+    side = match["side"] or match["unset"]
+    if match["type"] == "PersistentVolumeClaim":
+        subject = "its PVC"
+    actual = f"has a {resource} {side} of {match['amount']}" if match["amount"] else f"sets no {resource} {side}"
+    return Wording(
+        f"{subject} {actual}, but {rule} requires {bound}",
+        (f"That is the {match['bound']} {resource} usage per {match['type']}, which the API server enforces.",),
+        f"Set resources.{side}s.{resource} to {bound}, or ask the owner of the LimitRange to change it",
+    )
+
+
+def _broken_ratio(match: re.Match[str], namespace: str) -> Wording:
+    rule, subject = _limit_range(match, namespace)
+    resource, allowed, ratio = match.groups()
+    actual = (
+        f"its {resource} limit is {float(ratio):g} times its request"
+        if ratio
+        else f"it lacks a {resource} request or limit"
+    )
+    return Wording(
+        f"{actual}, but {rule} allows a ratio of {allowed}",
+        (f"The API server applies that maxLimitRequestRatio to {subject}.",),
+        f"Set a {resource} request, and a limit of at most {allowed} times that request",
+    )
+
+
+def _request_above_limit(match: re.Match[str], namespace: str) -> Wording:
+    field, request, resource, limit = match.groups()
+    rule, subject = _limit_range(match, namespace)
+    advice = f"Set resources.limits.{resource} to at least {request}, or lower the request"
+    if "of LimitRange" not in match.string:
+        reason = f"its {resource} request of {request} is above its limit" + (f" of {limit}" if limit else "")
+        return Wording(reason, (f"The API server says that {field} must be less than or equal to the limit.",), advice)
+    return Wording(
+        f"it requests {request} {resource}, but {rule} gives it "
+        + (f"a limit of {limit}" if limit else "a lower limit"),
+        (
+            f"That default applies because {subject} sets no {resource} limit.",
+            "A request must be less than or equal to its limit.",
+        ),
+        advice,
+    )
+
+
+def _pod_security(match: re.Match[str], namespace: str) -> Wording:
+    level, version, violations = match.groups()
+    return Wording(
+        f'its pods do not meet the Pod Security level "{level}" that {namespace} enforces',
+        quotation(f'Each violates PodSecurity "{level}:{version}"', violations),
+        f"Correct those fields in the pod template, or use a namespace whose {ENFORCE_LABEL} label allows them",
+    )
+
+
+def _missing(kind: str, field: str) -> Callable[[re.Match[str], str], Wording]:
+    def word(match: re.Match[str], _namespace: str) -> Wording:
+        return Wording(
+            f"it uses {kind} {match[1]}, which does not exist",
+            advice=f"Create {kind} {match[1]}, or correct {field} in the pod template",
+        )
+
+    return word
+
+
+def _missing_namespace(_: re.Match[str], namespace: str) -> Wording:
+    return Wording(f"{namespace} does not exist", advice="Create the namespace, or correct metadata.namespace")
+
+
+def _terminating_namespace(match: re.Match[str], namespace: str) -> Wording:
+    return Wording(
+        f"{namespace} is being terminated, so it accepts no new objects",
+        advice="Find out what delays its deletion, and create it again once it is gone",
+        commands=(describe_command("Namespace", "", match[1]),),
+    )
+
+
+def _quota_scope(match: re.Match[str], namespace: str) -> Wording:
+    return Wording(
+        f"its PriorityClass needs a ResourceQuota that selects it, and {namespace} has none",
+        quotation("No quota is exceeded, but the API server says", match[0]),
+        f"Create a ResourceQuota in {namespace} whose scopeSelector selects it, or use another PriorityClass",
+    )
+
+
+def _denial(rule: str, message: str) -> tuple[str, tuple[str, ...]]:
+    if 0 < len(message) <= _MAX_INLINE:
+        return f'{rule} denies its pods with "{message}"', ()
+    return f"{rule} denies its pods", quotation("It says", message)
+
+
+def _policy_denial(match: re.Match[str], _namespace: str) -> Wording:
+    reason, evidence = _denial(f"ValidatingAdmissionPolicy {match[1]}", match[3].strip())
+    return Wording(
+        reason,
+        (*evidence, f"The policy applies through binding {match[2]}."),
+        "Change the pod template to meet the policy, or ask the policy's owner for an exemption",
+        (describe_command("ValidatingAdmissionPolicy", "", match[1]),),
+    )
+
+
+def _webhook_denial(match: re.Match[str], _namespace: str) -> Wording:
+    return Wording(
+        *_denial(f"admission webhook {match[1]}", match[2].strip()),
+        advice="Change the pod template as that message asks, or ask the webhook's owner for an exemption",
+    )
+
+
+def _failed_webhook(match: re.Match[str], _namespace: str) -> Wording:
+    service = re.search(r"https://([\w-]+)\.([\w-]+)\.svc", match[2])
+    backend = f"the pods behind Service {service[2]}/{service[1]}" if service else "the server behind that webhook"
+    return Wording(
+        f"the API server cannot reach webhook {match[1]}, which must admit each pod",
+        quotation("It failed calling the webhook", match[2].rpartition('": ')[2]),
+        f"Restore {backend}. The controller then retries by itself",
+        (describe_command("Service", service[2], service[1]),) if service else (),
+    )
+
+
+def _invalid_field(match: re.Match[str], _namespace: str) -> Wording:
+    return Wording(
+        f"the API server rejects its {match[1]}",
+        quotation("It says", match[2].removesuffix("]") if match.string.startswith("[") else match[2]),
+        f"Correct {match[1]} in the pod's manifest",
+    )
+
+
+_WORDINGS: Final[tuple[tuple[str, Callable[[re.Match[str], str], Wording]], ...]] = (
+    (rf"ValidatingAdmissionPolicy '({_NAME})' with binding '({_NAME})' denied request:?(.*)", _policy_denial),
+    (r'admission webhook "([^"]+)" denied the request:?(.*)', _webhook_denial),
+    (r'failed calling webhook "([^"]+)":? ?(.*)', _failed_webhook),
+    (r'violates PodSecurity "(\w+):([\w.]+)":? ?(.*)', _pod_security),
+    (r"insufficient quota to match these scopes.*", _quota_scope),
+    (
+        rf"(?P<bound>minimum|maximum) (?P<resource>\S+) usage per (?P<type>\w+) is (?P<value>{_AMOUNT})"
+        rf"(?:, but (?P<side>\w+) is (?P<amount>{_AMOUNT})|\.\s+No (?P<unset>\w+))",
+        _broken_bound,
+    ),
+    (
+        rf"([\w./-]+) max limit to request ratio per \w+ is ({_AMOUNT}), but (?:provided ratio is (\d+\.?\d*))?",
+        _broken_ratio,
+    ),
+    (
+        rf'(spec\S+): Invalid value: "([^"]+)": must be less than or equal to (\S+) limit(?: of ({_AMOUNT}))?',
+        _request_above_limit,
+    ),
+    (f"no PriorityClass with name ({_NAME})", _missing("PriorityClass", "priorityClassName")),
+    (f'RuntimeClass "({_NAME})" not found', _missing("RuntimeClass", "runtimeClassName")),
+    (rf"error looking up service account ([\w-]+/{_NAME})", _missing("ServiceAccount", "serviceAccountName")),
+    (f'namespaces "{_NAME}" not found', _missing_namespace),
+    (r"in namespace (\S+) because it is being terminated", _terminating_namespace),
+    (r"(?:^|is invalid: )\[?((?:spec|metadata)\S*): (.*)", _invalid_field),
+)
+"""The messages of kube-apiserver 1.34. Those with free text come first, since that can quote any other."""

@@ -1,0 +1,156 @@
+"""Word why a PodDisruptionBudget allows no eviction, and what to do about it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from math import ceil
+
+from kschedctl.objects.int_or_percent import scaled_value
+from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.wording import Wording, describe_command, object_title
+from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
+from kschedctl.simulation.disruption_budgets import PdbState, is_healthy, split_by_scale
+from kschedctl.simulation.store import Store
+from kschedctl.sources.evidence import bounded
+from kschedctl.whatif.disruption.drain import BlockingPdb
+from kschedctl.workloads.readiness import is_ready
+
+
+def selected_pods(store: Store, pdb: PdbState) -> list[Pod]:
+    """Return the pods that a PDB selects."""
+    return list(filter(pdb.selects, store.candidate_pods(pdb.source.namespace, pdb.selector).values()))
+
+
+def pdb_wording(store: Store, pdb: PdbState, blocking: BlockingPdb, facts: Sequence[str]) -> Wording:
+    """Word the only PDB of some pods, given its `pdb_facts`."""
+    evidence = [*map(as_sentence, facts), *_rounding(pdb)]
+    if blocking.pending_pods:
+        evidence.append(f"It is waiting for {format_names(blocking.pending_pods, 2)} to be scheduled.")
+    evidence.append(f"The drain would wait forever to evict {format_names(blocking.pods, 2)}.")
+    advice, *commands = _advice(store, pdb, blocking)
+    return Wording(f"PDB {pdb.name} allows no eviction, because {_why(pdb)}", tuple(evidence), advice, tuple(commands))
+
+
+def _why(pdb: PdbState) -> str:
+    spec = pdb.source.spec
+    if spec.max_unavailable is None and spec.min_available is None:
+        return "it sets neither minAvailable nor maxUnavailable"
+    rule = (
+        f"minAvailable {spec.min_available}"
+        if spec.max_unavailable is None
+        else f"maxUnavailable {spec.max_unavailable}"
+    )
+    if not pdb.expected_pods:
+        return f"it cannot count its pods to apply {rule}"
+    if pdb.healthy > pdb.desired_healthy:
+        return "its status has disruptionsAllowed at 0"
+    if pdb.desired_healthy > pdb.expected_pods:
+        return f"{rule} is more than its {plural(pdb.expected_pods, 'pod')}"
+    if pdb.desired_healthy == pdb.expected_pods:
+        pods = {1: "its only pod", 2: "both of its pods"}.get(
+            pdb.expected_pods, f"all {pdb.expected_pods} of its pods"
+        )
+        return f"{rule} needs {pods}"
+    ready = f"{pdb.healthy} of {plural(pdb.expected_pods, 'pod')} {'is' if pdb.healthy == 1 else 'are'} ready"
+    return f"{ready} and it has {rule}"
+
+
+def _rounding(pdb: PdbState) -> Iterator[str]:
+    minimum = pdb.source.spec.min_available
+    needs_all = 0 < pdb.expected_pods <= pdb.desired_healthy
+    if needs_all and isinstance(minimum, str) and (percent := scaled_value(minimum, 100, round_up=True)) < 100:
+        yield f"{minimum} rounds up, so it allows no eviction below {ceil(100 / (100 - percent))} replicas."
+
+
+def pdb_facts(store: Store, pdb: PdbState, blocking: BlockingPdb, blocked: Sequence[Pod]) -> Iterator[str]:
+    """Yield clauses on the pods that a PDB cannot count, or that are not ready."""
+    if pdb.needs_scale and not pdb.expected_pods:
+        yield from _uncounted_cause(store, pdb)
+    if unready := [pod.name for pod in blocked if not is_ready(pod)]:
+        yield f"{_are_not_ready(unready)}, but still protected"
+        if not pdb.desired_healthy:
+            yield "if a PDB needs 0 healthy pods, even an unready pod needs an allowed disruption"
+    elif not blocking.pending_pods and (unhealthy := _unhealthy_pods(store, pdb)):
+        yield _are_not_ready([f"{pod.name} on {pod.spec.node_name}" for pod in unhealthy])
+
+
+def _are_not_ready(names: Sequence[str]) -> str:
+    return f"pods {format_names(names, 2)} are not ready" if names[1:] else f"pod {names[0]} is not ready"
+
+
+def _unhealthy_pods(store: Store, pdb: PdbState) -> list[Pod]:
+    """Return the running pods that use up a PDB's allowance, wherever they are."""
+    bound = (pod for pod in selected_pods(store, pdb) if pod.spec.node_name and not pod.is_terminal)
+    return sorted((pod for pod in bound if not is_healthy(pod)), key=lambda pod: pod.name)
+
+
+def _uncounted_cause(store: Store, pdb_state: PdbState) -> Iterator[str]:
+    """Name the owners that keep a PDB from counting its pods, and quote the disruption controller."""
+    uncountable_pods, other_pods = split_by_scale(store, pdb_state)
+    owners = sorted({f"{ref.kind} {ref.name}" for pod in uncountable_pods if (ref := pod.metadata.controller)})
+    text = "that rule needs the pods' replica count from a scale subresource"
+    if owners and other_pods:
+        finished = "finished " * all(pod.is_terminal for pod in uncountable_pods)
+        text += f", but its selector also matches {finished}pods of {format_names(owners)}, with no such count"
+    elif owners:
+        text += f", but their owner, {format_names(owners)}, reports none"
+    elif not any(pod.metadata.controller for pod in other_pods):
+        text += ", but they have no owner"
+    yield text
+    for condition in pdb_state.source.status.conditions:
+        if condition.reason == "SyncFailed" and condition.message:
+            yield f"its condition says: {bounded(condition.message, 200)}"
+
+
+def _advice(store: Store, pdb: PdbState, blocking: BlockingPdb) -> list[str]:
+    """Return the advice, and then its commands."""
+    spec = pdb.source.spec
+    title = f"PDB {pdb.name}"
+    describe = describe_command("pdb", pdb.source.namespace, pdb.source.name)
+    if blocking.pending_pods:
+        return [f"Before draining, fix what keeps {format_names(blocking.pending_pods, 2)} pending"]
+    if (operator := pdb.source.metadata.controller) and pdb.healthy >= pdb.expected_pods:
+        return [
+            f"Change the replicas or the disruption settings in {operator.kind} {operator.name}, whose operator would "
+            "undo an edit of the PDB. Some operators lift their PDB by themselves after a cordon"
+        ]
+    if spec.min_available is None and spec.max_unavailable is None:
+        return [f"Ask the owner of {title} to set minAvailable or maxUnavailable"]
+    if not pdb.expected_pods:
+        return [f"Ask the owner of {title} to set minAvailable to a number of pods"]
+    if pdb.healthy > pdb.desired_healthy:
+        return [f"Check the status of {title} for recent evictions, then try again", describe]
+    if unhealthy := _unhealthy_pods(store, pdb):
+        pod = unhealthy[0]
+        return [
+            f"Find out why {pod.name} is not ready, and repair it first",
+            describe_command("Pod", pod.namespace, pod.name),
+        ]
+    if pdb.healthy < pdb.expected_pods:
+        return [f"Find out why some pods of {title} are missing, and restore them first", describe]
+    if pdb.expected_pods == 1:
+        return ["Agree on downtime with the pod's owner. If it is a primary, switch over to a replica elsewhere first"]
+    return [f"Ask the owner of {title} whether it can allow one disruption"]
+
+
+def overlap_wording(store: Store, pod: PodOnDrainedNode) -> Wording:
+    """Word a pod with several PDBs. Name the one to narrow, if just one of two also selects other workloads."""
+    pdbs = pod.blocking_pdbs
+    names = format_names([pdb.name for pdb in pdbs])
+    others_by_pdb = {}
+    for pdb in pdbs:
+        if others := set(map(store.workload_of, selected_pods(store, pdb))) - {pod.workload}:
+            others_by_pdb[pdb.name] = sorted(object_title(*key) for key in others)
+    advice = f"Change PDBs {names} so that only one selects each pod"
+    if len(pdbs) == 2 and len(others_by_pdb) == 1:
+        ((name, other_workloads),) = others_by_pdb.items()
+        advice = (
+            f"Narrow the selector of PDB {name} to exclude {object_title(*pod.workload)}, which has its own PDB. "
+            f"Do not delete it, since it also protects {format_names(other_workloads, 2)}"
+        )
+    return Wording(
+        f"more than one PDB selects pod {pod.pod.full_name}, so the Eviction API rejects it",
+        (f"The PDBs are {names}.", "It does not matter how many disruptions each of them allows."),
+        advice,
+    )

@@ -1,0 +1,246 @@
+"""The cause of pods that a ResourceQuota refuses."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import product
+from typing import TYPE_CHECKING, Self
+
+from msgspec.structs import replace
+
+from kschedctl.admission.quota import QuotaShortage
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.causes.base import BlockedWorkload
+from kschedctl.causes.refusals import recorded_shortages
+from kschedctl.causes.stages.admission import AdmissionDenied
+from kschedctl.objects.apps import Deployment
+from kschedctl.objects.core import LimitRange
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.pod_requests import pod_requests, to_resource_units
+from kschedctl.objects.units import format_distinct_amounts, format_quantity
+from kschedctl.objects.wording import Wording, describe_command, object_title
+from kschedctl.products.sidecar_injectors import injector_of
+from kschedctl.simulation.quota import multiply
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.tracked_pod import PodOrigin, quota_blocked_pods
+from kschedctl.workloads import replica_count
+from kschedctl.workloads.deployment import resolve_fenceposts
+from kschedctl.workloads.readiness import is_ready
+
+if TYPE_CHECKING:
+    from kschedctl.causes.blocked_cluster import BlockedCluster
+
+
+class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
+    """A ResourceQuota is too low, or demands requests or limits that the pods lack.
+
+    Attributes:
+        totals: The limits that are too low, with what all the blocked pods request.
+        background: Sentences on why the pods need more than the quota was sized for.
+        too_large: The resource of which no node has enough for one pod, so that no quota helps.
+    """
+
+    rule_kind = "ResourceQuota"
+
+    field: str = "spec.hard"
+    totals: tuple[QuotaShortage, ...] = ()
+    background: tuple[str, ...] = ()
+    too_large: str = ""
+
+    def in_cluster(self, entry: BlockedWorkload, cluster: BlockedCluster) -> Self:
+        """Add how much the pods need together, and why."""
+        if self.reason.unset_fields:
+            return self
+        shortages = self._shortages or _current_shortages(entry, cluster.session)
+        cause = replace(self, reason=replace(self.reason, shortages=shortages))
+        totals = cause._totals(entry, cluster)
+        background = list(_demand(entry, cluster))
+        too_large = ""
+        if entry.pod is not None:
+            ranges = cluster.session.cluster.objects.all(LimitRange).values()
+            own_ranges = [limit_range for limit_range in ranges if limit_range.namespace == self.workload.namespace]
+            if defaults := defaults_text([total.name for total in totals], entry.pod.spec, own_ranges):
+                background.insert(0, f"{defaults}.")
+            if excess := next(excess_requests(entry.pod.spec, cluster.session), None):
+                too_large, allocatable = excess
+                background.insert(
+                    0,
+                    f"Its {too_large} request is also too large for every node, with at most {allocatable}.",
+                )
+        return replace(cause, totals=totals, background=tuple(background), too_large=too_large)
+
+    @property
+    def _shortages(self) -> tuple[QuotaShortage, ...]:
+        return self.reason.shortages or recorded_shortages(self.reason.server_message or self.reason.text)
+
+    def _totals(self, entry: BlockedWorkload, cluster: BlockedCluster) -> tuple[QuotaShortage, ...]:
+        """Workloads compete for a quota, so count the pods of all of them if the simulation has those."""
+        if cluster.result is not None and not entry.during and self.reason.blocker:
+            if "quota" not in cluster.cache:
+                pods = quota_blocked_pods(cluster.result.unscheduled)
+                cluster.cache["quota"] = cluster.session.quotas.exceeded_limits(pods)
+            key = self.reason.blocker[1:]
+            if own := [limit for quota, limit in cluster.cache["quota"] if (quota.namespace, quota.name) == key]:
+                return tuple(own)
+        count = max(entry.pod_count, 1)
+        return tuple(
+            limit if _counts_controllers(limit) else replace(limit, requested=multiply(limit.requested, count))
+            for limit in self._shortages
+        )
+
+    @property
+    def _quota(self) -> str:
+        blocker = self.reason.blocker
+        is_known = blocker and blocker.kind == self.rule_kind
+        return (
+            object_title(*blocker)
+            if blocker and is_known
+            else f"a ResourceQuota in namespace {self.workload.namespace}"
+        )
+
+    @property
+    def words(self) -> Wording:
+        """See `StageCause.words`. Only a finding's words replace those from the amounts."""
+        given = self.reason.wording
+        if given and given.names_workload:
+            return given
+        if self.reason.unset_fields:
+            return self._unset_words()
+        if not (shortages := self._shortages):
+            command = describe_command("ResourceQuota", self.workload.namespace)
+            advice = "Find the limit that is reached, and ask the quota's owner to raise it"
+            return Wording(f"its new pods exceed {self._quota}", self.background, advice, (command,))
+        totals = self.totals or shortages
+        others = [
+            f"{limit.name} is short too, with {limit.formatted_amounts[1]} of {limit.formatted_amounts[0]} used."
+            for limit in totals
+            if limit.name != shortages[0].name
+        ]
+        needs = " and ".join(
+            f"{limit.name} to at least {format_quantity(limit.name, limit.used + limit.requested)}" for limit in totals
+        )
+        advice = f"Ask the owner of {self._quota} to raise {needs}"
+        if self.too_large:
+            advice = (
+                f"Lower the {self.too_large} request. If it is right, the pod needs a larger node and a higher quota"
+            )
+        return Wording(self._shortage_text(shortages[0]), (*self.background, *others), advice)
+
+    def _shortage_text(self, limit: QuotaShortage) -> str:
+        hard, used, requested = limit.formatted_amounts
+        if limit.hard.is_zero:
+            return f"{self._quota} allows no {limit.name}, and a new pod needs {requested}"
+        if limit.name in ("pods", "count/pods"):
+            return f"{self._quota} is full, with {used} of {hard} pods used"
+        subject = "it" if _counts_controllers(limit) else "a new pod"
+        return f"{self._quota} has {used} of {hard} {limit.name} used, and {subject} needs {requested}"
+
+    def _unset_words(self) -> Wording:
+        """No limit is high enough for pods that lack a field."""
+        fields = ", ".join(dict.fromkeys(self.reason.unset_fields))
+        containers = self.reason.unset_in or "a container"
+        step = f"Set {fields} on every container and init container"
+        evidence: tuple[str, ...] = ("Every container must specify what a quota counts, however much of it is free.",)
+        if container := self._injected_container:
+            containers = f"the injected container {container}"
+            evidence = self.reason.wording.evidence[:1] if self.reason.wording else ()
+            step = f"Set requests and limits for {container} in its injector's settings"
+            if injector := injector_of(container):
+                keys = ", ".join([*injector.request_annotations.values(), *injector.limit_annotations.values()])
+                step = f"Annotate the pod template with {keys}"
+        if len(set(self.reason.unset_fields)) > 2:
+            evidence = (f"The missing fields are {fields}.", *evidence)
+            fields = "requests and limits"
+        return Wording(
+            f"{self._quota} requires {fields.replace(', ', ' and ')}, missing in {containers}",
+            evidence,
+            f"{step}, or add a LimitRange with defaults to the namespace",
+        )
+
+    def key(self) -> str:
+        """See `BlockCause.key`."""
+        return f"{super().key()} {bool(self.reason.unset_fields)}"
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        return self.reason.next_step or self.words.advice
+
+
+def _counts_controllers(limit: QuotaShortage) -> bool:
+    return limit.name.endswith((".apps", ".batch"))
+
+
+def _current_shortages(entry: BlockedWorkload, session: Session) -> tuple[QuotaShortage, ...]:
+    """Ask the ledger again, since a reason that has been through a report has no amounts."""
+    if entry.pod is None or isinstance(admitted := session.admit(entry.pod), AdmissionRejection):
+        return ()
+    reason = session.quotas.block_reason(admitted)
+    return reason.shortages if reason else tuple(limit for _, limit in session.quotas.exceeded_limits([(admitted, 1)]))
+
+
+def _demand(entry: BlockedWorkload, cluster: BlockedCluster) -> Iterator[str]:
+    """Say why the workload needs a further pod: as a replacement, for more replicas, or for a rollout."""
+    result = cluster.result
+    key = entry.workload
+    origins = {pod.origin for pod in result.unscheduled if pod.workload == key} if result else set()
+    if origins == {PodOrigin.DISPLACED}:
+        yield "A quota does not stop running pods, but it rejects their replacements."
+        return
+    store = result.api_state if result else cluster.records.store
+    workload = store.ownership.workload(key)
+    loaded = cluster.records.store.ownership.workload(key)
+    if workload is None or loaded is None:
+        return
+    before = replica_count(loaded) or 0
+    replicas = replica_count(workload) or 0
+    if replicas > before:
+        yield f"It grows from {before:,} to {plural(replicas, 'replica')}."
+    elif isinstance(workload, Deployment) and not resolve_fenceposts(workload, replicas)[1]:
+        is_simulated = entry.during == "rollout" or (
+            result and key in {rollout.workload for rollout in result.stuck_rollouts}
+        )
+        wanted = sum(replica_count(replica_set) or 0 for replica_set in store.replica_sets_of(workload))
+        is_surging = wanted > replicas and sum(map(is_ready, store.descendant_pods(key))) >= replicas
+        is_rolling = not (workload.spec.strategy and workload.spec.strategy.type == "Recreate")
+        if is_rolling and (is_simulated or is_surging):
+            yield (
+                "The rollout needs quota for a surge pod, because maxUnavailable comes to 0 and no old pod stops "
+                "until a new one is ready."
+            )
+
+
+def defaults_text(entries: Sequence[str], spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> str:
+    """Name the LimitRange defaults that count toward some entries of a quota, since the template lacks them."""
+    items = [
+        (limit_range, item)
+        for limit_range in limit_ranges
+        for item in limit_range.spec.limits
+        if item.type == "Container"
+    ]
+    defaults: dict[str, list[str]] = {}
+    for name, (limit_range, item) in product(entries, items):
+        resource = name.removeprefix("limits.").removeprefix("requests.")
+        is_limit = name.startswith("limits.")
+        default = (item.default if is_limit else {**item.default, **item.default_request}).get(resource)
+        unset = [
+            container.name
+            for container in spec.containers
+            if resource not in container.resources.limits
+            and (is_limit or resource not in container.resources.requests)
+        ]
+        if default is not None and unset:
+            containers = f"each of containers {format_names(unset)}" if unset[1:] else f"container {unset[0]}"
+            source = f"LimitRange {limit_range.full_name} gives {containers}"
+            defaults.setdefault(source, []).append(f"{name}: {default}")
+    return next((f"{source} {' and '.join(values)} by default" for source, values in defaults.items()), "")
+
+
+def excess_requests(spec: PodSpec, session: Session) -> Iterator[tuple[str, str]]:
+    """Yield each resource whose request fits on no node, with the largest allocatable amount."""
+    for resource, quantity in () if session.has_autoscaler else pod_requests(spec).items():
+        if (column := session.cluster.resources.column(resource)) is not None:
+            largest = int(session.cluster.nodes.allocatable[:, column].max(initial=0))
+            requested = to_resource_units(resource, quantity)
+            if 0 < largest < requested:
+                yield resource, format_distinct_amounts(resource, (requested, largest))[1]

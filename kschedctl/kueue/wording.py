@@ -1,0 +1,112 @@
+"""Word why Kueue does not admit a workload, and what to do about it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from kschedctl.kueue.diagnosis import blocking_object, owner_key
+from kschedctl.kueue.manager import QueueManager
+from kschedctl.kueue.waiting import FlavorMismatch, FlavorProblem, WaitCode
+from kschedctl.kueue.workload_info import WorkloadInfo
+from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.wording import Wording, describe_command, object_title
+
+_INVALID: Final = ("Kueue rejects its requests, as {detail}", "Correct those requests, and recreate the workload")
+_REASON_AND_ADVICE: Final = {
+    WaitCode.DEACTIVATED: (
+        "its Kueue Workload is deactivated, with spec.active set to false",
+        "Find out why it was deactivated, and then set spec.active to true",
+    ),
+    WaitCode.NO_LOCAL_QUEUE: (
+        "it asks Kueue for {local}, which does not exist",
+        "Create {local}, or correct the label kueue.x-k8s.io/queue-name",
+    ),
+    WaitCode.LOCAL_QUEUE_INACTIVE: (
+        "{local} admits nothing, because its stopPolicy is {detail}",
+        "Ask the owner of {local} to set stopPolicy to None, or use another queue",
+    ),
+    WaitCode.NO_CLUSTER_QUEUE: (
+        "{local} points to {queue}, which does not exist",
+        "Create {queue}, or use another LocalQueue",
+    ),
+    WaitCode.CLUSTER_QUEUE_INACTIVE: (
+        "{queue} is inactive, because {detail}",
+        "Ask the owner of {queue} to activate it, or use another queue",
+    ),
+    WaitCode.NAMESPACE_MISMATCH: (
+        "the namespaceSelector of {queue} does not select namespace {namespace}",
+        "Label namespace {namespace} to match that selector, or use another queue",
+    ),
+    WaitCode.UNCOVERED_RESOURCE: (
+        "its pods request {detail}, which is not in the coveredResources of {queue}",
+        "Add {detail} to a resource group of {queue}, or stop requesting it. A LimitRange or a RuntimeClass may add "
+        "the request",
+    ),
+    WaitCode.NO_MATCHING_FLAVOR: (
+        "{problem}",
+        "Recreate the workload with a toleration or a selector that suits the flavor. Waiting, more quota and more "
+        "nodes do not help",
+    ),
+    WaitCode.EXCEEDS_MAXIMUM: ("{problem}", "Request less, or raise the nominalQuota or borrowingLimit of {queue}"),
+    WaitCode.QUOTA_IN_USE: ("{problem}", "Wait for workloads to finish, or raise the nominalQuota of {queue}"),
+    WaitCode.SKIPPED: (
+        "another ClusterQueue in the cohort reserves the quota for its first waiting workload",
+        "Wait for workloads to finish, or raise the nominalQuota of {queue}",
+    ),
+    WaitCode.BEHIND_HEAD: (
+        "{queue} is StrictFIFO and keeps it behind {rival}, which is not admitted",
+        "Set queueingStrategy: BestEffortFIFO in {queue}, although {rival} may then wait longer. Or give this "
+        "workload a higher priority",
+    ),
+    WaitCode.ENDLESS_PREEMPTION: (
+        "Kueue would endlessly admit it, and preempt it for {rival}",
+        "Change the priorities, or the preemption policies of the ClusterQueues",
+    ),
+}
+_NEEDS_INSPECTION: Final = (WaitCode.DEACTIVATED, WaitCode.NAMESPACE_MISMATCH)
+
+
+def wait_wording(manager: QueueManager, workload: WorkloadInfo) -> Wording:
+    """Word the wait of a workload that is not admitted."""
+    waiting = workload.waiting
+    source = workload.source
+    queue = f"ClusterQueue {workload.cluster_queue}"
+    subject = f"its pod set {waiting.pod_set}" if waiting.pod_set and workload.pod_sets[1:] else "it"
+    problems = [
+        _problem_text(problem, subject, queue)
+        for problem in sorted(waiting.problems, key=lambda problem: _rank(problem, waiting.code))
+    ]
+    rival = workload.preemptions[-1].by if workload.preemptions else None
+    evidence = list(map(as_sentence, problems[1:]))
+    if rival is not None and workload not in manager.endless:
+        evidence.insert(0, f"It is preempted by {object_title(*owner_key(rival.source))}.")
+    if waiting.code is WaitCode.BEHIND_HEAD and (node := manager.queues.get(workload.cluster_queue)):
+        rival = manager.pending[node].head
+    slots = {
+        "queue": queue,
+        "local": object_title("LocalQueue", source.namespace, source.spec.queue_name),
+        "namespace": source.namespace,
+        "detail": waiting.detail,
+        "problem": problems[0] if problems else f"no flavor of {queue} suits it",
+        "rival": object_title(*owner_key(rival.source)) if rival else "an earlier workload",
+    }
+    reason, advice = (text.format_map(slots) for text in _REASON_AND_ADVICE.get(waiting.code, _INVALID))
+    commands = (describe_command(*blocking_object(workload)),) if waiting.code in _NEEDS_INSPECTION else ()
+    return Wording(reason, tuple(evidence), advice, commands)
+
+
+def _rank(problem: FlavorProblem, code: WaitCode) -> int:
+    """Put the problems first that have decided the code."""
+    return 2 if isinstance(problem, FlavorMismatch) else int(problem.is_maximum != (code is WaitCode.EXCEEDS_MAXIMUM))
+
+
+def _problem_text(problem: FlavorProblem, subject: str, queue: str) -> str:
+    flavor = f"flavor {problem.flavor}"
+    if isinstance(problem, FlavorMismatch):
+        if problem.taint:
+            return f"{subject} does not tolerate the taint {problem.taint} of {flavor} in {queue}"
+        return f"{subject} selects nodes that do not match the nodeLabels of {flavor} in {queue}"
+    requested, available = format_distinct_amounts(problem.resource, (problem.requested, problem.available))
+    supply = f"allows at most {available}" if problem.is_maximum else f"has {available} unused"
+    return f"{subject} requests {requested} {problem.resource}, but {queue} {supply} in {flavor}"

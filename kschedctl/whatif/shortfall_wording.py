@@ -1,0 +1,108 @@
+"""Word what a cluster has recorded about pods that do not run."""
+
+from __future__ import annotations
+
+from shlex import join
+from typing import Final
+
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.wording import Wording, describe_command, quotation
+from kschedctl.products.start_failures import start_failure_of
+from kschedctl.simulation.records import Record
+
+_NO_IMAGE: Final = ("the kubelet cannot pull {image}", "Check the image name, registry access and imagePullSecrets")
+_REASON_AND_ADVICE: Final = {
+    "ErrImagePull": _NO_IMAGE,
+    "ImagePullBackOff": _NO_IMAGE,
+    "InvalidImageName": ("the name of {image} is invalid", "Correct the image name"),
+    "CreateContainerConfigError": (
+        "the kubelet cannot build the configuration of {container}",
+        "Check its ConfigMaps, Secrets and securityContext",
+    ),
+    "CrashLoopBackOff": ("{container} keeps crashing", "Read the logs of the last crash"),
+    "PodInitializing": ("its init containers do not finish", "Check what its init containers wait for"),
+    "ContainerCreating": (
+        "the kubelet has not created its containers, and no Event says why",
+        "Check volume mounts, the pod network (CNI, free IP addresses) and image pulls",
+    ),
+}
+_UNKNOWN_FAILURE: Final = ("the kubelet has not started {container}", "Read the pod's Events")
+_JOB_FAILURES: Final = {
+    "BackoffLimitExceeded": "its pods failed more often than its backoffLimit allows",
+    "DeadlineExceeded": "it did not finish within its activeDeadlineSeconds",
+    "PodFailurePolicy": "a pod failed in a way that its podFailurePolicy does not retry",
+}
+
+
+def start_wording(pod: Pod, record: Record) -> Wording:
+    """Word why a bound pod does not run."""
+    evidence = quotation(f"Pod {pod.name} on {pod.spec.node_name} shows {record.reason}", record.message)
+    evidence = evidence or (f"Pod {pod.name} on {pod.spec.node_name} shows {record.reason}.",)
+    if failure := start_failure_of(record.reason, record.message):
+        command = failure.command.format(node=join([pod.spec.node_name]))
+        return Wording(failure.cause, evidence, failure.next_step, (command,) if command else ())
+    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    name = next((status.name for status in statuses if status.waiting_reason == record.reason), "")
+    image = next((container.image for container in pod.spec.all_containers if container.name == name), "")
+    reason, advice = _REASON_AND_ADVICE.get(record.reason, _UNKNOWN_FAILURE)
+    reason = reason.format(
+        container=f"container {name}" if name else "its container", image=f"image {image}" if image else "its image"
+    )
+    command = describe_command("Pod", pod.namespace, pod.name)
+    if record.reason == "CrashLoopBackOff":
+        command = join(["kubectl", "logs", pod.name, "--previous", "--all-containers", "-n", pod.namespace])
+    return Wording(reason, evidence, advice, (command,))
+
+
+def down_node_wording(pod: Pod) -> Wording:
+    """Word a pod whose node is not ready."""
+    node = pod.spec.node_name
+    return Wording(
+        f"its node {node} is not ready",
+        (f"Pod {pod.name} is bound to that node.",),
+        f"Restore node {node}. If it is permanently lost, delete the Node so that its pods are replaced",
+        (describe_command("Node", "", node),),
+    )
+
+
+def terminating_wording(pod: Pod, *, is_node_down: bool) -> Wording:
+    """Word a deleted pod that stays."""
+    node = pod.spec.node_name
+    if is_node_down:
+        return Wording(
+            f"pod {pod.name} is stuck terminating on node {node}, which is not ready",
+            ("Only that node's kubelet can confirm that the pod has stopped.",),
+            # While the node may still run the pod, its replacement would share its volume.
+            f"Restore node {node}. Only once it is certainly shut down, delete the Node or taint it with "
+            "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute",
+        )
+    return Wording(
+        f"pod {pod.name} is stuck terminating, although its grace period is over",
+        advice=f"Check its finalizers, and the kubelet on {node}",
+        commands=(join(["kubectl", "get", "pod", pod.name, "-n", pod.namespace, "-o", "yaml"]),),
+    )
+
+
+def failed_job_wording(record: Record) -> Wording:
+    """Word the condition of a Job that has failed."""
+    return Wording(
+        _JOB_FAILURES.get(record.reason, "the Job has failed"),
+        (f"Job {record.subject.name} has ended with {record.reason}, and creates no more pods.",),
+        "Find out why it failed, and then recreate the Job",
+        (describe_command(*record.subject),),
+    )
+
+
+def stalled_wording(record: Record, unready: Pod | None) -> Wording:
+    """Word the condition of a Deployment that makes no progress."""
+    evidence = quotation("The Deployment reports", record.text)
+    if unready is None:
+        return Wording(
+            "its rollout creates no pods", evidence, "Read its Events", (describe_command(*record.subject),)
+        )
+    return Wording(
+        f"pod {unready.name} has a node, but does not become ready",
+        evidence,
+        "Check its readiness probe and its Events",
+        (describe_command("Pod", unready.namespace, unready.name),),
+    )
