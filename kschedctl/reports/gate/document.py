@@ -114,8 +114,7 @@ def _scenario_blocks(scenario: ScenarioResult) -> Iterator[Block]:
     yield _checklist(scenario)
     yield FactList.from_pairs([*sentences.detail_rows(scenario), *sentences.scope_rows(scenario)])
     if (simulation := scenario.simulation) is not None:
-        unchanged = [note for note, kind in simulation.note_kinds.items() if kind == "unchanged" and scenario.findings]
-        yield FactList.from_pairs(("note", note) for note in (*unchanged, *simulation.background_notes))
+        yield FactList.from_pairs(("note", note) for note in simulation.background_notes)
     yield from _impact_tables(scenario)
 
 

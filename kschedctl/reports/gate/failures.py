@@ -24,9 +24,9 @@ _RULE_BY_EVENT: Final = {
     "growth": "growth",
 }
 _ORIGINS: Final = {
-    "new": "That does not happen without this change.",
-    "worse": "That can already happen, and this change makes it worse.",
-    "existing": "That happens without this change too.",
+    "new": "The problem is new with this change.",
+    "worse": "The problem exists already, and this change makes it worse.",
+    "existing": "The problem exists already, so this change is not its cause.",
 }
 
 

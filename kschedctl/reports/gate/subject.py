@@ -7,7 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.objects.phrases import as_sentence, format_names, lower_first, plural
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.model import Action, NextStep, Statement
 from kschedctl.reports.diagnostic.subject import Answer, Subject
@@ -24,6 +24,7 @@ from kschedctl.reports.model import Blocked, Caveat
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.simulate.subject import (
     ONLY_ALREADY_PENDING,
+    deletion_notes,
     lost_pod_warnings,
     main_notes,
     with_notes,
@@ -49,7 +50,8 @@ def with_gate_diagnostic(
     if clusters and all(cluster.scale_up == clusters[0].scale_up for cluster in clusters):
         subject = with_new_nodes_subject(subject, clusters[0])
     notes = (note for scenario in scenarios for note in _notes(scenario))
-    return with_notes(with_diagnostic(document, subject, answer, context), notes)
+    deletions = {note for scenario in scenarios if scenario.simulation for note in deletion_notes(scenario.simulation)}
+    return with_notes(with_diagnostic(document, subject, answer, context), notes, deletions)
 
 
 def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository: bool) -> Subject:
@@ -60,15 +62,10 @@ def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository
     result = sentences.verdict(report)
     if margins and report.passed:
         result += f", but the cluster loses {plural(len(margins), 'safety margin')}"
-    failed_names = [scenario.name for scenario in scenarios if not scenario.passed]
-    if is_release:
-        failure = "The release fails"
-    else:
-        failure = f"Scenario {failed_names[0]} fails" if len(failed_names) == 1 else "The gate fails"
     return Subject(
         result=result,
         question="whether the release fits" if is_release else "whether the gate passes",
-        failure=failure,
+        failure="The release fails" if is_release else "The gate fails",
         state=partial(_state, scenarios),
         evidence=[text for entry in failing_workloads(first)[:1] for text in disruption_sentences(first, entry)],
         warnings=list(dict.fromkeys(warning for scenario in scenarios for warning in _warnings(scenario))),
@@ -124,7 +121,8 @@ def _warnings(scenario: ScenarioResult) -> Iterator[str]:
     if (simulation := scenario.simulation) is None:
         return
     yield from lost_pod_warnings(simulation)
-    yield from (as_sentence(text) for _, text in sentences.margin_rows(scenario))
+    for _, text in sentences.margin_rows(scenario):
+        yield as_sentence(text if scenario.passed else f"The cluster also loses a safety margin: {lower_first(text)}")
     findings = scenario.findings
     if findings and not scenario.blockers and all(finding.already_pending for finding in findings):
         yield ONLY_ALREADY_PENDING if simulation.only_already_pending else "These pods were already pending."
@@ -136,12 +134,10 @@ def _notes(scenario: ScenarioResult) -> Iterator[str]:
     """Yield what explains a failure, or what a pass leaves out."""
     if (simulation := scenario.simulation) is None:
         return
-    for note in main_notes(simulation):
-        kind = simulation.note_kinds.get(note)
-        if kind == "deletion" or (scenario.findings and kind is None):
-            yield note
     if not scenario.passed:
+        yield from main_notes(simulation)
         return
+    yield from deletion_notes(simulation)
     if pods := simulation.cluster.already_pending:
         yield f"{format_names(pods)} {'were' if pods[1:] else 'was'} already pending, which does not fail this gate"
     yield from (f"the base revision already has this problem: {text}" for _, text in sentences.excused_rows(scenario))

@@ -38,6 +38,7 @@ from kschedctl.reports.simulate.model import (
 )
 from kschedctl.reports.simulate.pod_groups import group_blocks
 from kschedctl.reports.simulate.subject import (
+    deletion_notes,
     is_about_pending_pods,
     main_notes,
     simulation_answer,
@@ -50,6 +51,7 @@ from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, 
 
 _POD_KIND: Final = "Pod"
 _MAX_ROWS: Final = 20
+_MAX_NAMED_WORKLOADS: Final = 3
 _WIDE_MEDIA: Final = frozenset({OutputMedium.WIDE})
 _ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: _MAX_ROWS, OutputMedium.MARKDOWN: 100})
 
@@ -78,13 +80,15 @@ def document(report: Simulation, context: DocumentContext) -> ReportDocument:
         screen_blocks=list(_screen_blocks(report)),
     )
     diagnosed = with_diagnostic(layout, simulation_subject(report), simulation_answer(report), context)
-    return with_notes(diagnosed, main_notes(report))
+    return with_notes(diagnosed, main_notes(report), deletion_notes(report))
 
 
 def _screen_blocks(report: Simulation) -> Iterator[Block]:
     """Yield where the pods go, and what an option has asked for. A yes has room for its side effects too."""
     is_failure = report.verdict == "no"
-    if any(workload.placed for workload in report.workloads) or report.workloads[1:]:
+    # The causes name a few workloads themselves, and a blocker makes placements meaningless.
+    adds_facts = report.placed or len(report.workloads) > _MAX_NAMED_WORKLOADS
+    if adds_facts and not (is_failure and report.fits):
         yield _workloads_table(report.workloads, report.pending)
     if not is_failure:
         yield from preemption_blocks(report.evictions)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Final
 
@@ -20,6 +20,7 @@ from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.suggest.fixes import FixReport, is_complete
+from kschedctl.reports.tone import Tone
 
 ONLY_ALREADY_PENDING: Final = "Nothing else fails. To leave out pods that were already pending, add --ignore-pending."
 _CONDITIONS: Final = {
@@ -152,8 +153,20 @@ def main_notes(report: Simulation) -> list[str]:
     return [note for note in report.notes if note not in (*report.next_steps, *report.background_notes)]
 
 
-def with_notes(document: ReportDocument, notes: Iterable[str]) -> ReportDocument:
-    """Add a simulation's remarks to the notes of a diagnostic."""
-    assert document.diagnostic is not None
-    statements = [*document.diagnostic.notes, *map(Statement, dict.fromkeys(notes))]
-    return replace(document, diagnostic=replace(document.diagnostic, notes=statements))
+def with_notes(document: ReportDocument, notes: Iterable[str], deletions: Container[str]) -> ReportDocument:
+    """Add a simulation's remarks to a diagnostic. A failure leaves all but the `deletions` to `-o wide`."""
+    diagnostic = document.diagnostic
+    assert diagnostic is not None
+    statements = list(diagnostic.notes)
+    details = list(diagnostic.details)
+    for note in dict.fromkeys(notes):
+        if document.verdict.tone is Tone.YES or note in deletions:
+            statements.append(Statement(note))
+        else:
+            details.append(("note", note))
+    return replace(document, diagnostic=replace(diagnostic, notes=statements, details=details))
+
+
+def deletion_notes(report: Simulation) -> list[str]:
+    """Return the remarks on when a change deletes an object."""
+    return [note for note, kind in report.note_kinds.items() if kind == "deletion"]
