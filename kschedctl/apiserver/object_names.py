@@ -28,6 +28,7 @@ from kschedctl.workloads.manifest_set import names_of
 from kschedctl.workloads.release import Release, ignored_hooks
 from kschedctl.workloads.workload import is_status_outdated, pod_template
 
+ABSENT: Final = "{} does not exist, and the release does not create it"
 PRUNED: Final = "the release deletes {}, which pods still need"
 _EXPIRED: Final = "Helm deletes {} before pods need it, as its delete policy is hook-succeeded"
 _AFTER_WAIT: Final = "a post hook creates {}, but helm --wait first waits for pods that need it"
@@ -207,7 +208,7 @@ class Suppliers:
         if reference in (listed := names.listed(namespace)):
             return None
         is_declared = bool(keys & self._declared)
-        text = "the release does not create {} in time" if is_declared else "{} is not in the cluster or the release"
+        text = "the release does not create {} in time" if is_declared else ABSENT
         if IN_EVERY_NAMESPACE.get(kind) in listed and not (manifest and names.is_redacted):
             return MissingName(text, not self._may_be_generated(kind, name))
         if is_declared:  # an earlier release has created it, if there was one

@@ -8,7 +8,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 from kschedctl.errors import Place
-from kschedctl.objects.phrases import format_names
+from kschedctl.findings.wording import Words, titles_of
 from kschedctl.objects.report_object import Setting
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
@@ -60,7 +60,7 @@ class CheckResult(Struct, frozen=True):
 
     def finding(
         self,
-        message: str,
+        message: str | Words,
         objects: Iterable[WorkloadKey] = (),
         *,
         weight: Weight | None = None,
@@ -74,6 +74,9 @@ class CheckResult(Struct, frozen=True):
     ) -> Finding:
         """Return a finding of this check."""
         weight = weight or self.weight
+        if isinstance(message, Words):
+            evidence = (*message.evidence, *evidence)
+            message = message.message
         return Finding(
             self,
             weight,
@@ -128,5 +131,4 @@ class Finding(Struct, frozen=True):
         """The clause for the headline. Empty if the evidence reduced the finding to a note."""
         if self.weight is Weight.NOTE and self.check.weight is not Weight.NOTE:
             return ""
-        object_titles = [str(object_key) for object_key in self.objects]
-        return self.check.summary.replace("{}", format_names(object_titles, 2) if object_titles else "an object")
+        return self.check.summary.replace("{}", titles_of(self.objects) or "an object")

@@ -67,7 +67,11 @@ def unread_versions(skipped_counts: Mapping[tuple[str, str], int]) -> Iterator[t
     for (api_version, kind_name), object_count in sorted(skipped_counts.items()):
         if (kind := kind_of(api_version, kind_name)) is not None and kind.is_in_group_of(api_version):
             supported = ", ".join(kind.api_versions)
-            yield kind, f"{object_count} {kind_name} in version {api_version} ignored; supported: {supported}"
+            yield (
+                kind,
+                f"this result ignores {object_count} {kind_name} in version {api_version}, because kschedctl "
+                f"reads only {supported}",
+            )
 
 
 class FilterFailure(Protocol):

@@ -524,7 +524,7 @@ class Cluster(Struct, frozen=True, dict=True):
         if not finding.command:
             return finding
         command = follow_up_command(finding.command, self.summary, has_changes=True)
-        return replace(finding, next_step=f"{finding.next_step or finding.check.next_step}: {command}")
+        return replace(finding, commands=(*finding.commands, command))
 
     def checked(self, summary: ClusterSummary, *subjects: Subject) -> ClusterSummary:
         """Return a report's cluster section with the findings about the subjects."""

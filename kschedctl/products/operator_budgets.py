@@ -18,6 +18,7 @@ class LiftedBudget(ProductFact, frozen=True):
         standby: The labels, in place of `labels`, of a pod that must be ready on a schedulable node.
         condition: What else must hold that the input does not show. Empty if nothing does.
         next_step: What to check if the operator may keep the PDB.
+        commands: The commands for that.
     """
 
     operator: str
@@ -26,6 +27,7 @@ class LiftedBudget(ProductFact, frozen=True):
     standby: Mapping[str, str] | None = None
     condition: str = ""
     next_step: str = ""
+    commands: tuple[str, ...] = ()
 
 
 LIFTED_BUDGETS: Final = (
@@ -44,7 +46,8 @@ LIFTED_BUDGETS: Final = (
         condition="the node's volumes detach and its Node Drain Policy allows it, "
         "which by default needs a healthy replica of each volume elsewhere",
         next_step="Check Longhorn's node-drain-policy Setting, and give each volume whose only replica is on the node "
-        "a replica elsewhere (kubectl get replicas.longhorn.io -A). Longhorn recreates a deleted PDB",
+        "a replica elsewhere. Longhorn recreates a deleted PDB",
+        commands=("kubectl get replicas.longhorn.io -A",),
         source="longhorn/longhorn-manager v1.12.1: controller/instance_manager_controller.go",
     ),
 )

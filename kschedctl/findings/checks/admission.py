@@ -17,11 +17,12 @@ from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
 from kschedctl.apiserver.request import SCHEDULER, AdmissionRequest, AdmissionResponse, Verb
 from kschedctl.errors import Place
 from kschedctl.findings.finding import CheckResult, Finding, Weight, blocker_if
+from kschedctl.findings.refusal_words import Refusal
 from kschedctl.findings.registry import register, registered_check, runs_on
 from kschedctl.findings.requested_pods import requested_pods
 from kschedctl.findings.subjects import AppliedObjects, CreatedPods, SettledCluster, SinglePod
+from kschedctl.findings.wording import kubectl_on, option_reference, title_of
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.simulation.replacement import running_pod
@@ -36,7 +37,7 @@ APPLY_REJECTED = register(
     Weight.BLOCKER,
     "The API server would reject a manifest, for an invalid or immutable field, a quota or a LimitRange.",
     "the API server would reject {}",
-    "Correct the manifest",
+    "Correct the field that the error names",
 )
 NAMESPACE_MISSING = register(
     "namespace-missing",
@@ -44,8 +45,7 @@ NAMESPACE_MISSING = register(
     Weight.BLOCKER,
     "The pod's namespace does not exist. Uncertain if the input is redacted or may lack some Namespaces.",
     "{} does not exist",
-    "Check the name, or add the Namespace to the manifests. "
-    "If your deploy tool creates it, use --allow-caveat namespace-missing",
+    "Correct the namespace's name, or add the Namespace to the manifests",
 )
 NAMESPACE_TERMINATING = register(
     "namespace-terminating",
@@ -62,7 +62,7 @@ POD_SECURITY = register(
     "New pods violate the Pod Security level that their namespace enforces. Uncertain if the release creates "
     "none of them, if a webhook may have changed those of the live workload, or if an operator may complete them.",
     "Pod Security would reject the pods of {}",
-    "Change the pod template to meet that level, or use a namespace that allows these pods",
+    "Change the fields that the error lists in the pod template. Or deploy to a namespace that allows such pods",
 )
 LIMIT_RANGE_REJECTED = register(
     "limit-range-rejected",
@@ -70,8 +70,7 @@ LIMIT_RANGE_REJECTED = register(
     Weight.BLOCKER,
     "A LimitRange's bounds or default limits make the API server reject a workload's new pods.",
     "a LimitRange rejects {}",
-    "Set explicit requests and limits that the LimitRange allows, with each limit at least its request, or change "
-    "that field of the LimitRange",
+    "Give each container requests and limits within the bounds of the LimitRange. Or ask its owner to relax it",
 )
 SERVICE_ACCOUNT_MISSING = register(
     "service-account-missing",
@@ -112,9 +111,7 @@ NAMESPACE_NODE_SELECTOR = register(
     Weight.UNKNOWN,
     "A namespace annotation may add a node selector to new pods.",
     "the cluster may enforce the namespace's node selector",
-    "Run kubectl create --dry-run=server -o yaml -f FILE on the pod. If spec.nodeSelector "
-    "in the output lacks the namespace's labels, this result holds. If it has them, the pod runs only on nodes "
-    "with those labels, so ask the cluster's administrator for such a node",
+    "Create a pod there as a dry run. If the output lacks the namespace's labels, this result is right",
 )
 ADMISSION_POLICY = register(
     "admission-policy",
@@ -131,33 +128,23 @@ ADMISSION_DENIED = register(
     Weight.BLOCKER,
     "Another admission plugin refuses a request, as for a nodeSelector that conflicts with a RuntimeClass.",
     "admission refuses {}",
-    "Change the object as the message asks, or change the rule that it names",
+    "Change the field that the error names, or the rule that it conflicts with",
 )
 
-_CLASS_MISSING: Final = (
-    '{culprit.kind} "{culprit.name}" not found, so the API server rejects the new pods that name it'
+_ABOUT_CULPRITS: Final = frozenset(
+    check.id
+    for check in (
+        NAMESPACE_MISSING,
+        NAMESPACE_TERMINATING,
+        NAMESPACE_NODE_SELECTOR,
+        SERVICE_ACCOUNT_MISSING,
+        PRIORITY_CLASS_MISSING,
+        RUNTIME_CLASS_MISSING,
+    )
 )
-_MESSAGES_ABOUT_CULPRITS: Final = {
-    NAMESPACE_MISSING.id: "{errors}",
-    NAMESPACE_TERMINATING.id: "{errors}",
-    NAMESPACE_NODE_SELECTOR.id: "{errors}",
-    SERVICE_ACCOUNT_MISSING.id: "{errors}",
-    PRIORITY_CLASS_MISSING.id: _CLASS_MISSING,
-    RUNTIME_CLASS_MISSING.id: _CLASS_MISSING,
-}
 """The findings whose object is the one at fault. All others name what is refused."""
-_MESSAGES: Final = _MESSAGES_ABOUT_CULPRITS | {
-    APPLY_REJECTED.id: "the API server {would} reject {titles}: {errors}",
-    POD_SECURITY.id: "Pod Security admission would reject new pods of {workloads}: {errors}",
-    LIMIT_RANGE_REJECTED.id: "LimitRange {culprit.namespace}/{culprit.name} rejects the new pods of {workloads}",
-    PRIORITY_NEEDS_QUOTA.id: "{workloads}: {errors}",
-    "mutation-unknown": "{workloads}: {errors}",
-    "dry-run-pod-rejected": "the API server rejects new pods of {workloads}: {errors}",
-    **dict.fromkeys(
-        ("dry-run-failed", "dry-run-skipped"),
-        "no dry run for the pods of {workloads}, so only the offline checks apply: {errors}",
-    ),
-}
+_ABOUT_ANY_REQUEST: Final = (ADMISSION_POLICY.id, ADMISSION_DENIED.id)
+"""The rules that may refuse an object, its pods and their eviction in the same words."""
 _POD_KINDS: Final = frozenset(kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
 _DELETION_RISKS: Final = (
     (("PersistentVolumeClaim", "PersistentVolume"), "can destroy the volume's data"),
@@ -223,13 +210,11 @@ def refused_pods(created: CreatedPods) -> Iterator[Finding]:
 
 
 def _in_detail(finding: Finding, violations: Sequence[RuleViolation]) -> Finding:
-    """Name the LimitRange and its bounds, because the report on a single pod lists no pods that would."""
+    """Name the LimitRange as the object, because the report on a single pod lists no pods that would."""
     errors = tuple(violation for violation in violations if violation.rule == finding.check.id)
     if finding.check.id != LIMIT_RANGE_REJECTED.id or errors[0].culprit is None:
         return finding
-    rejection = AdmissionRejection(errors)
-    objects = (WorkloadKey(*errors[0].culprit),)
-    return replace(finding, message=rejection.explained, objects=objects, next_step=rejection.hint or "")
+    return replace(finding, objects=(WorkloadKey(*errors[0].culprit),))
 
 
 def write_findings(responses: Iterable[AdmissionResponse], release: ManifestSet | None = None) -> Iterator[Finding]:
@@ -257,7 +242,7 @@ def _findings(objections: Iterable[_Objection], release: ManifestSet) -> Iterato
         reported = (violation for violation in objection.violations if violation.rule)
         for rule, violations in group_pairs((_rule_of(violation), violation) for violation in reported).items():
             part = violations[0].kind or objection.part
-            words = (*map(str, violations), "" if violations[0].rule in _MESSAGES else part)
+            words = (*map(str, violations), part if violations[0].rule in _ABOUT_ANY_REQUEST else "")
             groups.setdefault((rule, words), []).append(objection._replace(violations=violations, part=part))
     for group in groups.values():
         yield _finding([objection for objection in group if objection.is_sent] or group, release)
@@ -281,13 +266,16 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
     if path:
         settings = (*(setting_of(subject, *path) for subject in subjects[:1]), *violation.settings)
     is_blocking = is_proven or check in (NAMESPACE_MISSING, PRIORITY_NEEDS_QUOTA)
+    words = Refusal(subjects, first.violations, first.part, first.is_sent).words()
+    step, commands = _step_at_culprit(violation) or (_next_step(objections, subjects, check, is_proven=is_proven), [])
     return replace(check, stage=first.stage or check.stage).finding(
-        _message(first, subjects),
-        [WorkloadKey(*violation.culprit)] if violation.culprit and check.id in _MESSAGES_ABOUT_CULPRITS else subjects,
+        words,
+        [WorkloadKey(*violation.culprit)] if violation.culprit and check.id in _ABOUT_CULPRITS else subjects,
         weight=Weight.NOTE if check.weight is Weight.NOTE else blocker_if(is_proven),
         place=release.locate_field(subjects[0], path) or release.locate_in_document(first.place, path),
         blocks=_subjects_with_pods(subjects, first.stage) if is_blocking else [],
-        next_step=_next_step(objections, subjects, check, is_proven=is_proven),
+        next_step=step,
+        commands=commands,
         settings=settings,
     )
 
@@ -300,35 +288,50 @@ def _next_step(
     objections: Sequence[_Objection], subjects: Sequence[WorkloadKey], check: CheckResult, *, is_proven: bool
 ) -> str:
     """Return the advice for a refusal, or an empty string if the check's own applies."""
-    if all(any(violation.is_immutable for violation in objection.violations) for objection in objections):
-        return _recreation_step(subjects)
     first = objections[0]
+    hint = (AdmissionRejection(tuple(first.violations)).hint or "").removesuffix(".")
+    if all(any(violation.is_immutable for violation in objection.violations) for objection in objections):
+        return f"{hint or 'Undo that change'}. {_recreation_step(subjects)}"
     if next_step := first.violations[0].next_step:
         return next_step
     is_disruption = first.part.endswith(("eviction", "deletion")) or first.subject.kind == "Node"
-    return REFUSED_REQUEST if is_proven and is_disruption and check is not APPLY_REJECTED else ""
+    if is_proven and is_disruption and check is not APPLY_REJECTED:
+        return REFUSED_REQUEST
+    return hint if first.stage or check is LIMIT_RANGE_REJECTED else ""
 
 
-def _message(objection: _Objection, subjects: Sequence[WorkloadKey]) -> str:
-    violation = objection.violations[0]
-    rejection = AdmissionRejection(tuple(objection.violations))
-    default = "The {part} of {workloads}: {errors}" if objection.part else "{workloads}: {errors}"
-    message = _MESSAGES.get(violation.rule, default).format(
-        part=objection.part if objection.is_sent else f"next {objection.part}",
-        workloads=format_names(list(map(str, subjects))),
-        titles=format_names([f"{kind} {'/'.join(filter(None, name))}" for kind, *name in subjects]),
-        culprit=violation.culprit and WorkloadKey(*violation.culprit),
-        would="would" if violation.is_certain else "may",
-        errors=rejection,
-    )
-    if violation.closest_name:
-        return f"{message}. The closest name is {violation.closest_name}"
-    return f"{message}. {rejection.hint}" if rejection.hint and objection.stage else message
+def _step_at_culprit(violation: RuleViolation) -> tuple[str, list[str]] | None:
+    """Return the advice and its commands if they are about the object that is missing or has the rule."""
+    if violation.culprit is None or violation.next_step:
+        return None
+    culprit = WorkloadKey(*violation.culprit)
+    check = registered_check(violation.rule)
+    if check in (NAMESPACE_MISSING, SERVICE_ACCOUNT_MISSING):
+        if not violation.is_certain:
+            return f"Check that {culprit.kind} {culprit.name} exists", [kubectl_on("get", culprit)]
+        return creation_step(culprit), [kubectl_on("create", culprit)]
+    if check in (PRIORITY_CLASS_MISSING, RUNTIME_CLASS_MISSING):
+        field = "priorityClassName" if check is PRIORITY_CLASS_MISSING else "runtimeClassName"
+        step = f"Set {field} to {violation.closest_name or 'a class that exists'}, or create {title_of(culprit)} first"
+        return step, [] if violation.closest_name else [f"kubectl get {culprit.kind.lower()}"]
+    if check is NAMESPACE_NODE_SELECTOR:
+        dry_run = f"kubectl run probe --image=busybox -n {quote(culprit.name)} --dry-run=server"
+        return "", [f"{dry_run} -o 'jsonpath={{.spec.nodeSelector}}'"]
+    if culprit.kind == "ResourceQuota":
+        return f"Raise that limit in spec.hard of {title_of(culprit)}", [kubectl_on("edit", culprit)]
+    return None
+
+
+def creation_step(missing: WorkloadKey) -> str:
+    """Advise to create an object that needs nothing but its name."""
+    step = f"Create {missing.kind} {missing.name}, unless the name is misspelled"
+    if missing.kind == "Namespace":
+        return f"{step}. If your deploy tool creates it, use --allow-caveat {NAMESPACE_MISSING.id}"
+    return step
 
 
 def _recreation_step(keys: Sequence[WorkloadKey]) -> str:
-    references = ("/".join(filter(None, (key.namespace, key.kind.lower(), key.name))) for key in keys)
-    flags = " ".join(f"--delete {quote(reference)}" for reference in references)
+    flags = " ".join(f"--delete {quote(option_reference(key))}" for key in keys)
     risks = (text for kinds, text in _DELETION_RISKS if any(key.kind in kinds for key in keys))
-    warning = next((f"A deletion {risk}. " for risk in risks), "")
-    return f"{warning}If the change is intended, delete the live object first. To simulate that, add {flags}"
+    warning = next((f", which {risk}" for risk in risks), "")
+    return f"Or delete the live object first{warning}. To simulate that, add {flags}"

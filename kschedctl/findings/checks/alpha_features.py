@@ -14,6 +14,7 @@ from kschedctl.objects.dra import DeviceClass, ResourceSlice
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.storage import CsiNode
 from kschedctl.scheduler.framework.versions import NEWEST
 from kschedctl.simulation.stages import Stage
@@ -24,6 +25,7 @@ FEATURE_NOT_SIMULATED = register(
     Weight.UNKNOWN,
     "An alpha feature that is not simulated is enabled or in use.",
     "an alpha feature is not simulated",
+    "Check in that feature's documentation whether it affects these pods, or try them in a test cluster",
 )
 
 _NOT_SIMULATED: Final = frozenset(feature_name for feature_name, gate in NEWEST.gates.items() if not gate.simulated)
@@ -65,7 +67,9 @@ def _object_findings(objects: Iterable[TopLevel]) -> list[Finding]:
 def _feature_findings(feature_uses: Iterable[tuple[str, str]]) -> list[Finding]:
     evidence_by_feature = dict(sorted(feature_uses, reverse=True))
     return [
-        FEATURE_NOT_SIMULATED.finding(f"the alpha feature {feature_name} is not simulated, but {evidence}")
+        FEATURE_NOT_SIMULATED.finding(
+            f"the alpha feature {feature_name} is not simulated", evidence=[as_sentence(evidence)]
+        )
         for feature_name, evidence in sorted(evidence_by_feature.items())
     ]
 

@@ -12,10 +12,10 @@ from kschedctl.findings.finding import CheckResult, Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.findings.unread_kinds import uncollected_claim
+from kschedctl.findings.wording import EXPORT_STEP, agreeing, export_command, listed, split_words, titles_of
 from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.objects.meta import TimedCondition
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources import completeness
@@ -24,12 +24,28 @@ from kschedctl.workloads import workload_key
 
 _INCOMPLETE: Final = "the input is incomplete"
 _UNKNOWNS: Final = {
-    completeness.COLLECTION_ERROR: "The dump or support bundle reports an error, so objects may be missing.",
-    completeness.DIRECTORIES_LEFT_OUT: "Subdirectories with manifests were not read.",
-    completeness.LIST_TRUNCATED: "The input holds only part of a list.",
-    completeness.OBJECT_MALFORMED: "A malformed cluster object, such as an autoscaler, was ignored.",
-    NAMESPACE_ONLY: "The input covers only some namespaces.",
+    completeness.COLLECTION_ERROR: (
+        "The dump or support bundle reports an error, so objects may be missing.",
+        "Read that error, and collect the cluster's objects again",
+    ),
+    completeness.DIRECTORIES_LEFT_OUT: (
+        "Subdirectories with manifests were not read.",
+        "Include those directories, and run this again",
+    ),
+    completeness.LIST_TRUNCATED: (
+        "The input holds only part of a list.",
+        "Export the whole list again, or take a snapshot",
+    ),
+    completeness.OBJECT_MALFORMED: (
+        "A malformed cluster object, such as an autoscaler, was ignored.",
+        "Correct that object in the cluster input, or export it again",
+    ),
+    NAMESPACE_ONLY: (
+        "The input covers only some namespaces.",
+        "Export the pods of all namespaces, and add that file with another -c",
+    ),
 }
+"""The description and the next step of each."""
 _NOTES: Final = {
     "device-texts-kept": "Device attributes were not redacted, because a selector inspects them.",
     "list-inconsistent": "A list expired during the snapshot, so its later items are newer.",
@@ -38,7 +54,10 @@ _NOTES: Final = {
     "nodes-listed-again": "Nodes joined during the snapshot, so the nodes were read again.",
 }
 _RECORDED: Final = {
-    **{code: register(code, Stage.SCHEDULE, Weight.UNKNOWN, text, _INCOMPLETE) for code, text in _UNKNOWNS.items()},
+    **{
+        code: register(code, Stage.SCHEDULE, Weight.UNKNOWN, text, _INCOMPLETE, step)
+        for code, (text, step) in _UNKNOWNS.items()
+    },
     **{code: register(code, Stage.SCHEDULE, Weight.NOTE, text) for code, text in _NOTES.items()},
     completeness.CLUSTER_FIELD_UNKNOWN: register(
         completeness.CLUSTER_FIELD_UNKNOWN,
@@ -57,7 +76,12 @@ OPTION_WITHOUT_EFFECT = register(
     "An option says how something happens, but that does not happen in this question.",
 )
 NO_PODS = register(
-    "no-pods", Stage.SCHEDULE, Weight.UNKNOWN, "The input has nodes but no pods.", "the input has no pods"
+    "no-pods",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "The input has nodes but no pods.",
+    "the input has no pods",
+    EXPORT_STEP,
 )
 PODS_ON_UNKNOWN_NODES = register(
     "pods-on-unknown-nodes",
@@ -65,12 +89,15 @@ PODS_ON_UNKNOWN_NODES = register(
     Weight.UNKNOWN,
     "Pods bound to nodes that are not in the input were ignored. A note for an export that has any node.",
     "the input has no nodes",
+    EXPORT_STEP,
 )
 
 
 def note_finding(note: Note) -> Finding:
     """Convert a header's note. A later release may have written one that this release does not know."""
-    return (_RECORDED.get(note.code) or CheckResult(note.code, Stage.SCHEDULE, Weight.NOTE, "")).finding(note.text)
+    check = _RECORDED.get(note.code) or CheckResult(note.code, Stage.SCHEDULE, Weight.NOTE, "")
+    commands = [export_command("pods")] if note.code == NAMESPACE_ONLY else []
+    return check.finding(split_words(note.text), commands=commands)
 
 
 @runs_on(ClusterInput)
@@ -94,18 +121,25 @@ def missing_pods_or_nodes(cluster: ClusterInput) -> Iterator[Finding]:
     """Report nodes without any pods, and pods without their node, which kube-scheduler ignores too."""
     cluster_state = cluster.session.cluster
     if Pod in cluster.absent and cluster_state.nodes.count:
-        yield NO_PODS.finding("no Pod in the cluster input (kubectl get pods -A): assuming all nodes are empty")
+        yield NO_PODS.finding(
+            "the cluster input has no pods, so all nodes count as empty", commands=[export_command("pods")]
+        )
     pods = cluster_state.pods
     ignored_pods = [record.pod for record in pods.records if record.pod.node_name and pods.node[record.id] < 0]
     if not ignored_pods:
         return
-    names = format_names(sorted({pod.node_name for pod in ignored_pods}), 3)
-    message = f"ignored pods bound to nodes that are not in the input ({names})"
+    names = sorted({pod.node_name for pod in ignored_pods})
+    message = (
+        f"the pods on {listed(names)} were ignored, because the input lacks "
+        f"{agreeing(names, 'that node', 'those nodes')}"
+    )
     if cluster_state.nodes.count and any(pod.metadata.is_handwritten for pod in ignored_pods):
         check = replace(PODS_ON_UNKNOWN_NODES, summary="some pods name an unknown node")
         yield check.finding(message, next_step="Correct spec.nodeName in the cluster input, or add that Node")
     else:  # in an export with other nodes, those were probably just deleted
-        yield PODS_ON_UNKNOWN_NODES.finding(message, weight=unknown_if(not cluster_state.nodes.count))
+        yield PODS_ON_UNKNOWN_NODES.finding(
+            message, weight=unknown_if(not cluster_state.nodes.count), commands=[export_command("nodes")]
+        )
 
 
 def missing_pod_findings(cluster: ClusterInput, namespace: str | None = None) -> list[Finding]:
@@ -125,8 +159,8 @@ def missing_displaced_pods(created: CreatedPods) -> Iterator[Finding]:
         is_handwritten = all(node.is_handwritten for node in nodes)
         if finding.check.id != PODS_ON_UNKNOWN_NODES.id and not (finding.check is NO_PODS and is_handwritten):
             check = replace(finding.check, stage=Stage.EVICT, summary="the input may lack pods that have to move")
-            step = f"Supply the pods of all namespaces. If no others exist, use --allow-caveat {check.id}"
-            yield check.finding(finding.message, next_step=step)
+            step = f"Add the pods of all namespaces with another -c. If no others exist, use --allow-caveat {check.id}"
+            yield replace(finding, check=check, next_step=step, commands=(export_command("pods"),))
 
 
 def unexplained_deployments(cluster: ClusterInput, namespace: str | None) -> Iterator[Finding]:
@@ -139,8 +173,11 @@ def unexplained_deployments(cluster: ClusterInput, namespace: str | None) -> Ite
         for deployment in deployments
         if any(map(_shows_shortfall, deployment.status.conditions))
     ]:
-        text = f"the status of {format_names(list(map(str, keys)), 3)} shows missing pods"
-        yield KIND_ABSENT.finding(f"{text}, but the input has no ReplicaSet (kubectl get replicasets -A)", keys)
+        yield KIND_ABSENT.finding(
+            f"pods of {titles_of(keys)} are missing, and the input has no ReplicaSet to show why",
+            keys,
+            commands=[export_command("replicasets")],
+        )
 
 
 def _shows_shortfall(condition: TimedCondition) -> bool:

@@ -8,6 +8,7 @@ from functools import partial
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.simulation.stages import Stage
 
@@ -17,6 +18,7 @@ CONTROL_PLANE_STALLED = register(
     Weight.BLOCKER,
     "The pods' scheduler or the controller manager does not work. Uncertain unless its Lease proves it.",
     "the control plane does not process new pods",
+    "Check that the control plane's components run, and read their logs",
 )
 
 
@@ -56,7 +58,8 @@ def stalled_components(created: CreatedPods) -> Iterator[Finding]:
         if stall is not None:
             workloads = dict.fromkeys(root_owner(pod, created.session.cluster.objects) for pod in needy_pods)
             yield CONTROL_PLANE_STALLED.finding(
-                stall.text,
+                f"{stall.component} {'is not' if stall.is_proven else 'may not be'} working",
+                evidence=[as_sentence(stall.observation)],
                 weight=blocker_if(stall.is_proven),
                 blocks=workloads if stall.is_proven else (),
                 next_step=repair_step(stall.component),

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects
+from kschedctl.findings.wording import listed, title_of, titles_of
 from kschedctl.objects.kinds import KINDS, may_create_pods
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
@@ -27,6 +28,7 @@ KINDS_NOT_EVALUATED = register(
     Weight.UNKNOWN,
     "The manifests have custom resources whose pods, if any, are not counted.",
     "some custom resources not counted",
+    "Describe the pods of each kind in a file for --pod-templates. If a kind creates none, write pods: [] there",
 )
 CUSTOM_PODS = register("custom-pods", Stage.CREATE, Weight.NOTE, "Pods were derived from a custom resource.")
 CUSTOM_FIELDS_IGNORED = register(
@@ -35,6 +37,7 @@ CUSTOM_FIELDS_IGNORED = register(
     Weight.UNKNOWN,
     "A custom resource sets fields that affect its pods but are not simulated.",
     "some custom resource fields ignored",
+    "Write the pods that the operator would create as a Deployment, and pass that with -f",
 )
 CUSTOM_ROLLOUT = register(
     "custom-rollout",
@@ -42,6 +45,7 @@ CUSTOM_ROLLOUT = register(
     Weight.UNKNOWN,
     "A running custom resource was updated without its operator's rollout strategy.",
     "an operator decides the rollout",
+    "Check in the operator's documentation how many extra pods run during an update",
 )
 
 
@@ -50,23 +54,24 @@ def skipped_kinds(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report skipped custom resources, except those known to create no pods."""
     skipped_counts = dict(manifests.release.skipped_counts)
     if edited := manifests.release.edited:
-        text = f"assuming that the new settings of {format_names(list(map(str, edited)))} at most restart pods"
+        text = f"the new settings of {titles_of(edited)} are assumed to do no more than restart pods"
         yield KINDS_NOT_EVALUATED.finding(text, edited, weight=Weight.NOTE)
     for row in DRAIN_CONTROLLERS:
         for key in [key for key in skipped_counts if (key[0].partition("/")[0], key[1]) == (row.group, row.kind)]:
             yield KINDS_NOT_EVALUATED.finding(
-                f"{row.name} may cordon and drain nodes for {skipped_counts.pop(key)} {row.kind} ({key[0]}), which is "
-                f"not simulated (run kschedctl drain on as many of its nodes as {row.concurrency_field} allows)"
+                f"{row.name} may cordon and drain nodes, which is not simulated",
+                evidence=[f"The manifests have {skipped_counts.pop(key)} {row.kind} ({key[0]})."],
+                next_step=f"Run kschedctl drain on as many of its nodes as {row.concurrency_field} allows",
             )
-    if unevaluated_kind_texts := [
-        f"{object_count} {kind} ({api_version})"
+    if unevaluated_kinds := [
+        (kind, f"{object_count} {kind} ({api_version})")
         for (api_version, kind), object_count in sorted(skipped_counts.items())
         if _may_create_pods(api_version, kind) and not bundle_kind(api_version, kind)
         if not any(known.is_add_on and known.kind == kind and known.is_in_group_of(api_version) for known in KINDS)
     ]:
         yield KINDS_NOT_EVALUATED.finding(
-            f"pods created by these custom resources are not counted: {', '.join(unevaluated_kind_texts)} "
-            "(describe them with --pod-templates, or declare pods: [] there)"
+            f"any pods that an operator creates for {listed(dict(unevaluated_kinds))} objects are not counted",
+            evidence=[f"The manifests have {', '.join(text for _, text in unevaluated_kinds)}."],
         )
 
 
@@ -101,8 +106,11 @@ def ignored_fields(manifests: AppliedObjects) -> Iterator[Finding]:
     templates = manifests.release.embedded_templates
     objects = manifests.cluster.objects
     for owner, unmodeled_fields in _annotated_fields_by_owner(templates, UNMODELED).items():
-        message = f"{owner} has fields that affect its pods but are not simulated: {format_names(unmodeled_fields)}"
-        yield CUSTOM_FIELDS_IGNORED.finding(message, [owner])
+        yield CUSTOM_FIELDS_IGNORED.finding(
+            f"{title_of(owner)} sets fields that affect its pods, but are not simulated",
+            [owner],
+            evidence=[f"This result ignores {format_names(unmodeled_fields)}."],
+        )
     update_fields_by_owner = _annotated_fields_by_owner(templates, UNMODELED_UPDATE)
     store = Store(objects if update_fields_by_owner else ())
     template_names = {template.full_name for template in templates}
@@ -110,9 +118,9 @@ def ignored_fields(manifests: AppliedObjects) -> Iterator[Finding]:
         # A pod that has a template of its own, such as a database instance, is replaced one for one.
         if any(pod.full_name not in template_names for pod in store.descendant_pods(owner)):
             yield CUSTOM_ROLLOUT.finding(
-                f"{owner} has running pods, and its operator's handling of {format_names(unmodeled_fields)} "
-                "during an update is not simulated",
+                f"the operator of {title_of(owner)} decides how its running pods are replaced",
                 [owner],
+                evidence=[f"Its handling of {format_names(unmodeled_fields)} during an update is not simulated."],
             )
     if templates:
         yield from _kept_pod_findings({user_facing_key(template) for template in templates}, objects)
@@ -132,9 +140,9 @@ def _kept_pod_findings(applied_owner_keys: set[WorkloadKey], objects: Sequence[T
     }
     for owner in sorted(owners):
         yield CUSTOM_ROLLOUT.finding(
-            f"existing pods of {owner} are counted in addition to its new pods; "
-            "its operator may replace them or, if the manifest is unchanged, create none",
+            f"the existing pods of {title_of(owner)} are counted in addition to its new pods",
             [owner],
+            evidence=["Its operator may replace them, or create none if the manifest is unchanged."],
         )
 
 

@@ -8,8 +8,9 @@ from typing import Final
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster, SinglePod
+from kschedctl.findings.wording import name_of, title_of
 from kschedctl.objects.apps import DaemonSet
-from kschedctl.objects.phrases import count_of_total, format_names
+from kschedctl.objects.phrases import as_sentence, count_of_total, format_names
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import TRANSIENT_TAINTS
@@ -72,12 +73,12 @@ def skipped_nodes(daemon_set: DaemonSet, session: Session, *, is_asked: bool) ->
     if names_by_reason and (is_asked or doubtful_taints or not covered_count):
         key = workload_key(daemon_set)
         reasons = [f"{reason} {format_names(sorted(names), _MAX_NAMES)}" for reason, names in names_by_reason.items()]
-        more_reasons = ["..."] if reasons[_MAX_NAMES:] else []
-        step = f"If {key} should also run on the tainted nodes, let it tolerate "
+        more_reasons = ["Further taints keep it off other nodes."] if reasons[_MAX_NAMES:] else []
+        step = f"If {name_of(key)} should also run on the tainted nodes, let it tolerate "
         yield DAEMONSET_SKIPS_NODES.finding(
-            f"{key} covers {count_of_total(covered_count, len(nodes), 'node')}: "
-            + "; ".join([*reasons[:_MAX_NAMES], *more_reasons]),
+            f"{title_of(key)} covers {count_of_total(covered_count, len(nodes), 'node')}",
             [key],
+            evidence=[*map(as_sentence, reasons[:_MAX_NAMES]), *more_reasons],
             next_step=step + format_names(list(doubtful_taints), _MAX_NAMES) if doubtful_taints else "",
         )
 

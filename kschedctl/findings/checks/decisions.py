@@ -29,6 +29,7 @@ MADE_UP_NODE = register(
     Weight.BLOCKER,
     "An extender returned a node that does not exist. A note if the pod is not bound to it.",
     "the selected node is not in the cluster",
+    "Correct the extender, so that it returns only the nodes that it is given",
 )
 NODE_NAME_SET = register(
     "node-name-set",
@@ -36,6 +37,7 @@ NODE_NAME_SET = register(
     Weight.UNKNOWN,
     "The pod sets `spec.nodeName` and bypasses kube-scheduler.",
     "the kubelet decides",
+    "Run kschedctl simulate on the same manifest, which applies the kubelet's checks",
 )
 
 
@@ -83,11 +85,12 @@ def made_up_nodes(single_pod: SinglePod) -> Iterator[Finding]:
     if (decision := single_pod.decision) is None:
         return
     for node, extender_url in decision.unknown_nodes.items():
-        message = f"extender {extender_url} returned unknown node {node}, which kube-scheduler treats as empty"
+        message = f"extender {extender_url} returned unknown node {node}"
         if node == decision.selected_node:
-            yield MADE_UP_NODE.finding(f"{message}; the pod is bound to it and cannot run")
+            evidence = "The scheduler treats that node as empty and binds the pod to it, so the pod cannot run."
+            yield MADE_UP_NODE.finding(message, evidence=[evidence])
         else:
-            yield MADE_UP_NODE.finding(message, weight=Weight.NOTE)
+            yield MADE_UP_NODE.finding(f"{message}, which kube-scheduler treats as empty", weight=Weight.NOTE)
 
 
 @runs_on(SinglePod)
@@ -95,6 +98,6 @@ def node_name(single_pod: SinglePod) -> Iterator[Finding]:
     """Report a new pod that bypasses kube-scheduler. A simulation asks the kubelet instead."""
     if isinstance(single_pod.pod, Pod) and (node := single_pod.pod.spec.node_name):
         yield NODE_NAME_SET.finding(
-            f"spec.nodeName is set to {node}: kube-scheduler never sees this pod; the kubelet of {node} admits or "
-            "rejects it"
+            f"spec.nodeName is set to {node}, so kube-scheduler never sees this pod",
+            evidence=[f"The kubelet of {node} admits or rejects it."],
         )

@@ -10,11 +10,11 @@ from kschedctl.findings.checks.admission import APPLY_REJECTED
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
+from kschedctl.findings.wording import agreeing, title_of, titles_of
 from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import ObjectNames
 from kschedctl.objects.storage import PersistentVolumeClaim
@@ -33,6 +33,7 @@ HOOKS_NOT_PHASED = register(
     Weight.UNKNOWN,
     "A queue replay started hooks or sync waves together with the release.",
     "hooks or waves ran out of order",
+    "Run this again without --queue replay and --arrivals, which keeps the order of the release",
 )
 WAVE_DEADLOCK = register(
     "wave-deadlock",
@@ -50,7 +51,7 @@ WAIT_TIMES_OUT = register(
     "A chart has a PVC that no pod binds, or an unchanged workload that lacks pods. That fails only with "
     "`helm --wait`.",
     "helm --wait would time out on {}",
-    "Remove the PVC until a pod uses it. If you deploy without --wait, accept this finding",
+    "If you deploy with --wait, remove the PVC from the chart until a pod uses it",
 )
 HOOK_WAITS_FOR_JOB = register(
     "hook-waits-for-job",
@@ -58,7 +59,7 @@ HOOK_WAITS_FOR_JOB = register(
     Weight.UNKNOWN,
     "A post hook gets its pods only once an ordinary Job of the release has finished.",
     "a hook has to wait for {}",
-    "If the Job finishes well within Helm's --timeout, accept this finding",
+    "Check that the Job finishes well within Helm's --timeout",
 )
 HISTORY_UNKNOWN = register(
     "helm-history-unknown",
@@ -66,7 +67,7 @@ HISTORY_UNKNOWN = register(
     Weight.UNKNOWN,
     "The base revision fails, and the verdict depends on what Helm then prunes or which hooks it runs.",
     "Helm's history decides what happens to {}",
-    "Find the deployed revision with helm history, and pass its helm get manifest as --base",
+    "Find the deployed revision with helm history, save it with helm get manifest, and pass that file as --base",
 )
 OBJECT_EXISTS = register(
     "object-exists",
@@ -83,7 +84,7 @@ PRUNE_UNCONFIRMED = register(
     Weight.UNKNOWN,
     "An object that only the base revision has is marked `Prune=confirm`, so its sync wave waits for a person.",
     "the sync waits for a confirmation to prune {}",
-    "Accept this finding, and confirm the pruning in Argo CD after the merge",
+    "Confirm the pruning in Argo CD after the merge",
 )
 NAMESPACE_PRUNED = register(
     "namespace-pruned",
@@ -125,8 +126,9 @@ def unphased_hooks(settled: SettledCluster) -> Iterator[Finding]:
         parts = f"{release.tool.name} hooks{' and sync waves' if release.tool.has_waves else ''}"
         yield HOOKS_NOT_PHASED.finding(
             f"a queue replay starts {'Flux dependents' if release.steps[-1].tool is FLUX else parts} "
-            f"together with the release, not before or after it: {format_names(list(map(str, sorted_keys)))}",
+            "together with the release, not before or after it",
             sorted_keys,
+            evidence=[f"That affects {titles_of(sorted_keys)}."],
         )
 
 
@@ -136,12 +138,16 @@ def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
     for controller in _controllers(settled):
         if controller.stall and (reason := controller.blocker):
             assert reason.blocker is not None
-            step = "Delete it" if "failed" in controller.stall else "Resume it"
+            step = (
+                f"{'Delete' if 'failed' in controller.stall else 'Resume'} {title_of(reason.blocker)}, or deploy "
+                "it last"
+            )
             yield WAVE_DEADLOCK.finding(
-                f"{reason.text} {controller.stall}, so the release does not get past it",
+                f"{reason.text} {controller.stall}",
                 [reason.blocker],
+                evidence=["The deploy tool waits for it, so the release does not get past it."],
                 place=_manifests(settled).locate_field(reason.blocker),
-                next_step=f"{step}, or deploy it last" * (reason.blocker.kind != "PersistentVolumeClaim"),
+                next_step="" if reason.blocker.kind == "PersistentVolumeClaim" else step,
             )
 
 
@@ -153,7 +159,7 @@ def jobs_before_hooks(settled: SettledCluster) -> Iterator[Finding]:
         return
     for controller in _controllers(settled):
         if keys := sorted(controller.outlasted_jobs):
-            text = f"a post hook fits only after {format_names(list(map(str, keys)))} has finished"
+            text = f"a post hook fits only after {titles_of(keys)} {agreeing(keys, 'has', 'have')} finished"
             yield HOOK_WAITS_FOR_JOB.finding(text, keys, place=_manifests(settled).locate_field(keys[0]))
 
 
@@ -163,13 +169,18 @@ def pruning(settled: SettledCluster) -> Iterator[Finding]:
     release = settled.cached(_release)
     for name in release.namespaces_in_use:
         yield NAMESPACE_PRUNED.finding(
-            f"Namespace {name} left the manifests, but they still have objects in it; pruning it deletes them all",
+            f"pruning would delete Namespace {name} and everything in it",
             [WorkloadKey("Namespace", "", name)],
+            evidence=["This change removes the Namespace from the manifests, but they still have objects in it."],
         )
     for obj in (obj for step in release.steps for obj in step.pruned):
         if release.has_option(obj, Option.CONFIRM_PRUNE) and release.live_object(obj):
             key = user_facing_key(obj)
-            yield PRUNE_UNCONFIRMED.finding(f"{key} has Prune=confirm; assuming that someone confirms", [key])
+            yield PRUNE_UNCONFIRMED.finding(
+                f"Argo CD waits for someone to confirm the deletion of {title_of(key)}",
+                [key],
+                evidence=["It has Prune=confirm. This result assumes that someone confirms."],
+            )
 
 
 @runs_on(SettledCluster)
@@ -178,9 +189,13 @@ def forced_server_side_applies(settled: SettledCluster) -> Iterator[Finding]:
     release = settled.cached(_release)
     for obj in (obj for obj in release.resources if release.has_option(obj, Option.FORCE)):
         if release.has_option(obj, Option.SERVER_SIDE) and not release.has_option(obj, Option.REPLACE):
-            text = f"Argo CD 3.5 refuses {user_facing_key(obj)}: --force cannot be used with --server-side"
-            step = "Remove Force=true or ServerSideApply=true from its sync-options"
-            yield APPLY_REJECTED.finding(text, [user_facing_key(obj)], weight=Weight.UNKNOWN, next_step=step)
+            key = user_facing_key(obj)
+            yield APPLY_REJECTED.finding(
+                f"Argo CD 3.5 refuses {title_of(key)}, because --force cannot be used with --server-side",
+                [key],
+                weight=Weight.UNKNOWN,
+                next_step="Remove Force=true or ServerSideApply=true from its sync-options",
+            )
 
 
 @runs_on(SettledCluster)
@@ -196,8 +211,11 @@ def leftover_strategies(settled: SettledCluster) -> Iterator[Finding]:
         may_be_server_side = not release.tool.has_waves or release.has_option(obj, Option.SERVER_SIDE)
         if has_defaults and may_be_server_side and obj.spec.strategy and obj.spec.strategy.type == "Recreate":
             yield APPLY_REJECTED.finding(
-                f"a server-side apply, as in Helm 4 and Flux, cannot change {workload_key(obj)} to Recreate",
+                f"a server-side apply cannot change the strategy of {title_of(workload_key(obj))} to Recreate",
                 [workload_key(obj)],
+                evidence=[
+                    "Helm 4 and Flux apply that way. It keeps the defaults of rollingUpdate, which Recreate forbids."
+                ],
                 weight=Weight.UNKNOWN,
                 place=_manifests(settled).locate_field(workload_key(obj), ("spec", "strategy")),
                 next_step="Set maxSurge and maxUnavailable in an earlier release, so that this one removes them",
@@ -215,8 +233,13 @@ def late_quotas(settled: SettledCluster) -> Iterator[Finding]:
             usage = ObjectUsage(obj for obj in settled.cluster.objects if obj.namespace == quota.namespace)
             for obj in (obj for obj in step.objects if object_key(obj)[0] == quota.namespace):
                 if not isinstance(obj, Pod) and (message := usage.exceeded_quota_message([quota], [obj])):
-                    text = f"Flux tries {workload_key(obj)} before it applies the quota: exceeded {message}"
-                    yield APPLY_REJECTED.finding(text, [workload_key(obj)], next_step="Raise the quota first")
+                    yield APPLY_REJECTED.finding(
+                        f"Flux checks {title_of(workload_key(obj))} against the old quota before it applies the "
+                        "new one",
+                        [workload_key(obj)],
+                        evidence=[f"The error is: exceeded {message}."],
+                        next_step=f"Raise ResourceQuota {quota.full_name} in a release of its own, before this one",
+                    )
 
 
 @runs_on(SettledCluster)
@@ -236,8 +259,12 @@ def helm_resources(settled: SettledCluster) -> Iterator[Finding]:
 
 
 def _not_adopted(key: WorkloadKey, missing_marker: str) -> Finding:
-    step = "Give it another name. If you deploy with --take-ownership, accept this finding"
-    return OBJECT_EXISTS.finding(f"{key} exists, and lacks {missing_marker}", [key], next_step=step)
+    return OBJECT_EXISTS.finding(
+        f"{title_of(key)} already exists, and Helm refuses an object that it does not manage",
+        [key],
+        evidence=[f"The live object lacks {missing_marker}."],
+        next_step="Give it another name in the chart. Or deploy with --take-ownership to overwrite the live one",
+    )
 
 
 def _cluster_names(settled: SettledCluster) -> ClusterNames:
@@ -277,8 +304,12 @@ def _unused_claim_findings(
     is_late = any(key in controller.unbound_claims for controller in _controllers(settled))
     if not is_used and (is_late or waits_for_consumer(api_state, key)):
         timing = " before the post hooks" if is_late else ""
-        text = f"no pod uses {key}{timing}, so it stays Pending (WaitForFirstConsumer)"
-        yield WAIT_TIMES_OUT.finding(text, [key], place=_manifests(settled).locate_field(key))
+        yield WAIT_TIMES_OUT.finding(
+            f"helm --wait would time out, because no pod uses {title_of(key)}{timing}",
+            [key],
+            evidence=["With WaitForFirstConsumer, it stays Pending until one does."],
+            place=_manifests(settled).locate_field(key),
+        )
 
 
 @runs_on(SettledCluster)
@@ -293,8 +324,12 @@ def helm_hooks(settled: SettledCluster) -> Iterator[Finding]:
         earlier_hooks = hooks[:index]
         exists = _hook_exists(settled, release, hook, earlier_hooks)
         if exists and not release.deletes_first(hook):
-            text = f"hook {key} exists from an earlier run; Helm 3 fails, and Helm 4 does not run it again"
-            yield OBJECT_EXISTS.finding(text, [key], place=manifests.locate_field(key))
+            yield OBJECT_EXISTS.finding(
+                f"the hook {title_of(key)} still exists from an earlier run",
+                [key],
+                evidence=["Helm 3 fails on it, and Helm 4 does not run it again."],
+                place=manifests.locate_field(key),
+            )
         elif isinstance(hook, PersistentVolumeClaim):
             holders = _live_holders(settled, release, hook, earlier_hooks) if exists else []
             holders += _hooks_outliving(hook, hooks, release)
@@ -337,7 +372,7 @@ def _undeletable_claim(key: WorkloadKey, holder: TopLevel, manifests: ManifestSe
     # Even a completed pod keeps the PVC's protection finalizer, unless a TTL deletes its Job.
     specs = (mapping_at(document, "spec") for document in manifests.documents_by_id().values())
     return WAVE_DEADLOCK.finding(
-        f"Helm waits until hook {key} is deleted, but {workload_key(holder)} still uses it",
+        f"Helm waits until the hook {title_of(key)} is deleted, but {title_of(workload_key(holder))} still uses it",
         [key],
         weight=blocker_if(not any("ttlSecondsAfterFinished" in spec for spec in specs)),
         place=manifests.locate_field(key),

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, DrainedNodes
+from kschedctl.findings.wording import listed, titles_of
 from kschedctl.objects.core import PodDisruptionBudget
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.stages import Stage
@@ -60,8 +60,12 @@ def unknown_scales(api_state: ApiState, pods: Iterable[Pod]) -> Iterator[Finding
                 owner_kind_by_pdb[workload_key(pdb)] = owner.kind
     if owner_kind_by_pdb:
         yield PDB_SCALE_UNKNOWN.finding(
-            f"{format_names(sorted(map(str, owner_kind_by_pdb)))}: maxUnavailable and a percentage in minAvailable "
-            f"allow no eviction unless {format_names(sorted(set(owner_kind_by_pdb.values())))} has a scale "
-            "subresource, and the input does not show whether it does",
+            f"{titles_of(sorted(owner_kind_by_pdb))} may be unable to count its pods, and would then allow no "
+            "eviction",
             sorted(owner_kind_by_pdb),
+            evidence=[
+                "With maxUnavailable or a percentage in minAvailable, "
+                f"{listed(sorted(set(owner_kind_by_pdb.values())))} needs a scale subresource.",
+                "The input does not show whether it has one.",
+            ],
         )

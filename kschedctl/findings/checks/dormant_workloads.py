@@ -10,9 +10,10 @@ from msgspec.structs import replace
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
+from kschedctl.findings.wording import name_of, title_of, titles_of
 from kschedctl.objects.apps import CronJob, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.kinds import is_upstream_group
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.objects.pod import PodTemplateSpec
 from kschedctl.objects.units import format_quantity
 from kschedctl.objects.workload_autoscalers import ScaledObject
@@ -37,6 +38,7 @@ LATER_PODS_PENDING = register(
     Weight.UNKNOWN,
     "An applied workload will be scaled up, or its new template will be used later, and those pods would not run.",
     "later pods of {} would not run",
+    "Correct the pod template, or free the capacity that it needs, before those pods are created",
 )
 FOREIGN_SUSPEND = register(
     "foreign-suspend",
@@ -44,6 +46,7 @@ FOREIGN_SUSPEND = register(
     Weight.UNKNOWN,
     "A queue or controller that is not simulated starts a Job that is suspended or has `managedBy`.",
     "another controller starts {}",
+    "Check that this controller has the quota and the nodes to start the Job",
 )
 
 _JOB_CONTROLLER: Final = "kubernetes.io/job-controller"
@@ -64,16 +67,20 @@ def dormant_workloads(settled: SettledCluster) -> Iterator[Finding]:
     for key in dict.fromkeys(keys):
         workload = api_state.ownership.workload(key)
         if isinstance(workload, Job) and (manager := _manager_of(workload)):
-            message = f"{manager} decides when and where {key} runs"
+            outlook = ""
             if workload.spec.suspend:
                 problem = _trial(simulator, replace(workload, spec=replace(workload.spec, suspend=False)))
-                message += f". If it started now, {problem}" if problem else ". Its pods would fit now"
-            yield FOREIGN_SUSPEND.finding(message, [key])
+                outlook = f"If it started now, {problem}." if problem else "Its pods would fit now."
+            yield FOREIGN_SUSPEND.finding(
+                f"{manager} decides when and where {title_of(key)} runs", [key], evidence=[outlook]
+            )
         elif isinstance(workload, Deployment | StatefulSet):
             starter, replicas = _later_scale(api_state, workload, bounds_by_workload.get(key))
             scaled = replace(workload, spec=replace(workload.spec, replicas=min(replicas, _MAX_TRIAL_PODS)))
             if replicas > (replica_count(workload) or 0) and (problem := _trial(simulator, scaled)):
-                yield LATER_PODS_PENDING.finding(f"when {starter}, {problem}", [key])
+                yield LATER_PODS_PENDING.finding(
+                    f"pods would be missing when {starter}", [key], evidence=[f"{problem}."]
+                )
 
 
 @runs_on(SettledCluster)
@@ -94,15 +101,21 @@ def deferred_updates(settled: SettledCluster) -> Iterator[Finding]:
         if not (failed := [pod for pod in fork.newly_unscheduled if pod.workload in reasons]):
             return
         fork.explain(failed[:1])
-        message = (
-            f"the new template of {format_names(list(map(str, reasons)))} does not roll out by itself "
-            f"({', '.join(dict.fromkeys(reasons.values()))}). Once it is used, {describe_unscheduled(failed)}"
-        )
+        evidence = [
+            f"The template does not roll out by itself ({', '.join(dict.fromkeys(reasons.values()))}).",
+            as_sentence(f"Once it is used, {describe_unscheduled(failed)}"),
+        ]
+        increases = []
         blocked_pods = [(pod.record.pod, 1) for pod in failed if pod.not_created and pod.record is not None]
         for quota, limit in fork.session.quotas.exceeded_limits(blocked_pods):
             needed = format_quantity(limit.name, str(limit.used + limit.requested))
-            message += f". ResourceQuota {quota.full_name} needs at least {limit.name}: {needed}"
-    yield LATER_PODS_PENDING.finding(message, list(reasons))
+            increases.append(f"ResourceQuota {quota.full_name} to at least {limit.name}: {needed}")
+    yield LATER_PODS_PENDING.finding(
+        f"pods with the new template of {titles_of(reasons)} would not run",
+        reasons,
+        evidence=evidence,
+        next_step=f"Raise {' and '.join(increases)}" if increases else "",
+    )
 
 
 def _deferred_updates(result: SimulationResult) -> Iterator[tuple[Workload, RolloutMode, str]]:
@@ -172,7 +185,7 @@ def _later_scale(
             return "", 0
         scheduled = bounds.source.spec.scheduled_replicas if isinstance(bounds.source, ScaledObject) else 0
         later = bounds.clamp(max(scheduled, 1))
-        return f"{workload_key(bounds.source)} scales {key} to {later}", later
+        return f"{title_of(workload_key(bounds.source))} scales {title_of(key)} to {later}", later
     if replicas:
         return "", 0
     # A controller that borrows the template, as a Rollout's workloadRef does, has ReplicaSets with its labels.
@@ -188,10 +201,10 @@ def _later_scale(
             and api_state.loaded.find(ReplicaSet, replica_set.name, key.namespace) is replica_set
             and api_state.pods_of(replica_set)
         ):
-            return f"{owner.kind}/{owner.name} rolls out the template of {key}", 1
+            return f"{owner.kind} {owner.name} rolls out the template of {title_of(key)}", 1
     live = api_state.loaded.ownership.workload(key)
     if (owner := (live or workload).metadata.controller) is not None:
-        return f"{owner.kind}/{owner.name} starts {key}", 1
+        return f"{owner.kind} {owner.name} starts {title_of(key)}", 1
     return "", 0
 
 
@@ -205,4 +218,7 @@ def _trial(simulator: Simulator, started: Deployment | StatefulSet | Job) -> str
             return ""
         fork.explain(failed[:1])
         # Without generated names, a gate can tell that the base revision has the same failure.
-        return f"{plural(len(failed), 'pod')} of {failed[0].workload} would not run: {failed[0].cause.rstrip('.')}"
+        return (
+            f"{plural(len(failed), 'pod')} of {name_of(failed[0].workload)} would not run: "
+            f"{failed[0].cause.rstrip('.')}"
+        )

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Set
+from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import named
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import DrainedNodes, SettledCluster
+from kschedctl.findings.wording import agreeing, listed, titles_of
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import Setting
 from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP
@@ -33,7 +35,7 @@ DRAIN_BLOCKED_BY_PDB = register(
     Weight.BLOCKER,
     "A PDB would block a drain that was simulated as a change.",
     "{} would block the drain",
-    "Do not drain yet. Ask the PDB's owner to allow a disruption",
+    "Ask the PDB's owner to allow a disruption before you drain",
 )
 DRAIN_NEEDS_FLAG = register(
     "drain-needs-flag",
@@ -41,6 +43,7 @@ DRAIN_NEEDS_FLAG = register(
     Weight.BLOCKER,
     "kubectl drain refuses a pod without a flag. A note if the flag is on; uncertain if a DaemonSet is not found.",
     "the drain would stop at {}",
+    "Add that flag to kubectl drain",
 )
 DRAIN_STUCK_TERMINATING = register(
     "drain-stuck-terminating",
@@ -48,6 +51,7 @@ DRAIN_STUCK_TERMINATING = register(
     Weight.BLOCKER,
     "kubectl drain would wait for a pod that is stuck terminating. Uncertain if its node is reachable.",
     "the drain would wait for {}",
+    "Add --skip-wait-for-delete-timeout=60 to the drain, so that it does not wait for such pods",
 )
 DRAIN_TIMEOUT = register(
     "drain-timeout",
@@ -55,6 +59,7 @@ DRAIN_TIMEOUT = register(
     Weight.UNKNOWN,
     "The drain may take longer than `--timeout`.",
     "the drain may time out",
+    "Raise --timeout",
 )
 REPLICA_WAITS_FOR_NODE = register(
     "replica-waits-for-node",
@@ -69,6 +74,7 @@ HOST_PATH_DATA = register(
     Weight.NOTE,
     "A pod that moves leaves hostPath data behind. Unless this is accepted, `plan --shrink` keeps its node.",
     "data of {} stays on its node",
+    "Copy any data that you need off those nodes first",
 )
 QUOTA_DELAY_IGNORED = register(
     "quota-delay-ignored",
@@ -76,7 +82,19 @@ QUOTA_DELAY_IGNORED = register(
     Weight.UNKNOWN,
     "Immediate effects ignored the quota that terminating pods would hold.",
     "a quota may delay pods",
+    "Run this again without --effects immediate and --single-pass",
 )
+
+_FLAG_REASONS: Final = {
+    "--ignore-daemonsets": "to leave the DaemonSet pod {} on the node",
+    "--force": "for {}, whose DaemonSet is not found",
+    "--delete-emptydir-data": "to evict {}, whose emptyDir data is then lost",
+}
+_FLAG_STEPS: Final = {
+    "--ignore-daemonsets": "Add --ignore-daemonsets to the drain",
+    "--force": "Check that the DaemonSet exists. If it is gone, --force deletes its pods permanently",
+    "--delete-emptydir-data": "If that data may be deleted, add --delete-emptydir-data to the drain",
+}
 
 
 @runs_on(SettledCluster)
@@ -85,13 +103,15 @@ def bypassed_budgets(settled_cluster: SettledCluster) -> Iterator[Finding]:
     api_state = settled_cluster.result.api_state
     bypassed = DisruptionBudgets(api_state).by_names(api_state.bypassed_pdbs) if api_state.bypassed_pdbs else []
     if pdbs := [pdb for pdb in bypassed if api_state.bypassed_pdbs[pdb.name] or not pdb.disruptions_allowed]:
-        status = f" ({pdbs[0].blocking_reason()})" if len(pdbs) == 1 and not pdbs[0].disruptions_allowed else ""
+        is_exhausted = len(pdbs) == 1 and not pdbs[0].disruptions_allowed
         evicted_pods = (pod for pod in settled_cluster.result.tasks if pod.running_on)
         yield DRAIN_BLOCKED_BY_PDB.finding(
-            f"PodDisruptionBudget {format_names(sorted(pdb.name for pdb in pdbs))} would block this drain{status}, "
-            "so kubectl drain would not finish. "
-            "This result shows only what would happen if the pods were evicted anyway",
+            f"PodDisruptionBudget {listed(sorted(pdb.name for pdb in pdbs))} would block this drain",
             sorted(workload_key(pdb.source) for pdb in pdbs),
+            evidence=[
+                as_sentence(pdbs[0].blocking_reason()) if is_exhausted else "",
+                "kubectl drain would not finish. This result shows what happens if the pods are evicted anyway.",
+            ],
             settings=[Setting(object=named(pdb.source), path="/spec") for pdb in pdbs],
             blocks=dict.fromkeys(
                 drained_pod.workload
@@ -112,8 +132,8 @@ def quota_delays(settled_cluster: SettledCluster) -> Iterator[Finding]:
             new_pods.setdefault(task.pod.namespace, []).append(task.record.pod)
     if exhausted := sorted(namespace for namespace, pods in new_pods.items() if not quotas.max_sets(pods, 1)):
         yield QUOTA_DELAY_IGNORED.finding(
-            f"terminating pods would exhaust a ResourceQuota in {format_names(exhausted)}, which can change the order "
-            "in which replacement pods are scheduled; run without --effects immediate and --single-pass"
+            f"terminating pods would exhaust a ResourceQuota in {listed(exhausted)}",
+            evidence=["That delays their replacements, which may then be scheduled in another order."],
         )
 
 
@@ -132,17 +152,19 @@ def refused_pods(drained_nodes: DrainedNodes) -> Iterator[Finding]:
         owner = pod.metadata.controller
         if owner and (owner.api_version, owner.kind) == ("apps/v1", "DaemonSet"):
             if not options.ignore_daemonsets:
-                pods_by_refusal["--ignore-daemonsets to leave {} on the node", Weight.BLOCKER].append(pod)
+                pods_by_refusal["--ignore-daemonsets", Weight.BLOCKER].append(pod)
             elif not (options.force or drain.api_state.find(DaemonSet, owner.name, pod.namespace)) and (
                 listed_namespaces & {pod.namespace, "kube-system"}
             ):
-                pods_by_refusal["--force for {}, whose DaemonSet is not found", Weight.UNKNOWN].append(pod)
+                pods_by_refusal["--force", Weight.UNKNOWN].append(pod)
         elif any(volume.empty_dir is not None for volume in pod.spec.volumes):
             weight = Weight.NOTE if options.delete_emptydir_data else Weight.BLOCKER
-            pods_by_refusal["--delete-emptydir-data, which deletes the emptyDir data of {}", weight].append(pod)
-    for (text, weight), pods in pods_by_refusal.items():
-        message = "kubectl drain needs " + text.format(format_names([pod.full_name for pod in pods], 3))
-        yield DRAIN_NEEDS_FLAG.finding(message, map(workload_key, pods), weight=weight)
+            pods_by_refusal["--delete-emptydir-data", weight].append(pod)
+    for (flag, weight), pods in pods_by_refusal.items():
+        reason = _FLAG_REASONS[flag].format(listed(pod.full_name for pod in pods))
+        yield DRAIN_NEEDS_FLAG.finding(
+            f"kubectl drain needs {flag} {reason}", map(workload_key, pods), weight=weight, next_step=_FLAG_STEPS[flag]
+        )
 
 
 @runs_on(DrainedNodes)
@@ -152,8 +174,8 @@ def waits(drained_nodes: DrainedNodes) -> Iterator[Finding]:
     timeout = drained_nodes.timeout
     if timeout and drain.duration > timeout:
         yield DRAIN_TIMEOUT.finding(
-            f"the drain takes {drain.duration:g}s if pods use their whole grace periods, which exceeds --timeout "
-            f"({timeout:g}s)"
+            f"the drain may take {drain.duration:g}s, which exceeds the --timeout of {timeout:g}s",
+            evidence=["It takes that long if the pods use their whole grace periods."],
         )
     # Without a snapshot time, a terminating pod of the input may still be within its grace period.
     has_snapshot_time = drain.session.cluster.looked_at is not None
@@ -170,8 +192,8 @@ def waits(drained_nodes: DrainedNodes) -> Iterator[Finding]:
     if stuck_pods and drained_nodes.skip_wait_seconds <= 0:
         nodes = (drain.api_state.find(Node, pod.spec.node_name) for pod in stuck_pods)
         yield DRAIN_STUCK_TERMINATING.finding(
-            f"kubectl drain would wait for {format_names([pod.full_name for pod in stuck_pods])}, "
-            "stuck terminating, unless you set --skip-wait-for-delete-timeout",
+            f"kubectl drain would wait for {listed(pod.full_name for pod in stuck_pods)}, which "
+            f"{agreeing(stuck_pods, 'is', 'are')} stuck terminating",
             map(workload_key, stuck_pods),
             weight=blocker_if(any(node and is_unreachable(node) for node in nodes)),
         )
@@ -185,13 +207,13 @@ def left_behind(drained_nodes: DrainedNodes) -> Iterator[Finding]:
     moved = (drained for drained in drain.pods if drained.task)
     if workloads := sorted({drained.workload for drained in moved if host_data_volume(drained.pod, drain.api_state)}):
         yield HOST_PATH_DATA.finding(
-            f"pods of {format_names(list(map(str, workloads)))} start elsewhere without their hostPath data",
+            f"pods of {titles_of(workloads)} start elsewhere without their hostPath data",
             workloads,
         )
 
 
 def waiting_replicas(workloads: Set[WorkloadKey]) -> Iterator[Finding]:
     """Yield the note about the workloads that lack a replica by design, if there are any."""
-    if names := format_names(list(map(str, sorted(workloads)))):
+    if names := titles_of(sorted(workloads)):
         message = f"a replica of {names} cannot move, and stays pending until its node is back"
         yield REPLICA_WAITS_FOR_NODE.finding(message, sorted(workloads))

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 
 from kschedctl.admission.dry_run import DryRunAnswer, DryRunOutcome, ObjectName
-from kschedctl.findings.checks.admission import NAMESPACE_MISSING
+from kschedctl.findings.checks.admission import NAMESPACE_MISSING, creation_step
 from kschedctl.findings.checks.manifests import UNKNOWN_FIELDS
 from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.refusal_words import no_dry_run
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads
-from kschedctl.objects.phrases import format_names
+from kschedctl.findings.wording import kubectl_on, title_of, titles_of
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.workload import user_facing_key
@@ -21,7 +23,7 @@ DRY_RUN_REJECTED = register(
     Weight.BLOCKER,
     "The API server rejected a manifest in a dry run.",
     "the API server rejects {}",
-    "Correct the manifest. If your deploy tool deletes and recreates the object, use --allow-caveat dry-run-rejected",
+    "Change the manifest as the API server's answer asks",
 )
 DRY_RUN_POD_REJECTED = register(
     "dry-run-pod-rejected",
@@ -30,7 +32,7 @@ DRY_RUN_POD_REJECTED = register(
     "The API server rejected a workload's pod in a dry run. Uncertain if the release creates none of its pods, or "
     "if an operator builds them.",
     "the API server rejects the pods of {}",
-    "Change the pod template as the API server's message asks",
+    "Change the pod template as the API server's answer asks",
 )
 DRY_RUN_FAILED = register(
     "dry-run-failed",
@@ -57,16 +59,26 @@ def manifest_answers(manifests: AppliedObjects) -> Iterator[Finding]:
     for answer, keys in _grouped(results.manifests):
         blocks = [key for key in keys if key in workload_keys]
         if answer.outcome is DryRunOutcome.REJECTED:
-            message = f"the API server rejects {_names(keys)}: {answer.message}"
-            yield DRY_RUN_REJECTED.finding(message, keys, place=answer.place, blocks=blocks)
+            yield DRY_RUN_REJECTED.finding(
+                f"the API server rejects {titles_of(keys)} in a dry run",
+                keys,
+                evidence=[_quoted(answer)],
+                place=answer.place,
+                blocks=blocks,
+            )
         elif answer.outcome is DryRunOutcome.NO_NAMESPACE:
             yield _missing_namespace(answer, keys, blocks)
         else:
             yield _unanswered(answer, keys, str)
     for name, answer in () if manifests.release.unknown_fields else results.manifests.items():
         if answer.outcome is DryRunOutcome.ACCEPTED and answer.message:
-            message = f"the API server reports unknown fields in {WorkloadKey(*name)}: {answer.message}"
-            yield UNKNOWN_FIELDS.finding(message, [WorkloadKey(*name)], place=answer.place)
+            key = WorkloadKey(*name)
+            yield UNKNOWN_FIELDS.finding(
+                f"the API server reports unknown fields in {title_of(key)}",
+                [key],
+                evidence=[_quoted(answer)],
+                place=answer.place,
+            )
 
 
 @runs_on(AppliedWorkloads)
@@ -96,16 +108,22 @@ def _grouped(answers: Mapping[ObjectName, DryRunAnswer]) -> Iterator[tuple[DryRu
 
 
 def _missing_namespace(answer: DryRunAnswer, keys: list[WorkloadKey], blocks: list[WorkloadKey]) -> Finding:
-    message = f"{answer.message}: create the namespace, or the API server will reject {_names(keys)}"
     namespace = WorkloadKey("Namespace", "", keys[0].namespace)
-    return NAMESPACE_MISSING.finding(message, [namespace], place=answer.place, blocks=blocks)
+    return NAMESPACE_MISSING.finding(
+        f"namespace {namespace.name} does not exist",
+        [namespace],
+        evidence=[f"The API server rejects {titles_of(keys)} in a dry run.", _quoted(answer)],
+        place=answer.place,
+        blocks=blocks,
+        next_step=creation_step(namespace),
+        commands=[kubectl_on("create", namespace)],
+    )
 
 
 def _unanswered(answer: DryRunAnswer, keys: list[WorkloadKey], describe: Callable[[str], str]) -> Finding:
     check = DRY_RUN_SKIPPED if answer.outcome is DryRunOutcome.SKIPPED else DRY_RUN_FAILED
-    message = f"no dry run for {describe(_names(keys))}, so only the offline checks apply: {answer.message}"
-    return check.finding(message, keys, place=answer.place)
+    return check.finding(no_dry_run(describe(titles_of(keys)), answer.message), keys, place=answer.place)
 
 
-def _names(keys: list[WorkloadKey]) -> str:
-    return format_names(list(map(str, keys)))
+def _quoted(answer: DryRunAnswer) -> str:
+    return as_sentence(f"It answered: {answer.message}") if answer.message else ""

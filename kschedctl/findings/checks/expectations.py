@@ -9,7 +9,8 @@ from kschedctl.findings.checks.kinds import NOT_JUDGED
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import NO_NODES, CheckedScenario
-from kschedctl.objects.phrases import format_names
+from kschedctl.findings.wording import agreeing, export_command, listed, title_of, titles_of
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.simulation.stages import Stage
 
 UNSCHEDULED_NOT_COUNTED = register(
@@ -18,6 +19,7 @@ UNSCHEDULED_NOT_COUNTED = register(
     Weight.UNKNOWN,
     "An expectation passed without the pods that the change leaves unscheduled.",
     "some pods are not scheduled",
+    "Add the expectation schedulable: all to the scenario, which shows why they have no node",
 )
 MANIFESTS_UNUSED = register(
     "manifests-unused",
@@ -25,6 +27,7 @@ MANIFESTS_UNUSED = register(
     Weight.UNKNOWN,
     "A gate ignored `-f` or `-k`, because every scenario names its own manifests.",
     "some manifests were not checked",
+    "Add those paths to the manifests field of a scenario, or remove that field",
 )
 BASE_UNREADABLE = register(
     "base-unreadable",
@@ -32,6 +35,7 @@ BASE_UNREADABLE = register(
     Weight.UNKNOWN,
     "The base revision is invalid, so a gate deleted nothing and excused no failure.",
     "the base revision was ignored",
+    "Pass a valid revision as --base, such as the one that is deployed",
 )
 BASE_NOT_DEPLOYED = register(
     "base-not-deployed",
@@ -48,7 +52,10 @@ BASE_NOT_DEPLOYED = register(
 def unreadable_base(scenario: CheckedScenario) -> Iterator[Finding]:
     """Report a base revision that cannot be read. It is not an error, since the change may be the one to repair it."""
     if scenario.base_error:
-        yield BASE_UNREADABLE.finding(f"ignored the base revision, so nothing was deleted: {scenario.base_error}")
+        yield BASE_UNREADABLE.finding(
+            "the base revision cannot be read, so nothing was deleted",
+            evidence=[as_sentence(f"The error is: {scenario.base_error}")],
+        )
 
 
 @runs_on(CheckedScenario)
@@ -78,9 +85,8 @@ def unscheduled_pods(scenario: CheckedScenario) -> Iterator[Finding]:
         expectation_fields = sorted({field for field, _ in field_workload_pairs})
         workloads = sorted({workload_key for _, workload_key in field_workload_pairs}, key=str)
         yield UNSCHEDULED_NOT_COUNTED.finding(
-            f"{format_names(expectation_fields)} passed without counting the unscheduled pods of "
-            f"{format_names(list(map(str, workloads)))}; add the expectation schedulable: all to see why they "
-            "have no node",
+            f"the {agreeing(expectation_fields, 'expectation', 'expectations')} {listed(expectation_fields)} "
+            f"passed without counting the unscheduled pods of {titles_of(workloads)}",
             workloads,
         )
 
@@ -90,8 +96,8 @@ def unused_manifests(scenario: CheckedScenario) -> Iterator[Finding]:
     """Report the manifests on the command line that every scenario overrides."""
     if scenario.unused_paths:
         yield MANIFESTS_UNUSED.finding(
-            f"did not check {format_names(scenario.unused_paths)}: -f and -k apply only to scenarios that have no "
-            "manifests field"
+            f"no scenario checks {listed(scenario.unused_paths)}",
+            evidence=["-f and -k apply only to scenarios that have no manifests field."],
         )
 
 
@@ -101,7 +107,9 @@ def unevaluated_violations(scenario: CheckedScenario) -> Iterator[Finding]:
     if scenario.cluster.lacks_nodes(scenario.result.session) and not all(
         outcome.passed for outcome in scenario.outcomes
     ):
-        yield NOT_JUDGED.finding(f"the expectations cannot be evaluated: {NO_NODES}")
+        yield NOT_JUDGED.finding(
+            f"{NO_NODES}, so the expectations cannot be evaluated", commands=[export_command("nodes")]
+        )
     violations = (
         violation
         for outcome in scenario.outcomes
@@ -110,4 +118,9 @@ def unevaluated_violations(scenario: CheckedScenario) -> Iterator[Finding]:
     )
     for task in filter(None, (part.task for violation in violations for part in violation.parts or [violation])):
         for cause in uncollected_claims(scenario.cluster, [task.pod]).values():
-            yield NOT_JUDGED.finding(f"{task.workload} cannot be evaluated: {cause}", blocks=[task.workload])
+            yield NOT_JUDGED.finding(
+                cause,
+                evidence=[f"So {title_of(task.workload)} cannot be evaluated."],
+                blocks=[task.workload],
+                commands=[export_command("pvc", "pv", "storageclasses")],
+            )

@@ -51,7 +51,7 @@ Need = Activity | Kind
 """Something that a question does, or a kind whose objects it refers to."""
 
 _SCALABLE_TYPES: Final = (Deployment, ReplicaSet, ReplicationController, StatefulSet)
-_NEXT_STEP: Final = "Read the cluster again: repeat the command, or take a new snapshot"
+_NEXT_STEP: Final = "Repeat the command to read the cluster again, or take a new snapshot"
 
 
 def failed_list_findings(headers: Iterable[Header], needs: Iterable[Need]) -> Iterator[Finding]:
@@ -62,7 +62,8 @@ def failed_list_findings(headers: Iterable[Header], needs: Iterable[Need]) -> It
     for (_, roles), kinds in group_pairs(((kind.group, roles_of(kind)), kind) for kind in failed).items():
         names = ", ".join(kind.resource for kind in kinds)
         yield KIND_MISSING.finding(
-            f"{names} could not be read ({UNAVAILABLE}), so the result ignores any that exist",
+            f"{names} could not be read ({UNAVAILABLE})",
+            evidence=["This result ignores any that exist."],
             weight=unknown_if(not distinct_needs.isdisjoint([*kinds, *roles])),
             next_step=_NEXT_STEP,
         )

@@ -9,6 +9,7 @@ from typing import Final
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster
+from kschedctl.findings.wording import agreeing, listed, name_of, titles_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
@@ -36,6 +37,7 @@ NODES_WITHOUT_ZONE = register(
     Weight.UNKNOWN,
     "Some nodes have no zone label, so no simulated zone failure includes them.",
     "some nodes have no zone",
+    "Label each of those nodes with its zone, and run this again",
 )
 PODS_NOT_REPLACED = register(
     "pods-not-replaced",
@@ -67,13 +69,11 @@ def uncovered_by_failures(disruptions: Disruptions) -> Iterator[Finding]:
     nodes_without_zone = [node.name for node in nodes if node.metadata.first_label(ZONE_KEYS) is None]
     if 0 < len(nodes_without_zone) < len(nodes):
         yield NODES_WITHOUT_ZONE.finding(
-            f"no {ZONE_KEYS[0]} label on {format_names(nodes_without_zone)}; "
-            "such nodes keep running in every zone failure"
+            f"{listed(nodes_without_zone)} {agreeing(nodes_without_zone, 'has', 'have')} no {ZONE_KEYS[0]} label",
+            evidence=["Such nodes keep running in every simulated zone failure."],
         )
     if unreplaced_pods := sorted(pod.full_name for pod in disruptions.displaced if pod.pod_class.controller is None):
-        yield PODS_NOT_REPLACED.finding(
-            f"{format_names(unreplaced_pods)} would not be replaced after a node failure (no controller)"
-        )
+        yield PODS_NOT_REPLACED.finding(f"no controller would replace {listed(unreplaced_pods)} after a node failure")
 
 
 @runs_on(Disruptions)
@@ -89,7 +89,7 @@ def replicas_lost_together(disruptions: Disruptions) -> Iterator[Finding]:
         for workload, nodes in replica_nodes.items():
             domains = {node.name if unit == "node" else node.metadata.first_label(keys) or "" for node in nodes}
             if len(domains) <= count and all(domains):
-                texts[workload] = f"{workload} ({len(nodes)} in {' and '.join(sorted(domains))})"
+                texts[workload] = f"{name_of(workload)} has all {len(nodes)} in {' and '.join(sorted(domains))}"
         if not texts:
             continue
         first = next(iter(texts))
@@ -100,10 +100,14 @@ def replicas_lost_together(disruptions: Disruptions) -> Iterator[Finding]:
         )
         yield ALL_REPLICAS_LOST.finding(
             f"losing {f'one {unit}' if count == 1 else f'{count} {unit}s'} stops all replicas of "
-            f"{format_names(list(texts.values()), _MAX_WORKLOADS)} until they are replaced. To fail a gate on this, "
-            f"expect spread: [{{workload: {first}, over: {key}, minDomains: {count + 1}}}]",
+            f"{titles_of(texts)} until they are replaced",
             texts,
-            next_step=spread_step(f"{count + 1} {unit}s", key, pods, list(map(str, texts))),
+            evidence=[
+                f"{', '.join(list(texts.values())[:_MAX_WORKLOADS])}.",
+                "To fail a gate on this, expect spread: "
+                f"[{{workload: {first}, over: {key}, minDomains: {count + 1}}}].",
+            ],
+            next_step=spread_step(f"{count + 1} {unit}s", key, pods, list(map(name_of, texts))),
         )
         replica_nodes = {workload: nodes for workload, nodes in replica_nodes.items() if workload not in texts}
 
@@ -117,13 +121,16 @@ def replicas_on_failed_nodes(settled: SettledCluster) -> Iterator[Finding]:
     if not lost_pods:
         return
     nodes = {workload: sorted({pod.spec.node_name for pod in pods}) for workload, pods in lost_pods.items()}
-    texts = [f"{workload} ({len(pods)} in {format_names(nodes[workload], 2)})" for workload, pods in lost_pods.items()]
+    texts = [
+        f"{name_of(workload)} has all {len(pods)} on {listed(nodes[workload])}" for workload, pods in lost_pods.items()
+    ]
     domain = next((change for change in settled.result.spec.changes if isinstance(change, FailDomain)), None)
     topology_key = domain.key if domain else HOSTNAME
     extent = f"{max(map(len, nodes.values())) + 1} nodes" if topology_key == HOSTNAME else "2 failure domains"
     yield ALL_REPLICAS_LOST.finding(
-        f"this failure stops all replicas of {format_names(texts, _MAX_WORKLOADS)} until they are replaced",
+        f"this failure stops all replicas of {titles_of(lost_pods)} until they are replaced",
         lost_pods,
+        evidence=[f"{', '.join(texts[:_MAX_WORKLOADS])}."],
         next_step=spread_step(extent, topology_key, (pod for pods in lost_pods.values() for pod in pods)),
     )
 
@@ -186,7 +193,8 @@ def _control_plane_loss(
 ) -> Iterator[Finding]:
     if reason := control_plane.outage(nodes):
         yield CONTROL_PLANE_LOST.finding(
-            f"losing {subject} stops the control plane: {reason}, so no pod is replaced until it is back",
+            f"losing {subject} stops the control plane, because {reason}",
+            evidence=["No pod is replaced until it is back."],
             weight=blocker_if(control_plane.is_proven) if any(map(is_recreated, pods)) else Weight.NOTE,
         )
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
@@ -15,9 +16,10 @@ from kschedctl.findings.checks.scheduler_configuration import UNKNOWN_SCHEDULER
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, SettledCluster, SinglePod
+from kschedctl.findings.wording import listed, title_of, titles_of
 from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.extensions import WebhookService
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
 from kschedctl.products.platforms import PLATFORM_BY_SCHEDULER
 from kschedctl.products.pod_controllers import is_simulated_key
@@ -39,6 +41,7 @@ FOREIGN_GATE = register(
     Weight.UNKNOWN,
     "Pods have a scheduling gate. New ones were scheduled as if its controller had removed it.",
     "a scheduling gate holds {}",
+    "Check that the controller which removes this gate runs, and that it would release these pods",
 )
 FOREIGN_POD_GROUP = register(
     "foreign-pod-group",
@@ -46,6 +49,7 @@ FOREIGN_POD_GROUP = register(
     Weight.UNKNOWN,
     "Pods belong to a group of another scheduler, whose minimum size and queue are not simulated.",
     "another scheduler decides for a pod group",
+    "Check the group's minimum size, and the free quota of its queue in that scheduler",
 )
 WEBHOOK_UNAVAILABLE = register(
     "webhook-unavailable",
@@ -61,6 +65,7 @@ OPERATOR_OWNED = register(
     Weight.UNKNOWN,
     "An operator owns pending pods, so fixes belong in its resource. A note unless it may recreate them differently.",
     "an operator decides what is recreated",
+    "Check in the operator's documentation whether it can recreate such a pod on another node",
 )
 
 _BUILT_IN_OWNERS: Final = frozenset({"Pod", "Node", *(kind.__name__ for kind in WORKLOAD_TYPES)})
@@ -118,15 +123,15 @@ def unjudged_workloads(disruptions: Disruptions) -> Iterator[Finding]:
     for check, noun, names in ((FOREIGN_GATE, "scheduling gate", gates), (UNKNOWN_SCHEDULER, "scheduler", schedulers)):
         for name in sorted(set(names.values())):
             workloads = [key for key in names if names[key] == name]
-            message = f"pods of {format_names(list(map(str, workloads)))} depend on {noun} {name or DEFAULT_SCHEDULER}"
+            message = f"pods of {titles_of(workloads)} depend on {noun} {name or DEFAULT_SCHEDULER}"
             yield check.finding(f"{message}, which is not simulated", workloads)
 
 
 def _gate_finding(gates: Sequence[str], workloads: Sequence[WorkloadKey]) -> Finding:
     return FOREIGN_GATE.finding(
-        f"new pods of {format_names(list(map(str, workloads)))} wait for the controller that removes scheduling gate "
-        f"{format_names(gates)}; assuming that it does, and changes nothing else",
+        f"new pods of {titles_of(workloads)} wait until a controller removes scheduling gate {listed(gates)}",
         workloads,
+        evidence=["This result assumes that it does, and that it changes nothing else."],
     )
 
 
@@ -151,9 +156,12 @@ def foreign_groups(created: CreatedPods) -> Iterator[Finding]:
     for group, pod in list(pods_by_group.items())[:_MAX_GROUPS]:
         is_alone = created.simulator is None and not created.is_trial
         yield FOREIGN_POD_GROUP.finding(
-            f"scheduler {group[0]} starts pod group {group[1]}/{group[2]} only when its minimum fits at once and its "
-            f"queue admits it, which is not simulated{_group_fit(created.session, group) if is_alone else ''}",
+            f"scheduler {group[0]}, which is not simulated, decides when pod group {group[1]}/{group[2]} starts",
             [root_owner(pod, created.session.cluster.objects)],
+            evidence=[
+                "The group starts only when its minimum fits at once and its queue admits it.",
+                _group_fit(created.session, group) if is_alone else "",
+            ],
         )
 
 
@@ -169,7 +177,7 @@ def _group_fit(session: Session, group: tuple[str, str, str]) -> str:
         tasks = [fork.api_state.create_pod(pod, is_admitted=True) for pod in pods]
         fork.settle()
         fit_count = sum(task.placed for task in tasks)
-    return f". Under default-scheduler, {fit_count} of its {plural(len(members), 'pending pod')} would fit together"
+    return f"Under default-scheduler, {fit_count} of its {plural(len(members), 'pending pod')} would fit together."
 
 
 @runs_on(CreatedPods)
@@ -184,7 +192,7 @@ def unavailable_webhooks(created: CreatedPods) -> Iterator[Finding]:
                 if webhook.failure_policy == "Ignore" or service is None or not intercepts_pod_create(webhook):
                     continue
                 workloads = {
-                    str(root_owner(pod, objects))
+                    root_owner(pod, objects)
                     for pod in pods
                     if may_select(webhook, pod.namespace, objects.find(Namespace, pod.namespace), pod.labels)
                 }
@@ -193,9 +201,14 @@ def unavailable_webhooks(created: CreatedPods) -> Iterator[Finding]:
                 loaded = created.session.autoscaling.loaded.objects
                 if problem and any(type(obj) is kind and obj.name == configuration.name for obj in loaded):
                     yield WEBHOOK_UNAVAILABLE.finding(
-                        f"new pods of {format_names(sorted(workloads))} must pass webhook {webhook.name} "
-                        f"(failurePolicy Fail), but its Service {service.namespace}/{service.name} {problem}",
+                        f"new pods must pass webhook {webhook.name}, but its Service "
+                        f"{service.namespace}/{service.name} {problem}",
                         [WorkloadKey(kind.__name__, "", configuration.name)],
+                        evidence=[
+                            f"With failurePolicy Fail in {kind.__name__} {configuration.name}, the API server "
+                            f"then rejects the pods of {titles_of(sorted(workloads))}."
+                        ],
+                        commands=[shlex.join(["kubectl", "get", "services,pods", "-n", service.namespace])],
                     )
 
 
@@ -231,8 +244,11 @@ def owners_of_pending_pods(settled: SettledCluster) -> Iterator[Finding]:
     """Name the custom resources behind new pending pods. Fixes already patch those in the manifests."""
     guessed = dict.fromkeys(task.workload for task in settled.guessed)
     for owner in guessed:
-        message = f"the operator of {owner} decides which pods and PVCs it recreates; only copies of the old pods"
-        yield OPERATOR_OWNED.finding(f"{message} were tried", [owner])
+        yield OPERATOR_OWNED.finding(
+            f"the operator of {title_of(owner)} decides which pods and PVCs it recreates",
+            [owner],
+            evidence=["Only copies of the old pods were tried."],
+        )
     applied = {*map(user_facing_key, settled.result.spec.manifests), *guessed}
     tasks = (task for task in settled.result.unscheduled if not task.was_pending and task.workload not in applied)
     pod_by_workload = {task.workload: task.record.pod for task in tasks if task.record}
@@ -250,9 +266,8 @@ def _operator_note(pods: Iterable[AdmittedPod], session: Session) -> Iterator[Fi
             owners.add(owner)
     if owners:
         yield OPERATOR_OWNED.finding(
-            f"a fix to the pods of {format_names(sorted(map(str, owners)))} belongs in that custom resource, "
-            "because its operator would undo other edits. If it is already corrected, delete the pending pods to "
-            "have them recreated",
+            f"a fix belongs in {titles_of(sorted(owners))}, because its operator would undo other edits",
             sorted(owners),
+            evidence=["If it is already corrected, delete the pending pods to have them recreated."],
             weight=Weight.NOTE,
         )

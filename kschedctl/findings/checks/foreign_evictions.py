@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
@@ -12,10 +13,10 @@ from kschedctl.admission.webhook_rules import WEBHOOK_CONFIGURATIONS, intercepts
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster
+from kschedctl.findings.wording import agreeing, listed, titles_of
 from kschedctl.objects.core import Namespace, PodDisruptionBudget
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.products.operator_budgets import LIFTED_BUDGETS, LiftedBudget
 from kschedctl.products.pod_controllers import is_catch_all, is_node_agent
@@ -34,7 +35,7 @@ EVICTION_WEBHOOK = register(
     Weight.UNKNOWN,
     "An admission webhook can deny evictions. A note for a policy engine that receives every request.",
     "a webhook can deny evictions",
-    "To ask the webhook, run kubectl drain NODE --ignore-daemonsets --dry-run=server",
+    "Ask the webhook with a dry run of the drain, which evicts nothing",
 )
 PDB_LIFTED = register(
     "pdb-lifted",
@@ -42,6 +43,7 @@ PDB_LIFTED = register(
     Weight.UNKNOWN,
     "An operator is assumed to lift its PDB after the cordon. A note if the input shows that it can.",
     "an operator must lift its PDB",
+    "Check that the operator runs, and that it can move these pods",
 )
 PDB_NOT_LIFTED = register(
     "pdb-not-lifted",
@@ -49,6 +51,7 @@ PDB_NOT_LIFTED = register(
     Weight.BLOCKER,
     "An operator keeps its PDB although the node is already cordoned and has no other pod to evict.",
     "the drain is blocked by a PDB that its operator has not lifted",
+    "Read in the operator's logs why it keeps the PDB",
 )
 UNKNOWN_CONTROLLER = register(
     "unknown-controller",
@@ -56,6 +59,7 @@ UNKNOWN_CONTROLLER = register(
     Weight.UNKNOWN,
     "An unknown controller owns an evicted pod, and is assumed to recreate it unchanged.",
     "{} may not replace its pods",
+    "Check in that operator's documentation whether it replaces an evicted pod on another node",
 )
 
 
@@ -91,11 +95,12 @@ def tried_evictions(disruptions: Disruptions) -> Iterator[Finding]:
 
 def _eviction_findings(api_state: ApiState, pods: Sequence[Pod]) -> Iterator[Finding]:
     pods = [pod for pod in pods if not (is_daemon_set_pod(pod) or is_static_pod(pod) or pod.is_terminating)]
-    yield from _eviction_webhooks(api_state, sorted({pod.namespace for pod in pods}))
+    yield from _eviction_webhooks(api_state, pods)
     yield from _lifted_budgets(api_state, pods)
 
 
-def _eviction_webhooks(api_state: ApiState, namespaces: Sequence[str]) -> Iterator[Finding]:
+def _eviction_webhooks(api_state: ApiState, pods: Sequence[Pod]) -> Iterator[Finding]:
+    namespaces = sorted({pod.namespace for pod in pods})
     for configuration in (obj for kind in WEBHOOK_CONFIGURATIONS for obj in api_state.all(kind)):
         for webhook in configuration.webhooks:
             if not intercepts_pod_create(webhook, "eviction"):
@@ -103,10 +108,20 @@ def _eviction_webhooks(api_state: ApiState, namespaces: Sequence[str]) -> Iterat
             # The objectSelector applies to the Eviction, which has no labels.
             selected = [name for name in namespaces if may_select(webhook, name, api_state.find(Namespace, name), {})]
             if selected:
+                nodes = sorted(
+                    {
+                        pod.spec.node_name
+                        for pod in pods
+                        if pod.namespace in selected and api_state.loaded.find(Node, pod.spec.node_name)
+                    }
+                )
                 yield EVICTION_WEBHOOK.finding(
-                    f"webhook {webhook.name} can deny or delay evictions in {format_names(selected)}; "
-                    "assuming that it allows them",
+                    f"webhook {webhook.name} can deny or delay evictions in {listed(selected)}",
                     [WorkloadKey(type(configuration).__name__, "", configuration.name)],
+                    evidence=["This result assumes that it allows them."],
+                    commands=[
+                        f"kubectl drain {shlex.quote(node)} --ignore-daemonsets --dry-run=server" for node in nodes[:1]
+                    ],
                     weight=unknown_if(not is_catch_all(webhook.name)),
                 )
 
@@ -122,18 +137,25 @@ def _lifted_budgets(api_state: ApiState, pods: Sequence[Pod]) -> Iterator[Findin
         protected = [pod for pod in pods if pod.namespace == pdb.namespace and pod.metadata.labels.items() >= labels]
         if node := next((pod.spec.node_name for pod in protected if _is_left_behind(api_state, pdb, pod)), None):
             yield replace(PDB_NOT_LIFTED, next_step=rule.next_step).finding(
-                f"{node} is already cordoned and otherwise drained, but PDB {pdb.full_name} still allows no eviction"
-                + (f". {rule.operator} {rule.action} only if {rule.condition}" if rule.condition else ""),
+                f"{rule.operator} keeps PDB {pdb.full_name}, which allows no eviction",
                 [workload_key(pdb)],
+                evidence=[
+                    f"Node {node} is already cordoned and otherwise drained.",
+                    f"{rule.operator} {rule.action} only if {rule.condition}." if rule.condition else "",
+                ],
+                commands=rule.commands,
             )
         elif protected:
             rules.setdefault(rule.operator, (rule, []))[1].append(workload_key(pdb))
     for rule, pdbs in rules.values():
         yield replace(PDB_LIFTED, next_step=rule.next_step).finding(
-            f"PDB {format_names([f'{pdb.namespace}/{pdb.name}' for pdb in pdbs], 2)} allows no eviction; "
-            f"assuming that {rule.operator} {rule.action} after the cordon"
-            + (f". It does so only if {rule.condition}" if rule.condition else ""),
+            f"{titles_of(pdbs)} {agreeing(pdbs, 'allows', 'allow')} no eviction until {rule.operator} {rule.action}",
             pdbs,
+            evidence=[
+                "This result assumes that it does so after the cordon.",
+                f"That happens only if {rule.condition}." if rule.condition else "",
+            ],
+            commands=rule.commands,
             weight=unknown_if(bool(rule.condition)),
         )
 
@@ -165,7 +187,10 @@ def _unknown_controllers(pods: Iterable[Pod | AdmittedPod]) -> Iterator[Finding]
 
         if (group, kind) not in built_in_rules():
             yield UNKNOWN_CONTROLLER.finding(
-                f"the controller of {group} owns the pods of {format_names(sorted(map(str, owners)))}; assuming that "
-                "it recreates them unchanged, on any node that fits",
+                f"an unknown operator decides whether the pods of {titles_of(sorted(owners))} are replaced",
                 sorted(owners),
+                evidence=[
+                    f"This result assumes that the controller of {group} recreates them unchanged, on any node "
+                    "that fits."
+                ],
             )

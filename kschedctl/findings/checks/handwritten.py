@@ -12,9 +12,10 @@ from kschedctl.findings.checks.kinds import KIND_ABSENT, PDB_STATUS_MISSING
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, CreatedPods
+from kschedctl.findings.wording import export_command, listed, titles_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import pointer
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.well_known import ARCH, HOSTNAME, OS
 from kschedctl.simulation.handwritten import SuppliedField
@@ -46,7 +47,7 @@ NODE_FIELD_MISSING = register(
     Weight.UNKNOWN,
     "Only some handwritten nodes have the hostname label that a pod's rules use. A note for the pod limit.",
     "some nodes lack the hostname label",
-    "Add the field to those nodes in the cluster input",
+    "Add that label to each node in the cluster input, with the node's name as its value",
 )
 _MAX_NAMES: Final = 3
 
@@ -62,9 +63,8 @@ def supplied_fields(cluster: ClusterInput) -> Iterator[Finding]:
 def supplied_pods(cluster: ClusterInput) -> Iterator[Finding]:
     """Report the pods that were created for handwritten workloads."""
     if counts := cluster.omissions.supplied_pods:
-        names = format_names(list(map(str, counts)), _MAX_NAMES)
         pods_text = plural(sum(counts.values()), "unlisted pod")
-        yield PODS_ASSUMED.finding(f"assuming {pods_text} of {names}, placed by the scheduler", counts)
+        yield PODS_ASSUMED.finding(f"assuming {pods_text} of {titles_of(counts)}, placed by the scheduler", counts)
 
 
 def workloads_without_pods(cluster: ClusterInput, namespace: str | None = None) -> Iterator[Finding]:
@@ -72,9 +72,10 @@ def workloads_without_pods(cluster: ClusterInput, namespace: str | None = None) 
     incomplete = cluster.omissions.incomplete_workloads
     keys_by_refusal = group_pairs((incomplete[key], key) for key in incomplete if namespace in (None, key.namespace))
     for refusal, keys in keys_by_refusal.items():
-        names = format_names(list(map(str, keys)), _MAX_NAMES)
-        reason = f"they cannot be created: {refusal}" if refusal else "no status says why; use -f to create them"
-        yield WORKLOAD_PODS_MISSING.finding(f"the cluster input lacks pods of {names}, and {reason}", keys)
+        reason = as_sentence(f"They cannot be created: {refusal}") if refusal else "No status says why."
+        yield WORKLOAD_PODS_MISSING.finding(
+            f"the cluster input lacks pods of {titles_of(keys)}", keys, evidence=[reason]
+        )
 
 
 runs_on(ClusterInput)(workloads_without_pods)
@@ -98,8 +99,9 @@ def missing_node_fields(created: CreatedPods) -> Iterator[Finding]:
     nodes = [node for node in created.session.cluster.nodes.objects if node.metadata.is_handwritten]
     unlabeled = [node.name for node in nodes if HOSTNAME not in node.metadata.labels]
     if unlabeled and _used_node_labels(created, (HOSTNAME,)):
-        names = format_names(unlabeled, _MAX_NAMES)
-        yield NODE_FIELD_MISSING.finding(f"no label {HOSTNAME} on {names}, so rules for that label do not work there")
+        yield NODE_FIELD_MISSING.finding(
+            f"the pods' rules use the label {HOSTNAME}, which is missing on {listed(unlabeled)}"
+        )
     if without_limit := [node.name for node in nodes if "pods" not in default_node(node).status.allocatable]:
         message = f"no status.allocatable.pods on {format_names(without_limit, _MAX_NAMES)}, so no pod fits there"
         yield NODE_FIELD_MISSING.finding(message, weight=Weight.NOTE)
@@ -112,7 +114,10 @@ def unknown_priorities(created: CreatedPods) -> Iterator[Finding]:
     pods = (record.pod.source for record in session.loaded_pods) if created.effects.preempts else ()
     names = {pod.spec.priority_class_name for pod in pods if pod and pod.spec.node_name and pod.spec.priority is None}
     if missing := sorted(names - {"", *session.admission.context.priority_classes}):
-        yield KIND_ABSENT.finding(f"no PriorityClass {format_names(missing)} in the input: assuming priority 0")
+        yield KIND_ABSENT.finding(
+            f"the input has no PriorityClass {listed(missing)}, so its running pods count as priority 0",
+            commands=[export_command("priorityclasses")],
+        )
 
 
 def _used_node_labels(created: CreatedPods, labels: Sequence[str]) -> list[str]:

@@ -14,6 +14,7 @@ from kschedctl.findings.checks.mutations import MUTATION_UNKNOWN
 from kschedctl.findings.finding import Finding
 from kschedctl.findings.registry import runs_on
 from kschedctl.findings.subjects import ClusterInput, CreatedPods
+from kschedctl.findings.wording import title_of
 from kschedctl.objects.extensions import MutatingWebhookConfiguration
 from kschedctl.objects.manifest_spec import dry_run_of
 from kschedctl.objects.pod_requests import CPU, MEMORY, pod_requests
@@ -30,8 +31,6 @@ if TYPE_CHECKING:
     from kschedctl.objects.pod import Pod, PodTemplateSpec
     from kschedctl.scheduler.cache.mutation.injected_containers import Injection
     from kschedctl.simulation.session import Session
-
-_NEXT_STEP = "Ask the API server with --server-dry-run, which shows whether the webhook changes these pods"
 
 
 @runs_on(CreatedPods)
@@ -56,10 +55,14 @@ def possible_injections(created: CreatedPods) -> Iterator[Finding]:
             workload = root_owner(pod, store)
             obstacle = _obstacle(session, pod, source, injection, counts[record.pod_class.index])
             if obstacle and not _has_uninjected_pods(created, workload):
-                yield replace(MUTATION_UNKNOWN, next_step=_NEXT_STEP).finding(
-                    f"{workload}: webhook {' or '.join(injection.webhooks)} receives its pods, and injected "
-                    f"{injection.container.name} into {injection.pod.full_name}. If it does so here, {obstacle}",
+                yield MUTATION_UNKNOWN.finding(
+                    f"webhook {' or '.join(injection.webhooks)} may add container {injection.container.name} to "
+                    f"the pods of {title_of(workload)}",
                     [workload],
+                    evidence=[
+                        f"It receives these pods, and injected that container into {injection.pod.full_name}.",
+                        f"If it does so here, {obstacle}.",
+                    ],
                 )
 
 

@@ -10,9 +10,9 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster, SinglePod
+from kschedctl.findings.wording import titles_of
 from kschedctl.objects.apps import Job
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.controllers.kueue import admission_of
@@ -105,9 +105,11 @@ def _job_failure_findings(
     losses = ((cluster_state.objects.find(Job, *key), count) for key, count in evictions_by_job.items())
     if failing_jobs := sorted(workload_key(job) for job, count in losses if job and fails_after_evictions(job, count)):
         yield JOB_FAILS.finding(
-            f"{format_names(list(map(str, failing_jobs)))} would fail instead of replacing evicted pods, "
-            "because of the backoff limit or podFailurePolicy",
+            f"{titles_of(failing_jobs)} would fail instead of replacing evicted pods",
             failing_jobs,
+            evidence=[
+                "An evicted pod counts as failed, and the backoff limit or podFailurePolicy allows no further failure."
+            ],
             weight=weight,
             blocks=failing_jobs,
         )

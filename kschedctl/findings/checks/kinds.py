@@ -10,13 +10,22 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.required_kinds import Reading, readings_of
 from kschedctl.findings.subjects import NO_NODES, AppliedObjects, CreatedPods
 from kschedctl.findings.unread_kinds import Gaps, UnreadKind, unread_versions
+from kschedctl.findings.wording import (
+    EXPORT_STEP,
+    GRANT_ACCESS,
+    NEW_SNAPSHOT,
+    PRINT_ROLE,
+    Words,
+    export_command,
+    listed,
+)
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.core import Namespace, PodDisruptionBudget, PriorityClass, ResourceQuota, RuntimeClass
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import KINDS
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler
 from kschedctl.simulation.stages import Stage
@@ -35,6 +44,7 @@ KIND_ABSENT = register(
     Weight.UNKNOWN,
     "The input files have no objects of a kind that the result depends on.",
     "the input lacks a kind that matters",
+    EXPORT_STEP,
 )
 KIND_MISSING = register(
     "kind-missing",
@@ -42,6 +52,7 @@ KIND_MISSING = register(
     Weight.UNKNOWN,
     "A kind that the result depends on could not be read from the cluster.",
     "some kinds could not be read",
+    EXPORT_STEP,
 )
 KIND_NOT_STORED = register(
     "kind-not-stored",
@@ -49,7 +60,7 @@ KIND_NOT_STORED = register(
     Weight.UNKNOWN,
     "The snapshot is from a release that did not store a kind that the result depends on.",
     "the snapshot is from an earlier kschedctl",
-    "Take a new snapshot with kschedctl snapshot take -o FILE",
+    "Take a new snapshot, and run this again on it",
 )
 VERSION_NOT_READ = register(
     "version-not-read",
@@ -57,6 +68,7 @@ VERSION_NOT_READ = register(
     Weight.UNKNOWN,
     "Objects in an unsupported API version were ignored.",
     "some objects were ignored",
+    "Write or export those objects in a supported API version, and run this again",
 )
 NOT_JUDGED = register(
     "not-judged",
@@ -64,7 +76,7 @@ NOT_JUDGED = register(
     Weight.UNKNOWN,
     "A pod cannot be evaluated, because objects that it needs could not be read.",
     "some pods cannot be evaluated",
-    "Add the missing kinds to the input: export them with kubectl get -A -o yaml, and pass that file with -c too",
+    EXPORT_STEP,
 )
 
 _SILENT_IF_ABSENT: Final[frozenset[type[TopLevel]]] = frozenset(
@@ -96,8 +108,12 @@ def absent_kinds(created: CreatedPods) -> Iterator[Finding]:
     affects_verdict = _affects_verdict_by_kind(_dependencies(created, absent_types))
     for kind in KINDS:
         if kind.type in affects_verdict:
-            message = f"no {kind.kind} in the input (kubectl get {kind.plural} -A): {kind.if_missing}"
-            yield KIND_ABSENT.finding(message, weight=unknown_if(affects_verdict[kind.type]))
+            yield KIND_ABSENT.finding(
+                f"the input has no {kind.kind}, although the cluster may have some",
+                evidence=[as_sentence(kind.if_missing)],
+                weight=unknown_if(affects_verdict[kind.type]),
+                commands=[export_command(kind.plural)],
+            )
 
 
 @runs_on(CreatedPods)
@@ -115,9 +131,9 @@ def unreadable_kinds(created: CreatedPods) -> Iterator[Finding]:
     gaps = {kind: gap for kind, gap in created.cluster.gaps.items() if gap.reason != UNAVAILABLE}
     readings = [*_dependencies(created, gaps), *_blocking_kinds(created), *_unlisted_classes(created)]
     yield from gap_findings(gaps, readings, changes=created.effects.changes)
-    yield from unevaluated_findings(created.unevaluated)
+    yield from unevaluated_findings(created.unevaluated, created.cluster.gaps)
     if not (created.simulator or created.is_trial) and created.cluster.lacks_nodes(created.session):
-        yield NOT_JUDGED.finding(f"no pod can be evaluated: {NO_NODES}")
+        yield NOT_JUDGED.finding(f"{NO_NODES}, so no pod can be evaluated", commands=[export_command("nodes")])
 
 
 def _blocking_kinds(created: CreatedPods) -> Iterator[Reading]:
@@ -149,30 +165,42 @@ def gap_findings(gaps: Gaps, dependencies: Iterable[Reading], *, changes: bool =
     for reason in dict.fromkeys(gap.reason for gap in relevant_gaps if not gap.text):
         same_reason_gaps = [gap for gap in relevant_gaps if gap.reason == reason and not gap.text]
         weight = unknown_if(any(affects_verdict[gap.kind.type] for gap in same_reason_gaps))
-        yield KIND_MISSING.finding(_describe_gaps(same_reason_gaps), weight=weight)
+        step, commands = _step_for_gaps(same_reason_gaps)
+        yield KIND_MISSING.finding(_describe_gaps(same_reason_gaps), weight=weight, next_step=step, commands=commands)
     for gap in relevant_gaps:
         if gap.text:
             yield VERSION_NOT_READ.finding(gap.text, weight=unknown_if(affects_verdict[gap.kind.type]))
 
 
-def _describe_gaps(gaps: Sequence[UnreadKind]) -> str:
+def _describe_gaps(gaps: Sequence[UnreadKind]) -> Words:
     """Describe kinds that are missing for one reason, grouped by their effect."""
     resources_by_effect = group_pairs((gap.weakens, gap.kind.resource) for gap in gaps)
-    if len(resources_by_effect) == 1:
-        ((effect, resources),) = resources_by_effect.items()
-        return f"{format_names(resources, len(resources))} could not be read ({gaps[0].reason}): {effect}"
-    effects_text = "; ".join(
-        f"{format_names(resource_names, len(resource_names))}: {effect}"
-        for effect, resource_names in resources_by_effect.items()
-    )
-    return f"{len(gaps)} kinds could not be read ({gaps[0].reason}). {effects_text}"
+    message = f"{listed(gap.kind.resource for gap in gaps)} could not be read ({gaps[0].reason})"
+    if len(gaps) == 1:
+        return Words(message, (as_sentence(gaps[0].weakens),))
+    effects = (f"Without {', '.join(resources)}, {effect}." for effect, resources in resources_by_effect.items())
+    return Words(message, tuple(effects))
 
 
-def unevaluated_findings(cause_by_pod: Mapping[str, str]) -> Iterator[Finding]:
+def _step_for_gaps(gaps: Collection[UnreadKind]) -> tuple[str, list[str]]:
+    """Return how to get the kinds that were not read. An export would fail for a user who may not list them."""
+    if any(gap.reason == "Forbidden" for gap in gaps):
+        return GRANT_ACCESS, [PRINT_ROLE]
+    if resources := [gap.kind.resource for gap in gaps if not gap.text and gap.reason != "OtherVersion"]:
+        return EXPORT_STEP, [export_command(*resources)]
+    return VERSION_NOT_READ.next_step if gaps else EXPORT_STEP, []
+
+
+def unevaluated_findings(cause_by_pod: Mapping[str, str], gaps: Gaps | None = None) -> Iterator[Finding]:
     """Yield one finding per cause, given the cause for each pod."""
     pods_by_cause = group_pairs((cause, pod_name) for pod_name, cause in cause_by_pod.items())
     for cause, pod_names in pods_by_cause.items():
-        yield NOT_JUDGED.finding(f"{format_names(pod_names, _MAX_NAMES)} cannot be evaluated: {cause}")
+        if cause == NO_NODES:
+            step, commands = EXPORT_STEP, [export_command("nodes")]
+        else:
+            step, commands = _step_for_gaps((gaps or {}).values())
+        evidence = f"So {format_names(pod_names, _MAX_NAMES)} cannot be evaluated."
+        yield NOT_JUDGED.finding(cause, evidence=[evidence], next_step=step, commands=commands)
 
 
 @runs_on(CreatedPods)
@@ -185,8 +213,9 @@ def unstored_kinds(created: CreatedPods) -> Iterator[Finding]:
     )
     if kind_names := [kind.kind for kind in KINDS if kind.type in unstored_types and affects_verdict.get(kind.type)]:
         yield KIND_NOT_STORED.finding(
-            f"the snapshot is from a kschedctl release that did not store {format_names(kind_names, len(kind_names))} "
-            "objects, so the cluster may have some; take a new snapshot"
+            "the snapshot is from an earlier kschedctl, which left out objects that matter here",
+            evidence=[f"It did not store {', '.join(kind_names)} objects, so the cluster may have some."],
+            commands=[NEW_SNAPSHOT],
         )
 
 

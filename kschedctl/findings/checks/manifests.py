@@ -10,10 +10,11 @@ from typing import Final
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedRelease, AppliedWorkloads, CreatedPods
+from kschedctl.findings.wording import agreeing, listed
 from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.kinds import KIND_BY_TYPE
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
@@ -30,6 +31,7 @@ DOCUMENT_INVALID = register(
     Weight.UNKNOWN,
     "A gate skipped an invalid document, which is the same in the base revision. It is excused unless Helm deploys.",
     "an invalid document was skipped",
+    "Correct that document, so that it is checked too",
 )
 UNKNOWN_FIELDS = register(
     "unknown-fields",
@@ -46,7 +48,7 @@ API_REMOVED = register(
     Weight.BLOCKER,
     "A manifest that is not simulated, such as an Ingress, has an API version that Kubernetes has removed.",
     "the manifests use a removed API version",
-    "Move the manifests to an API version that the cluster serves",
+    "Change its apiVersion, and adapt its fields to that version",
 )
 MEMORY_IN_MILLIBYTES = register(
     "memory-in-millibytes",
@@ -90,12 +92,17 @@ _USUAL: Final = (
 def unknown_fields(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
     """Report unknown fields, since the evaluated pod may not be the intended one."""
     if fields := applied_workloads.unknown_fields:
-        descriptions = [
-            f"{field.place.field} ({field.place.without_field}{f'; {field.hint}' if field.hint else ''})"
-            for field in fields
+        evidence = [
+            as_sentence(
+                f"Check {field.place.field} at {field.place.without_field}{f': {field.hint}' if field.hint else ''}"
+            )
+            for field in fields[:_MAX_FIELDS]
         ]
+        names = list(dict.fromkeys(str(field.place.field).rpartition(".")[2] for field in fields))
         yield UNKNOWN_FIELDS.finding(
-            f"ignored unknown fields that the API server would reject: {format_names(descriptions, _MAX_FIELDS)}",
+            f"the manifests have the unknown {agreeing(names, 'field', 'fields')} {listed(names)}, which the "
+            "API server would reject or drop",
+            evidence=evidence,
             place=fields[0].place,
         )
 
@@ -120,11 +127,15 @@ def guessed_namespaces(applied: AppliedWorkloads) -> Iterator[Finding]:
         ):
             namespaces.setdefault(key, set()).add(obj.namespace)
     if guessed_keys := [key for key in keys if "default" not in namespaces.get(key, {"default"})]:
-        texts = [f"{key} exists in {format_names(sorted(namespaces[key]), 3)}" for key in guessed_keys]
+        first = guessed_keys[0]
+        candidates = sorted(namespaces[first])
+        others = listed(f"{key.kind} {key.name}" for key in guessed_keys[1:])
         yield NAMESPACE_GUESSED.finding(
-            f"workloads that set no namespace count as new ones in default, but {format_names(texts, 3)}; "
-            "pass the namespace with -n",
+            f"{first.kind} {first.name} sets no namespace, so it counts as new in default, although it exists "
+            f"in {listed(candidates)}",
             guessed_keys,
+            evidence=[others and f"The same goes for {others}."],
+            next_step=f"Run this again with -n {candidates[0]}" if len(candidates) == 1 else "",
             place=applied.manifests.release.locate_field(guessed_keys[0]),
         )
 
@@ -165,9 +176,9 @@ def millibytes(created: CreatedPods) -> Iterator[Finding]:
     for request_key, pod_record in millibyte_requests.items():
         _, container, _, request = request_key
         yield MEMORY_IN_MILLIBYTES.finding(
-            f"container {container} of {pod_record.full_name} requests memory {request}, which counts as "
-            f"almost none because m means thousandths of a byte. Did you mean {request[:-1]}Mi? "
-            "Correct it and run again, as the pod may then not fit",
+            f"container {container} of {pod_record.full_name} requests memory {request}, which is almost none",
+            evidence=[f"The suffix m means thousandths of a byte. With {request[:-1]}Mi, the pod may not fit."],
+            next_step=f"Change the memory request from {request} to {request[:-1]}Mi, and run this again",
             weight=unknown_if(request_key not in existing_requests),
         )
 

@@ -9,7 +9,8 @@ from kschedctl.admission.validation.field import Field
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
-from kschedctl.objects.phrases import format_names
+from kschedctl.findings.wording import ASK_SERVER, Words, titles_of
+from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler, VpaSpec
 from kschedctl.products.podless_kinds import podless_kind
 from kschedctl.scheduler.cache.mutation.vertical_autoscaler import pending_increases
@@ -28,6 +29,7 @@ MUTATION_UNKNOWN = register(
     Weight.UNKNOWN,
     "A webhook, policy or platform probably changes new pods in a way that was not simulated.",
     "a webhook may change new pods",
+    ASK_SERVER,
 )
 VPA_UPDATE_PENDING = register(
     "vpa-update-pending",
@@ -35,6 +37,7 @@ VPA_UPDATE_PENDING = register(
     Weight.UNKNOWN,
     "A VPA may evict or resize running pods to raise their requests.",
     "a VPA may raise requests",
+    "Run kschedctl simulate with --right-size vpa, which applies the recommended requests",
 )
 
 _MAX_LINES: Final = 8
@@ -48,18 +51,17 @@ def mutations(created: CreatedPods) -> Iterator[Finding]:
     for note in dict.fromkeys(note for record in created.pods for note in record.pod.mutations):
         workloads_by_text = workloads_by_unknown if note.is_unknown else workloads_by_mutation
         workloads_by_text.setdefault(note.text, []).append(note.workload)
-    for message in _mutation_messages(workloads_by_unknown, "may also differ from their templates"):
-        yield MUTATION_UNKNOWN.finding(message)
-    for message in _mutation_messages(workloads_by_mutation, "were also mutated"):
-        yield PODS_MUTATED.finding(message)
+    yield from map(MUTATION_UNKNOWN.finding, _mutation_words(workloads_by_unknown, "may differ from their template"))
+    yield from map(PODS_MUTATED.finding, _mutation_words(workloads_by_mutation, "differ from their template"))
 
 
-def _mutation_messages(workloads_by_mutation: dict[str, list[str]], summary: str) -> Iterator[str]:
+def _mutation_words(workloads_by_mutation: dict[str, list[str]], predicate: str) -> Iterator[Words]:
     entries = list(workloads_by_mutation.items())
-    for text, names in entries[:_MAX_LINES]:
-        yield f"{format_names(names)}: {text}"
-    if omitted_workloads := list(dict.fromkeys(name for _, names in entries[_MAX_LINES:] for name in names)):
-        yield f"pods of {format_names(omitted_workloads)} {summary}; explain a workload for details"
+    shown_entries = entries[:_MAX_LINES]
+    if omitted_workloads := [name for _, names in entries[_MAX_LINES:] for name in names]:
+        shown_entries.append(("Run kschedctl explain on a workload for the details", omitted_workloads))
+    for text, names in shown_entries:
+        yield Words(f"new pods of {titles_of(map(key_of_title, names))} {predicate}", (as_sentence(text),))
 
 
 @runs_on(AppliedObjects)
@@ -78,7 +80,13 @@ def applied_mutators(manifests: AppliedObjects) -> Iterator[Finding]:
         if (mutates or limits) and any(obj.place == document.place for obj in changed):
             title = f"{manifest['kind'].text} {manifest.at('metadata.name').text}"
             effect = "change new pods" if mutates else f"create a {limits[0]} that restricts new pods"
-            yield MUTATION_UNKNOWN.finding(f"{title} in the release may {effect}", place=document.place)
+            step = "Copy what the rule sets into the pod templates" if mutates else f"Add that {limits[0]} with -f"
+            yield MUTATION_UNKNOWN.finding(
+                f"{title} in the release may {effect}",
+                evidence=["kschedctl does not run the rules of policy engines, so this result ignores it."],
+                place=document.place,
+                next_step=f"{step}, and run this again",
+            )
 
 
 @runs_on(CreatedPods)
@@ -117,5 +125,9 @@ def _vpa_updates(session: Session) -> list[Finding]:
     if not is_due_by_vpa:
         return []
     names = format_names(sorted(is_due_by_vpa, key=lambda name: (not is_due_by_vpa[name], name)))
-    message = f"VerticalPodAutoscaler {names} may raise the requests of running pods; the increase is not counted"
-    return [VPA_UPDATE_PENDING.finding(message, weight=unknown_if(any(is_due_by_vpa.values())))]
+    message = f"VerticalPodAutoscaler {names} may raise the requests of running pods"
+    return [
+        VPA_UPDATE_PENDING.finding(
+            message, evidence=["The increase is not counted."], weight=unknown_if(any(is_due_by_vpa.values()))
+        )
+    ]

@@ -10,10 +10,11 @@ from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, NodeAutoscaling, SettledCluster, SinglePod
 from kschedctl.findings.unread_kinds import Gaps
+from kschedctl.findings.wording import EXPORT_STEP, export_command, split_words
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.karpenter import Ec2NodeClass, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
@@ -24,6 +25,7 @@ AUTOSCALER_NOT_MODELED = register(
     Weight.UNKNOWN,
     "A node autoscaler uses a feature or setting that is not simulated. A note unless new nodes count.",
     "the scale-up rests on an assumption",
+    "Check in the autoscaler's settings that it can add such nodes, or add them yourself beforehand",
 )
 SCALE_UP_UNKNOWN = register(
     "scale-up-unknown",
@@ -31,6 +33,7 @@ SCALE_UP_UNKNOWN = register(
     Weight.UNKNOWN,
     "It is unknown whether an autoscaler adds a node for the pending pods. A note unless new nodes count.",
     "an autoscaler may add nodes",
+    "Describe the nodes that the autoscaler can add with --node-groups or --instance-types, and run this again",
 )
 NO_AUTOSCALER = register(
     "no-autoscaler",
@@ -38,6 +41,8 @@ NO_AUTOSCALER = register(
     Weight.UNKNOWN,
     "Autoscaling was requested, but the input shows no node autoscaler. A note if the pods fit.",
     "the input has no autoscaler",
+    "Add Karpenter's NodePools or the cluster-autoscaler-status ConfigMap with another -c. Or describe the "
+    "node groups with --node-groups",
 )
 AUTOSCALER_DISRUPTS_NODES = register(
     "autoscaler-disrupts-nodes",
@@ -59,10 +64,11 @@ _HOLD_KARPENTER: Final = (
     "Otherwise, check the nodes with kschedctl drain"
 )
 _MAY_SCALE_UP: Final = SCALE_UP_UNKNOWN.finding(
-    "the pending pods count as unschedulable, although an autoscaler may add a node for them"
+    "the input does not show whether an autoscaler would add a node for the pending pods",
+    evidence=["They count as unschedulable."],
 )
 _CLOUD_CAPACITY: Final = CLOUD_CAPACITY_UNKNOWN.finding(
-    "cloud quota and instance availability are unknown; assuming that new nodes launch"
+    "new nodes are assumed to launch, although cloud quota and instance availability are unknown"
 )
 
 
@@ -78,8 +84,7 @@ def scale_up(autoscaling: NodeAutoscaling) -> Iterator[Finding]:
         return
     if not autoscaling.session.has_autoscaler:
         yield NO_AUTOSCALER.finding(
-            "no node autoscaler in the input, so no nodes were added; include karpenter.sh/v1 NodePools or the "
-            "cluster-autoscaler-status ConfigMap, or pass --node-groups",
+            "the input shows no node autoscaler, so no nodes were added",
             weight=unknown_if(not scale_up_outcome.succeeds),
         )
         return
@@ -92,7 +97,7 @@ def scale_up(autoscaling: NodeAutoscaling) -> Iterator[Finding]:
 
 def _unmodeled_findings(scale_up_result: ScaleUp, *, counts_new_nodes: bool = True) -> Iterator[Finding]:
     for message in scale_up_result.unmodeled:
-        yield AUTOSCALER_NOT_MODELED.finding(message, weight=unknown_if(counts_new_nodes))
+        yield AUTOSCALER_NOT_MODELED.finding(split_words(message), weight=unknown_if(counts_new_nodes))
 
 
 @runs_on(SettledCluster)
@@ -130,8 +135,8 @@ def disruptions_by_new_settings(settled_cluster: SettledCluster) -> Iterator[Fin
             nodes = f"up to {len(group.nodes) - group.needed_count} of {nodes}"
         yield AUTOSCALER_DISRUPTS_NODES.finding(
             f"after this change, {group.autoscaler} {group.action} {nodes} and evict "
-            f"{'some of ' * bool(group.needed_count)}{plural(len(group.pods), 'pod')} "
-            f"({format_names(group.pods, 3)}): {group.cause}",
+            f"{'some of ' * bool(group.needed_count)}{plural(len(group.pods), 'pod')}",
+            evidence=[as_sentence(group.cause), f"That affects {format_names(group.pods, 3)}."],
             next_step=_HOLD_KARPENTER if group.autoscaler is AutoscalerName.KARPENTER else "",
         )
 
@@ -158,13 +163,23 @@ def _missing_node_pools(session: Session, gaps: Gaps) -> Iterator[Finding]:
     cluster = session.cluster
     gap = gaps.get(NodePool)
     if gap is not None and (gap.text or gap.reason == "OtherVersion"):
-        cause = f"its NodePools were not read: {gap.text or gap.detail or 'only karpenter.sh/v1 is supported'}"
+        cause = "its NodePools were not read"
+        detail = gap.text or gap.detail or "only karpenter.sh/v1 is supported"
+        step, commands = "Write the NodePools as karpenter.sh/v1, and add that file with another -c", []
     elif cluster.objects.all(NodePool) or not any(NODE_POOL in node.metadata.labels for node in cluster.nodes.objects):
         return
     elif gap is not None:
-        cause = f"its NodePools could not be read: {gap.reason} (see snapshot rbac)"
+        cause = f"its NodePools could not be read ({gap.reason})"
+        detail = "kschedctl snapshot rbac prints the role that reads them"
+        step, commands = "Read the cluster again with that role", []
     else:
-        cause = "the input has no NodePool (kubectl get nodepools)"
+        cause = "the input has no NodePool"
+        detail = "kubectl get nodepools lists them"
+        step, commands = EXPORT_STEP, [export_command("nodepools")]
     yield SCALE_UP_UNKNOWN.finding(
-        f"Karpenter may add nodes, but {cause}", weight=unknown_if(session.autoscaling.enabled)
+        f"Karpenter may add nodes, but {cause}",
+        evidence=[as_sentence(detail)],
+        weight=unknown_if(session.autoscaling.enabled),
+        next_step=step,
+        commands=commands,
     )

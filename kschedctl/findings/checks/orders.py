@@ -11,8 +11,9 @@ from msgspec.structs import replace
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, DrainedNodes, RepeatedQuestion, UpgradedPools
+from kschedctl.findings.wording import listed, titles_of
 from kschedctl.objects.node import Taint
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.simulation.stages import Stage
@@ -31,7 +32,8 @@ ORDER_DEPENDENT = register(
     Stage.SCHEDULE,
     Weight.UNKNOWN,
     "The result differs between orders of events, an autoscaler's random choices or the zones of Immediate volumes.",
-    "it depends on the order of events",
+    "it depends on timing",
+    "Add a node or free some capacity first, so that the pods fit in any order",
 )
 FAIL_MODE_ASSUMED = register(
     "fail-mode-assumed",
@@ -39,8 +41,8 @@ FAIL_MODE_ASSUMED = register(
     Weight.UNKNOWN,
     "No fail mode was chosen, and the pods are rescheduled only if the Node objects of failed nodes are deleted.",
     "only if the failed Node objects are deleted",
-    "To see the fixes, set the fail mode to unreachable (--fail-mode, or failMode in a scenario). "
-    "If something deletes failed nodes, set it to gone",
+    "Run this again with --fail-mode unreachable (failMode in a scenario) to see the fixes. If something "
+    "deletes your failed nodes, use --fail-mode gone",
 )
 POD_MAY_RETURN = register(
     "pod-may-return",
@@ -58,29 +60,31 @@ _CORDON: Final = Taint(key=CORDON_TAINT, effect="NoSchedule")
 def disagreeing_repeats(repeats: RepeatedQuestion) -> Iterator[Finding]:
     """Report a question that fails in some orders, or with nodes that stay unreachable."""
     if repeats.problem_if_unreachable:
-        yield FAIL_MODE_ASSUMED.finding(f"if the failed nodes stay unreachable, {repeats.problem_if_unreachable}")
+        yield FAIL_MODE_ASSUMED.finding(
+            "the pods come back only if something deletes the failed nodes from the cluster",
+            evidence=[as_sentence(f"If the failed nodes stay unreachable, {repeats.problem_if_unreachable}")],
+        )
     if (comparison := repeats.comparison) is None:
         return
     total = len(comparison.orders)
     failure = comparison.failure
     open_classes = list(failure.result.api_state.immediate_volumes.open_classes) if failure.result else []
-    subject = f"{comparison.question.title} succeeds" if comparison.question.title else "fits"
-    sentences = [
-        f"{subject} in {total - len(comparison.failed_orders)} of {total} orders of events",
-        f"In another, {failure.problem}",
-    ]
+    subject = f"{comparison.question.title} succeeds" if comparison.question.title else "the pods fit"
+    tally = f"{subject} in {total - len(comparison.failed_orders)} of {total} simulated runs"
+    evidence = [as_sentence(f"In another run, {failure.problem}")]
     if open_classes:
-        sentences.append(f"StorageClass {format_names(open_classes)} picks a zone without knowing the pod (Immediate)")
-        sentences += islice(_pods_with_several_claims(failure.result), 1)
-    next_step = ""
-    if repeats.fix and open_classes:  # the outcome is left to chance, so accepting it is no option
-        next_step = f"{repeats.fix[0].upper()}{repeats.fix[1:]} (verified by simulation)"
-    elif repeats.fix:
-        sentences.append(f"To pass in all {total}, {repeats.fix} (verified by simulation)")
-    elif not comparison.spare_runs:
-        sentences.append("To search for a fix, set --orders")
+        message = (
+            f"StorageClass {listed(open_classes)} binds in Immediate mode, so it picks a zone without knowing the pod"
+        )
+        evidence = [*islice(_pods_with_several_claims(failure.result), 1), as_sentence(tally), *evidence]
+        next_step = "Use a StorageClass with volumeBindingMode: WaitForFirstConsumer"
+    else:
+        message = f"depending on timing, {tally}"
+        next_step = "" if comparison.spare_runs else f"Run this again with --orders {total} to search for a fix"
+    if repeats.fix:
+        next_step = f"{repeats.fix[0].upper()}{repeats.fix[1:]} (tested in all {total} runs)"
     workloads = {tracked_pod.workload for tracked_pod in failure.result.unscheduled} if failure.result else ()
-    yield ORDER_DEPENDENT.finding(". ".join(sentences), sorted(workloads), next_step=next_step)
+    yield ORDER_DEPENDENT.finding(message, sorted(workloads), evidence=evidence, next_step=next_step)
 
 
 def _pods_with_several_claims(result: SimulationResult | None) -> Iterator[str]:
@@ -91,7 +95,7 @@ def _pods_with_several_claims(result: SimulationResult | None) -> Iterator[str]:
             if volume.persistent_volume_claim
         ]
         if len(claims) > 1:
-            yield f"The pod's PVCs {format_names(claims)} can end up in different zones"
+            yield f"The pod's PVCs {listed(claims)} can end up in different zones."
 
 
 @runs_on(Disruptions)
@@ -106,9 +110,12 @@ def assumed_fail_mode(disruptions: Disruptions) -> Iterator[Finding]:
         ):
             from kschedctl.whatif.orders import describe_unscheduled
 
+            pending = sorted({tracked_pod.workload for tracked_pod in failure.pending})
+            problem = f"If {' and '.join(failure.failed)} stays unreachable, {describe_unscheduled(failure.pending)}"
             yield FAIL_MODE_ASSUMED.finding(
-                f"if {' and '.join(failure.failed)} stays unreachable, {describe_unscheduled(failure.pending)}",
-                sorted({tracked_pod.workload for tracked_pod in failure.pending}),
+                f"pods of {titles_of(pending)} come back only if something deletes the failed node from the cluster",
+                pending,
+                evidence=[as_sentence(problem)],
                 weight=weight,
             )
             return
@@ -178,7 +185,7 @@ def _may_return(api_state: ApiState, evicted_pods: Iterable[Pod]) -> Iterator[Fi
     tolerating_pods = (pod for pod in evicted_pods if is_tolerated(pod.spec.tolerations, _CORDON))
     if workloads := sorted({api_state.workload_of(pod) for pod in tolerating_pods}):
         yield POD_MAY_RETURN.finding(
-            f"pods of {format_names(list(map(str, workloads)))} tolerate {CORDON_TAINT}, so the scheduler may put "
-            "their replacements on the node that is being drained",
+            f"pods of {titles_of(workloads)} tolerate the cordon, so they may return to the drained node",
             workloads,
+            evidence=[f"Their tolerations match the taint {CORDON_TAINT}."],
         )

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, SinglePod
+from kschedctl.findings.wording import name_of, title_of
 from kschedctl.objects.events import PREEMPTED, CoreEvent
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.stages import Stage
@@ -45,14 +46,12 @@ def past_preemptions(single_pod: SinglePod) -> Iterator[Finding]:
     message += f" ({len(events):,} preemptions in the last hour)" if events[1:] else ""
     step = ""
     if priority is not None and decision.pod.priority < priority <= MAX_USER_PRIORITY:
-        step = f"To avoid another preemption, give {workload} a PriorityClass of at least {priority}"
-    if step and decision.selected_node is None:  # a failure shows only its own next steps
-        message += f". {step}"
+        step = f"To avoid another preemption, give {name_of(workload)} a PriorityClass of at least {priority}"
     yield RECENTLY_PREEMPTED.finding(message, filter(None, (workload, preemptor)), next_step=step)
 
 
 def _with_priority(workload: WorkloadKey, priority: int | None) -> str:
-    return str(workload) if priority is None else f"{workload} (priority {priority})"
+    return title_of(workload) if priority is None else f"{title_of(workload)} (priority {priority})"
 
 
 def _has_preemptions(cluster: ClusterInput) -> bool:

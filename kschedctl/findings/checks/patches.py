@@ -8,6 +8,7 @@ from typing import Final
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
+from kschedctl.findings.wording import title_of
 from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.stages import Stage
 
@@ -17,7 +18,7 @@ PATCH_DROPS_FIELDS = register(
     Weight.UNKNOWN,
     "`--patch` replaces a list, such as `containers`, and so drops fields that `kubectl patch` would keep.",
     "the patch drops fields of {}",
-    "To keep them, use --strategic-patch",
+    "Use --strategic-patch instead of --patch to keep them",
 )
 PATCH_REPLACES_LIST = register(
     "patch-replaces-list",
@@ -35,7 +36,8 @@ def dropped_fields(settled: SettledCluster) -> Iterator[Finding]:
     """Report what JSON merge patches removed without naming it."""
     for dropped in settled.result.api_state.dropped_fields:
         yield (PATCH_DROPS_FIELDS if dropped.are_mergeable else PATCH_REPLACES_LIST).finding(
-            f"the patch of {dropped.key} replaces whole lists, so it drops {format_names(dropped.names, _MAX_FIELDS)}",
+            f"the patch of {title_of(dropped.key)} replaces whole lists, so it drops "
+            f"{format_names(dropped.names, _MAX_FIELDS)}",
             [dropped.key],
             place=dropped.place,
         )

@@ -8,6 +8,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod, awaits_admission
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
+from kschedctl.findings.wording import listed, title_of
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
@@ -32,7 +33,7 @@ PLATFORM_UNSUPPORTED = register(
     Weight.BLOCKER,
     "A pod uses a feature, resource or node label that its serverless platform lacks.",
     "the platform cannot run {}",
-    "Change that setting, or run the workload on ordinary nodes",
+    "Remove that from the pod template, or run the workload on ordinary nodes",
 )
 LOAD_BALANCER_PORT = register(
     "load-balancer-port",
@@ -69,7 +70,7 @@ def serverless_pods(created: CreatedPods) -> Iterator[Finding]:
         if features and (workload, stays_pending) not in reported:
             reported.add((workload, stays_pending))
             yield PLATFORM_UNSUPPORTED.finding(
-                f"{workload} runs on {row.name}, which does not support {format_names(features)}",
+                f"{title_of(workload)} runs on {row.name}, which does not support {format_names(features)}",
                 [workload],
                 weight=Weight.NOTE if stays_pending else None,
                 blocks=[workload],
@@ -122,9 +123,11 @@ def load_balancer_pods(created: CreatedPods) -> Iterator[Finding]:
             if taken := sorted(f"{port[2]}/{port[1]}" for port in taken_ports):
                 pod = records[0].pod
                 yield LOAD_BALANCER_PORT.finding(
-                    f"{row.name} runs {root_owner(pod, cluster.objects)} for LoadBalancer Service "
-                    f"{service.namespace}/{service.name}, whose port {format_names(taken)} is taken. "
-                    "The fix belongs in that Service",
+                    f"LoadBalancer {title_of(service)} needs host port {listed(taken)}, which is taken on every node",
                     [service],
+                    evidence=[
+                        f"{row.name} runs {title_of(root_owner(pod, cluster.objects))} for it, so the fix "
+                        "belongs in that Service."
+                    ],
                     weight=Weight.NOTE if created.simulator is None or pod.metadata.creation_timestamp else None,
                 )

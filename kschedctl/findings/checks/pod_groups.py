@@ -11,7 +11,7 @@ from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.objects.kinds import KIND_BY_TYPE
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
 from kschedctl.scheduler.framework.versions import FeatureGates, GroupCycle
@@ -33,6 +33,7 @@ GATE_NOT_SEEN = register(
     Weight.UNKNOWN,
     "A feature gate cannot be detected and is assumed to be off.",
     "a feature gate may be on",
+    f"If kube-scheduler has that gate on, run this again with --feature-gates {_GANGS}=true",
 )
 API_NOT_SERVED = register(
     "api-not-served",
@@ -40,7 +41,7 @@ API_NOT_SERVED = register(
     Weight.BLOCKER,
     "A pod group uses an API version that the cluster does not serve. Uncertain if the input has no version.",
     "the API server would reject {}",
-    "Move the manifests to an API version that the cluster serves",
+    "Change its apiVersion, and adapt its fields to that version",
 )
 GROUP_FIELD_DROPPED = register(
     "group-field-dropped",
@@ -48,6 +49,7 @@ GROUP_FIELD_DROPPED = register(
     Weight.UNKNOWN,
     "The API server would drop a pod group field whose feature gate is off.",
     "a pod group field is ignored",
+    "If the cluster has that gate on, pass it with --feature-gates",
 )
 POD_GROUP_EMPTY = register("pod-group-empty", Stage.SCHEDULE, Weight.NOTE, "A pod group has no pods.")
 GROUPS_UNKNOWN = register(
@@ -62,6 +64,7 @@ GROUPS_DROPPED = register(
     Weight.UNKNOWN,
     "A pod group was ignored, because its feature gate is off.",
     "a pod group was ignored",
+    "If the cluster has that gate on, pass it with --feature-gates",
 )
 GROUPS_NOT_EVALUATED = register(
     "pod-groups-not-evaluated",
@@ -69,6 +72,7 @@ GROUPS_NOT_EVALUATED = register(
     Weight.UNKNOWN,
     "The pods of a group were evaluated one at a time.",
     "a pod group was ignored",
+    "Run kschedctl simulate on the same manifests, which schedules the group as a whole",
 )
 
 
@@ -83,8 +87,8 @@ def inferred_gates(cluster: ClusterInput) -> Iterator[Finding]:
         )
     if _GROUPS in evidence_by_gate and _GANGS in gates and not gates[_GANGS]:
         yield GATE_NOT_SEEN.finding(
-            f"cannot detect feature gate {_GANGS}; assuming it is disabled, so minCount has no effect "
-            f"(--feature-gates {_GANGS}=true)"
+            f"the input does not show whether feature gate {_GANGS} is on",
+            evidence=["This result assumes that it is off, so minCount has no effect."],
         )
 
 
@@ -102,23 +106,24 @@ def applied_groups(manifests: AppliedObjects) -> Iterator[Finding]:
         kind = KIND_BY_TYPE[type(api_object)].kind
         if api_error := unserved_api_error(kind, api_object.api_version, gates.version):
             yield API_NOT_SERVED.finding(
-                f"{kind} {api_object.full_name} would be rejected by Kubernetes {gates.version}: {api_error}",
+                f"Kubernetes {gates.version} would reject the apiVersion of {kind} {api_object.full_name}",
                 [workload_key(api_object)],
+                evidence=[as_sentence(api_error)],
                 weight=blocker_if(manifests.cluster.has_version),
                 place=manifests.release.locate_field(workload_key(api_object)),
             )
     for gate_name, evidence in infer_gates(release_objects).items():
         if gate_name in gates and not gates[gate_name]:
             yield GROUP_FIELD_DROPPED.finding(
-                f"{evidence}, which the API server drops: feature gate {gate_name} "
-                f"is off (--feature-gates {gate_name}=true)"
+                f"{evidence}, which the API server drops while feature gate {gate_name} is off",
+                next_step=f"If the cluster has that gate on, run this again with --feature-gates {gate_name}=true",
             )
     empty_group_keys = {(group.namespace, group.name) for group in release_objects if isinstance(group, PodGroup)}
     for api_object in (*release_objects, *objects) if empty_group_keys else ():
         empty_group_keys.difference_update(groups_named_by(api_object))
     if empty_group_keys:
         group_names_text = format_names(sorted(map("/".join, empty_group_keys)), _LISTED)
-        yield POD_GROUP_EMPTY.finding(f"pod group {group_names_text} has no pods: nothing is scheduled for it")
+        yield POD_GROUP_EMPTY.finding(f"pod group {group_names_text} has no pods, so nothing is scheduled for it")
 
 
 @runs_on(CreatedPods)
@@ -150,12 +155,12 @@ def ignored_group(pods: Iterable[Pod | AdmittedPod], gates: FeatureGates) -> Fin
     if not gates[_GROUPS]:
         gate_settings = ",".join(f"{gate_name}=true" for gate_name in (_GROUPS, _GANGS) if gate_name in gates)
         return GROUPS_DROPPED.finding(
-            f"{groups_title} is ignored: it requires feature gate {_GROUPS}, which is off "
-            f"by default in {gates.version} (--feature-gates {gate_settings})"
+            f"{groups_title} is ignored, because feature gate {_GROUPS} is off by default in {gates.version}",
+            next_step=f"If the cluster has that gate on, run this again with --feature-gates {gate_settings}",
         )
     return GROUPS_NOT_EVALUATED.finding(
-        f"{groups_title} was evaluated one pod at a time; kube-scheduler schedules at least minCount pods of a gang "
-        "or none"
+        f"{groups_title} was evaluated one pod at a time",
+        evidence=["kube-scheduler schedules at least minCount pods of a gang or none."],
     )
 
 

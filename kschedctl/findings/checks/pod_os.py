@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping
 from typing import Final
 
@@ -11,6 +12,7 @@ from kschedctl.findings.checks.recorded_failures import RECORDED_START_FAILURE
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
+from kschedctl.findings.wording import kubectl_on, title_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.node import Node
@@ -65,9 +67,15 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
             is_proven = len(wrong_names) == len(nodes) or not wrong_names.isdisjoint(used_nodes)
             reported_keys.add(key)
             yield POD_OS_MISMATCH.finding(
-                f"{key} has {setting} {os_name}, which the scheduler ignores; the kubelet rejects its pods with "
-                f"{reason} on {format_names(sorted(wrong_names), 2)}",
+                f"{title_of(key)} needs {os_name}, but its pods {'go' if is_proven else 'may go'} to nodes with "
+                "another operating system",
                 [key],
+                evidence=[
+                    f"The scheduler ignores {setting}.",
+                    f"The kubelet rejects the pods with {reason} on {format_names(sorted(wrong_names), 2)}.",
+                ],
+                next_step=f"Add {OS}: {os_name} to the pod template's nodeSelector. If {os_name} is wrong, correct "
+                f"{setting}",
                 weight=blocker_if(is_proven),
                 blocks=[key] if is_proven else (),
             )
@@ -100,7 +108,11 @@ def node_pressure(created: CreatedPods) -> Iterator[Finding]:
             names_by_workload.setdefault(_workload(created, record.pod), set()).add(names[row])
     for key, node_names in names_by_workload.items():
         nodes_text = format_names(sorted(node_names), 2)
-        yield NODE_PRESSURE.finding(f"disk or PID pressure on {nodes_text} rejects the pods of {key}", [key])
+        yield NODE_PRESSURE.finding(
+            f"disk or PID pressure on {nodes_text} makes the kubelet reject the pods of {title_of(key)}",
+            [key],
+            commands=[kubectl_on("describe", WorkloadKey("Node", "", min(node_names)))],
+        )
 
 
 @runs_on(CreatedPods)
@@ -118,7 +130,11 @@ def unready_nodes(created: CreatedPods) -> Iterator[Finding]:
             for record in pods
         ):
             text = f"node {node.name} is not ready, but has no taint that keeps new pods off it"
-            yield RECORDED_START_FAILURE.finding(text, next_step=f"Repair or cordon node {node.name}")
+            yield RECORDED_START_FAILURE.finding(
+                text,
+                next_step=f"Cordon node {node.name} until it is repaired",
+                commands=[f"kubectl cordon {shlex.quote(node.name)}"],
+            )
 
 
 def _requirements(created: CreatedPods, pod: AdmittedPod) -> Iterator[tuple[str, str, str]]:

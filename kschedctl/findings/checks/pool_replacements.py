@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
 from kschedctl.autoscaling.instance_types.labels import zone_from_labels
@@ -19,9 +19,10 @@ from kschedctl.findings.checks.upgrades import (
 from kschedctl.findings.finding import Finding, Weight, blocker_if, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CheckedScenario, SettledCluster
+from kschedctl.findings.wording import listed, titles_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.report_object import Setting
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey, workload_key
@@ -47,7 +48,7 @@ ARCHITECTURE_CHANGED = register(
     Weight.UNKNOWN,
     "A replaced pool puts pods on a CPU architecture on which their workload does not run yet.",
     "images may not support the new architecture",
-    "Check that each image is built for it, for example with docker manifest inspect",
+    "Check with docker manifest inspect that each image is built for that architecture",
 )
 POOL_BREAKS_RESTART = register(
     "pool-breaks-restart",
@@ -116,12 +117,8 @@ def expectations_near_estimate(scenario: CheckedScenario) -> Iterator[Finding]:
     check = ReplacementCheck.of(result)
     if rules := sorted(failed_rules(check.at("low")) ^ failed_rules(check.at("high"))):
         yield _estimate_finding(
-            result.api_state, f"The expectation {format_names(rules)} holds in only a part of that"
+            result.api_state, f"The expectation {format_names(rules)} is met in only a part of that range"
         )
-
-
-def _titles(workloads: Iterable[WorkloadKey]) -> str:
-    return format_names(list(map(str, workloads)), 2)
 
 
 def _blocked_evictions(move: PoolMove, check: ReplacementCheck) -> Iterator[Finding]:
@@ -131,8 +128,9 @@ def _blocked_evictions(move: PoolMove, check: ReplacementCheck) -> Iterator[Find
         status = refusals[0].status
         if status or not check.fits_only_if_larger:
             yield DRAIN_BLOCKED_BY_PDB.finding(
-                f"{_titles(keys)} stops the move of pool {move.pool}: {status or 'it waits for a pending pod'}",
+                f"{titles_of(keys)} stops the move of pool {move.pool}",
                 keys,
+                evidence=[as_sentence(status or "It waits for a pending pod")],
                 settings=[Setting(object=named(pdb), path="/spec") for pdb in refusals[0].pdbs if status],
                 blocks=dict.fromkeys(refusal.workload for refusal in refusals if status),
                 next_step="" if status else POOL_BREAKS_RESTART.next_step,
@@ -140,7 +138,7 @@ def _blocked_evictions(move: PoolMove, check: ReplacementCheck) -> Iterator[Find
             )
     if pods := list(map(workload_key, move.bare_pods)):
         yield DRAIN_NEEDS_FLAG.finding(
-            f"no controller would recreate {_titles(pods)}, so kubectl drain needs --force",
+            f"no controller would recreate {titles_of(pods)}, so kubectl drain needs --force",
             pods,
             blocks=pods,
             next_step="Let these pods finish, or give them a controller, before the move",
@@ -154,7 +152,7 @@ def _lost_data(check: ReplacementCheck) -> Iterator[Finding]:
             (WorkloadKey("PersistentVolume", "", volume) for volume in volumes),
         )
     if workloads := check.lost_host_data:
-        message = f"any hostPath data of {_titles(workloads)} is deleted with the pool's old nodes"
+        message = f"any hostPath data of {titles_of(workloads)} is deleted with the pool's old nodes"
         yield HOST_PATH_DATA.finding(message, workloads, weight=Weight.UNKNOWN)
 
 
@@ -169,7 +167,12 @@ def _lost_labels(move: PoolMove, settled: SettledCluster) -> Iterator[Finding]:
     )
     for key, workloads in group_pairs(dict.fromkeys(pairs)).items():
         message = f"new nodes do not inherit the label {key}, because it differs within pool {move.pool}"
-        yield UPGRADE_LOSES_LABELS.finding(message, workloads, next_step="Set it in the settings of the new pool")
+        yield UPGRADE_LOSES_LABELS.finding(
+            message,
+            workloads,
+            evidence=[f"Pods of {titles_of(workloads)} require it."],
+            next_step=f"Set the label {key} in the settings of the new pool",
+        )
 
 
 def _lost_zones(move: PoolMove, api_state: ApiState) -> Iterator[Finding]:
@@ -180,7 +183,7 @@ def _lost_zones(move: PoolMove, api_state: ApiState) -> Iterator[Finding]:
     pods = (pod for pod in move.pods if needs_zone(pod, nodes[pod.spec.node_name], api_state.loaded))
     if workloads := sorted(set(map(api_state.workload_of, pods))):
         yield UPGRADE_ZONES_ASSUMED.finding(
-            f"pool {move.pool} has fewer nodes than zones, so it may have none in that of {_titles(workloads)}",
+            f"pool {move.pool} has fewer nodes than zones, so it may have none in the zone of {titles_of(workloads)}",
             workloads,
         )
 
@@ -199,9 +202,12 @@ def _new_architecture(move: PoolMove, api_state: ApiState) -> Iterator[Finding]:
     pods = [*move.pods, *api_state.pods_on(node.name for node in move.added)]
     workloads = sorted(set(map(api_state.workload_of, pods)) - proven)
     if workloads or not move.pods:  # an idle pool has yet to show its workloads
-        subject = _titles(workloads) if workloads else "its workloads"
-        message = f"pool {move.pool} moves to {new}, and the input does not show that {subject} can run there"
-        yield ARCHITECTURE_CHANGED.finding(message, workloads)
+        subject = titles_of(workloads) if workloads else "its workloads"
+        yield ARCHITECTURE_CHANGED.finding(
+            f"pool {move.pool} moves to {new}, which the images of its pods may not support",
+            workloads,
+            evidence=[f"No ready pod shows that {subject} can run on {new}."],
+        )
 
 
 def _is_autoscaled(move: PoolMove, before: ApiState) -> bool:
@@ -241,16 +247,21 @@ def _estimate_doubt(check: ReplacementCheck, *, tries_failures: bool) -> str:
     for unit in FailureUnit if tries_failures else ():
         exposed = worst_losses(check.at("low").result.simulator, unit).keys()
         if workloads := sorted(exposed - worst_losses(check.at("high").result.simulator, unit).keys()):
-            return f"That decides whether {_titles(workloads)} can survive the loss of a {unit.singular}"
+            return f"That decides whether {titles_of(workloads)} can survive the loss of a {unit.singular}"
     return ""
 
 
 def _estimate_finding(api_state: ApiState, doubt: str) -> Finding:
-    sentences = []
-    for move in (move for move in api_state.pool_moves if move.estimates):
+    moves = [move for move in api_state.pool_moves if move.estimates]
+    evidence = []
+    for move in moves:
         ranges = ", ".join(f"{name} {amounts.low} to {amounts.high}" for name, amounts in move.estimates.items())
-        sentences.append(f"allocatable in pool {move.pool} is estimated: {ranges}")
-    return ALLOCATABLE_ESTIMATED.finding(". ".join(filter(None, (*sentences, doubt))), weight=unknown_if(bool(doubt)))
+        evidence.append(f"A node of {move.pool} has {ranges}.")
+    return ALLOCATABLE_ESTIMATED.finding(
+        f"the allocatable resources of the new nodes in pool {listed(move.pool for move in moves)} are estimated",
+        evidence=[*evidence, as_sentence(doubt)],
+        weight=unknown_if(bool(doubt)),
+    )
 
 
 def _later_failures(check: ReplacementCheck) -> Iterator[Finding]:
@@ -261,19 +272,22 @@ def _later_failures(check: ReplacementCheck) -> Iterator[Finding]:
         may_grow = any(move.changes_type and _is_autoscaled(move, check.before.api_state) for move in moves)
         is_proven = not may_grow and check.at("high").fails_in_every_order
         yield POOL_BREAKS_RESTART.finding(
-            f"after the move, {problem.text}{' on the existing nodes' if may_grow else ''}",
+            f"after the move, {problem.text}",
             [problem.restart.workload],
+            evidence=["Only the existing nodes count here. The autoscaler may add more." if may_grow else ""],
             weight=blocker_if(is_proven),
             blocks=[problem.restart.workload] if is_proven else [],
             command=command,
         )
     elif problem is not None:
         yield ORDER_DEPENDENT.finding(
-            f"in some orders of the move, {problem.text}", next_step=POOL_BREAKS_RESTART.next_step, command=command
+            f"depending on the order in which the nodes are drained, {problem.text}",
+            next_step=POOL_BREAKS_RESTART.next_step,
+            command=command,
         )
     elif workloads := check.stranded_at_zero:
-        message = f"after the move, a replica of {_titles(workloads)}, now scaled to zero, would have no node"
+        message = f"after the move, a replica of {titles_of(workloads)}, now scaled to zero, would have no node"
         yield POOL_BREAKS_RESTART.finding(message, workloads, weight=Weight.UNKNOWN, command=command)
     if workloads := check.short_at_maximum:
-        message = f"with all HPAs at their maximum, {_titles(workloads)} would now lack pods (see --replicas max)"
-        yield POOL_LIMITS_SCALING.finding(message, workloads)
+        message = f"with all HPAs at their maximum, {titles_of(workloads)} would now lack pods"
+        yield POOL_LIMITS_SCALING.finding(message, workloads, evidence=["--replicas max shows why."])

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from kschedctl.admission.validation.field import Field
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.refusal_words import uses_missing
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods, SettledCluster
+from kschedctl.findings.wording import agreeing, title_of, titles_of
 from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.kinds import KIND_BY_TYPE, kind_of
 from kschedctl.objects.kueue import QUEUE_LABEL, ClusterQueue, Cohort, KueueWorkload, LocalQueue, is_queued
 from kschedctl.objects.mismatch import Mismatch, mismatch_settings, missing_object
-from kschedctl.objects.phrases import format_names, join_with_or
+from kschedctl.objects.phrases import as_sentence, format_names, join_with_or, plural
 from kschedctl.products.add_on_versions import KUEUE, KUEUE_MANIFEST_DEFAULTS
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.controllers.kueue import QUEUE_KINDS, KueueController, admission_of
@@ -36,7 +39,7 @@ QUEUE_NOT_EVALUATED = register(
     "A workload is in a Kueue queue, but the input lacks some of Kueue's objects. A blocker if a snapshot shows "
     "that the cluster has ClusterQueues but no LocalQueue.",
     "Kueue may not admit {}",
-    "Take a snapshot with the role from kschedctl snapshot rbac, which includes Kueue's kinds",
+    "Take a new snapshot with the role that kschedctl snapshot rbac prints, which can read Kueue's objects",
 )
 QUEUE_FEATURE = register(
     "queue-feature-ignored",
@@ -45,7 +48,7 @@ QUEUE_FEATURE = register(
     "A feature of Kueue that is not simulated applies: fair sharing, topology-aware scheduling, admission checks, "
     "MultiKueue, resource transformations, or a default of a version after 0.17.",
     "Kueue may decide otherwise for {}",
-    "Check the status of its Workload with kubectl describe workloads.kueue.x-k8s.io",
+    "Read Kueue's decision in the status of the Workload, once that exists",
 )
 QUEUE_DIFFERS = register(
     "queue-differs",
@@ -53,7 +56,7 @@ QUEUE_DIFFERS = register(
     Weight.UNKNOWN,
     "A Workload waits in the cluster, although the simulation of Kueue admits it.",
     "Kueue has not admitted {}",
-    "Check Kueue's version and configuration",
+    "Check that Kueue's controller runs, and read its reason in the status of the Workload",
 )
 QUEUE_ENDLESS = register(
     "queue-endless-preemption",
@@ -77,6 +80,7 @@ QUEUE_STUCK = register(
     Weight.BLOCKER,
     "A simulation without changes finds a workload that Kueue never admits, however long it waits.",
     "Kueue never admits {}",
+    "Search for a fix",
 )
 QUEUE_PREEMPTS = register("queue-preempts", Stage.HOLD, Weight.NOTE, "Kueue preempts admitted Workloads.")
 
@@ -114,10 +118,14 @@ def _decision_findings(created: CreatedPods, admission: QueueAdmission) -> Itera
         yield QUEUE_NOT_EVALUATED.finding(gap, [owner_key(workload.source) for workload in new_workloads])
     for victim in admission.manager.endless_with_other_timing():
         key = owner_key(victim.source)
-        yield QUEUE_ENDLESS.finding(f"{key} can win back its quota after each preemption, again and again", [key])
+        yield QUEUE_ENDLESS.finding(
+            f"Kueue may preempt {title_of(key)} again and again",
+            [key],
+            evidence=["It can win back its quota after each preemption, while the preemptor waits."],
+        )
     victims = [owner_key(workload.source) for workload in admission.manager.workloads.values() if workload.preemptions]
     if victims and created.simulator is not None:  # a report on one pod lists them itself
-        yield QUEUE_PREEMPTS.finding(f"Kueue preempts {format_names(list(map(str, victims)))}", victims)
+        yield QUEUE_PREEMPTS.finding(f"Kueue preempts {titles_of(victims)}", victims)
 
 
 @runs_on(AppliedObjects)
@@ -141,8 +149,13 @@ def manifests_under_later_kueue(applied: AppliedObjects) -> Iterator[Finding]:
             key = WorkloadKey(manifest["kind"].text, namespace, manifest.at("metadata.name").text)
             if (kind := kind_of(manifest["apiVersion"].text, key.kind)) and not kind.namespaced:
                 key = key._replace(namespace="")
-            text = f"{key}: Kueue {'.'.join(map(str, version))} {row.effect}"
-            yield QUEUE_FEATURE.finding(text, [key], place=document.place, next_step=row.next_step)
+            yield QUEUE_FEATURE.finding(
+                f"the cluster's Kueue treats {title_of(key)} differently from the simulated version",
+                [key],
+                evidence=[f"Kueue {'.'.join(map(str, version))} {row.effect}."],
+                place=document.place,
+                next_step=row.next_step,
+            )
 
 
 @runs_on(SettledCluster)
@@ -192,14 +205,18 @@ def _hold_findings(reasons: Mapping[WorkloadKey, BlockReason], *, is_blocker: bo
     if not reasons:
         return
     key, reason = next(iter(reasons.items()))
-    text = f"{key} is held by {reason.blocker}: {reason.text}"
-    if len(reasons) > 1:
-        text += f" ({len(reasons) - 1} more wait)"
+    queue = title_of(reason.blocker) if reason.blocker else "Kueue"
+    others = list(reasons)[1:]
+    evidence = [
+        as_sentence(reason.text),
+        f"{titles_of(others)} {agreeing(others, 'waits', 'wait')} too." if others else "",
+    ]
     if is_blocker:
-        step = "Get the details and the fix"
-        yield QUEUE_STUCK.finding(text, reasons, blocks=reasons, next_step=step, command=["explain"])
+        yield QUEUE_STUCK.finding(
+            f"{queue} can never admit {title_of(key)}", reasons, evidence=evidence, blocks=reasons, command=["explain"]
+        )
     else:
-        yield QUEUE_WAITING.finding(text, reasons)
+        yield QUEUE_WAITING.finding(f"{title_of(key)} still waits for {queue}", reasons, evidence=evidence)
 
 
 def _is_running(job: QueuedJob) -> bool:
@@ -218,15 +235,25 @@ def _missing_kinds(created: CreatedPods, jobs: Sequence[QueuedJob]) -> Iterator[
     is_proven = missing == [LocalQueue] and not is_unknown
     label = setting_of(keys[0], "metadata", "labels", QUEUE_LABEL)
     queue = missing_object(LocalQueue, jobs[0].queue_name, jobs[0].namespace)
-    effect = "Kueue never admits it" if is_proven else "its pods are counted as if Kueue admitted them"
-    yield QUEUE_NOT_EVALUATED.finding(
-        f"{format_names(list(map(str, keys)), 3)} uses LocalQueue {jobs[0].queue_name}, but the input has no "
-        f"{join_with_or([kind.__name__ for kind in missing])}; {effect}",
-        keys,
-        weight=blocker_if(is_proven),
-        blocks=keys if is_proven else (),
-        settings=mismatch_settings([Mismatch(label, queue)]) if is_proven else (),
-    )
+    queue_key = WorkloadKey("LocalQueue", jobs[0].namespace, jobs[0].queue_name)
+    if is_proven:
+        yield QUEUE_NOT_EVALUATED.finding(
+            uses_missing(keys, queue_key),
+            keys,
+            evidence=["The cluster has no LocalQueue at all, so Kueue never admits it."],
+            weight=Weight.BLOCKER,
+            blocks=keys,
+            settings=mismatch_settings([Mismatch(label, queue)]),
+            next_step=f"Create {title_of(queue_key)}, and set its spec.clusterQueue to one of the ClusterQueues",
+            commands=["kubectl get clusterqueues"],
+        )
+    else:
+        yield QUEUE_NOT_EVALUATED.finding(
+            f"Kueue must admit {titles_of(keys)}, but the input has no "
+            f"{join_with_or([kind.__name__ for kind in missing])}",
+            keys,
+            evidence=[f"The pods use LocalQueue {queue_key.name}, and are counted as if Kueue admitted them."],
+        )
 
 
 def admission_findings(
@@ -235,17 +262,31 @@ def admission_findings(
     """Yield the findings about Kueue's decisions for some Workloads."""
     from kschedctl.kueue.diagnosis import owner_key, recorded_status
 
-    keys_by_feature: dict[str, list[WorkloadKey]] = {}
+    keys_by_feature: dict[tuple[str, str], list[WorkloadKey]] = {}
     for workload in workloads:
         key = owner_key(workload.source)
         status = recorded_status(workload.source)
-        suffix = f"; its Workload records: {status}" if status else ""
+        record = as_sentence(f"Its Workload records: {status}") if status else ""
         for feature in (own_features := list(features.of(workload))):
-            keys_by_feature.setdefault(f"{feature} is not simulated{suffix}", []).append(key)
+            keys_by_feature.setdefault((feature, record), []).append(key)
         if workload.assigned is not None and not own_features and admission.contradicting_record(workload):
-            yield QUEUE_DIFFERS.finding(f"{key} fits the quota according to the simulation{suffix}", [key])
-    for text, keys in keys_by_feature.items():
-        yield QUEUE_FEATURE.finding(f"{format_names(list(map(str, keys)), 3)}: {text}", keys)
+            yield QUEUE_DIFFERS.finding(
+                f"Kueue has not admitted {title_of(key)}, although it fits the quota in the simulation",
+                [key],
+                evidence=[record],
+                commands=[_describe_workloads(key)],
+            )
+    for (feature, record), keys in keys_by_feature.items():
+        yield QUEUE_FEATURE.finding(
+            f"{feature} is not simulated",
+            keys,
+            evidence=[f"Kueue may therefore decide differently for {titles_of(keys)}.", record],
+            commands=[_describe_workloads(keys[0])],
+        )
+
+
+def _describe_workloads(owner: WorkloadKey) -> str:
+    return shlex.join(["kubectl", "describe", "workloads.kueue.x-k8s.io", "-n", owner.namespace])
 
 
 def _unknown_usage(cluster: ClusterInput, workloads: Sequence[WorkloadInfo]) -> str:
@@ -259,7 +300,10 @@ def _unknown_usage(cluster: ClusterInput, workloads: Sequence[WorkloadInfo]) -> 
         if isinstance(obj, ClusterQueue) and obj.name in queue_names and (count := obj.status.reserving_workloads):
             present = sum(admission is not None and admission.cluster_queue == obj.name for admission in admissions)
             if present < count:
-                return f"{count} Workloads hold quota of ClusterQueue {obj.name}, but the input has {present} of them"
+                return (
+                    f"ClusterQueue {obj.name} reserves quota for {plural(count, 'Workload')}, but the input has "
+                    f"{present}"
+                )
         is_started = isinstance(obj, Job) and is_queued(obj) and not (obj.spec.suspend or idle_reason(obj))
         if is_started and not admissions:
             return f"Job {obj.full_name} runs, but the input has no Workloads, so the unused quota is unknown"

@@ -29,8 +29,7 @@ QUOTA_EXCEEDED = register(
     Weight.BLOCKER,
     "A ResourceQuota would reject the pod.",
     "{} would reject the pod",
-    "Raise the ResourceQuota to what is used plus what the blocked pods request, or change the pods' requests and "
-    "limits to satisfy it (kubectl describe resourcequota -A shows its usage)",
+    "Raise the ResourceQuota by what the blocked pods need, or lower their requests and limits",
 )
 _SET_FIELDS_STEP = "Set those fields on every container, or add a LimitRange with defaults to the namespace"
 
@@ -57,10 +56,10 @@ def _rejection(quota: ResourceQuota, new_pods: list[PodRecord], cluster: Cluster
     for pod in charged_pods:
         if missing := dict(missing_required_resources(quota, pod.spec)):
             return QUOTA_EXCEEDED.finding(
-                f"ResourceQuota {quota.full_name} requires {', '.join(missing)} on every container. The API server "
-                f"would reject {pod.full_name} because container {min(missing.values())} does not set "
-                f"{'them' if len(missing) > 1 else 'it'}",
+                f"ResourceQuota {quota.full_name} requires {', '.join(missing)}, which container "
+                f"{min(missing.values())} does not set",
                 [workload_key(quota)],
+                evidence=[f"The API server would reject {pod.full_name}."],
                 next_step=_SET_FIELDS_STEP,
                 settings=quota_settings(quota, missing, pod.spec, are_unset=True),
             )
@@ -84,8 +83,8 @@ def _rejection(quota: ResourceQuota, new_pods: list[PodRecord], cluster: Cluster
         pods_title += f" and {len(charged_pods) - 1} more"
     hard_limit_text, used_text, requested = shortfall.formatted_amounts
     return QUOTA_EXCEEDED.finding(
-        f"The API server would reject {pods_title} for exceeding ResourceQuota {quota.full_name} "
-        f"({shortfall.name}: {used_text} of {hard_limit_text} used, {requested} requested)",
+        f"{pods_title} would exceed {shortfall.name} of ResourceQuota {quota.full_name}",
         [workload_key(quota)],
+        evidence=[f"With {used_text} of {hard_limit_text} used, the API server would reject another {requested}."],
         settings=quota_settings(quota, [shortfall.name], charged_pods[0].spec),
     )

@@ -18,12 +18,14 @@ from kschedctl.findings.subjects import (
     SettledCluster,
     SinglePod,
 )
+from kschedctl.findings.wording import kubectl_on, listed, title_of
 from kschedctl.objects.apps import Job
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.manifest_spec import dry_run_of
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.products.start_failures import start_failure_of
@@ -51,7 +53,7 @@ RECORDED_CREATE_FAILURE = register(
     Weight.UNKNOWN,
     "The API server refuses pods that the simulation admits.",
     "the cluster refuses such pods now",
-    "Change what the recorded message names. That refusal is not simulated, so confirm a fix with --server-dry-run",
+    "Correct what the recorded message names, and confirm that on the live cluster with --server-dry-run",
 )
 RECORDED_INJECTION = register(
     "recorded-injection",
@@ -68,8 +70,8 @@ RECORDED_SCHEDULING_FAILURE = register(
     Weight.UNKNOWN,
     "The cluster's scheduler does not place a pod of the workload, although the simulation does.",
     "the cluster does not schedule such pods now",
-    "Wait for the scheduler's next attempt, within 6 min. If the pod stays pending, check that the scheduler runs, "
-    "and pass its configuration with --scheduler-config FILE",
+    "Wait up to 6 min for the scheduler's next attempt. If the pod stays pending, check that the scheduler "
+    "runs, and pass its configuration with --scheduler-config",
 )
 RECORDED_BINDING_FAILURE = register(
     "recorded-binding-failure",
@@ -77,6 +79,7 @@ RECORDED_BINDING_FAILURE = register(
     Weight.BLOCKER,
     "A webhook makes the binding of pods fail. Uncertain for other workloads, or if the change may repair it.",
     "a webhook keeps pods from being bound",
+    "Repair the webhook, or exclude these pods from it",
 )
 RECORDED_SCALE_UP_FAILURE = register(
     "recorded-scale-up-failure",
@@ -84,7 +87,7 @@ RECORDED_SCALE_UP_FAILURE = register(
     Weight.UNKNOWN,
     "An autoscaler declined or failed to grow a pool that gets new nodes. A note unless new nodes count.",
     "the autoscaler recorded a failed scale-up",
-    "Check the pool's settings and the cloud's capacity against the recorded reason",
+    "Correct what the recorded message names, in the pool's settings or in your cloud account",
 )
 RECORDED_START_FAILURE = register(
     "recorded-start-failure",
@@ -92,7 +95,7 @@ RECORDED_START_FAILURE = register(
     Weight.UNKNOWN,
     "Pods with the same workload, image, node, PVC or StorageClass do not start, or a node is not ready.",
     "such pods do not start now",
-    "Change what the recorded message names. Starting a pod is not simulated, so only the cluster can confirm a fix",
+    "Read the Events of that object, and correct what they name",
 )
 WORKLOAD_WAITING = register(
     "workload-waiting",
@@ -100,6 +103,7 @@ WORKLOAD_WAITING = register(
     Weight.UNKNOWN,
     "A workload lacks pods, and the input does not show whether that is intended or temporary.",
     "{} lacks pods",
+    "Check in the workload's status and Events whether the wait is intended",
 )
 """Reported by `explain`, for which the present state is the question."""
 
@@ -347,20 +351,23 @@ def _binding_findings(
         and not may_be_repaired
         and (not manifests or (workload.namespace, workload.name) in released)
     ]
-    title = f"webhook {name}" + (f" of {owner.kind} {owner.name}" if owner else "")
     problem = "denies the binding"
-    step = f"Change what {title} objects to, or exclude these pods from it"
+    step = "Change what the webhook objects to, or exclude these pods from it"
     if is_unreachable:
         backend = f"Service {service.namespace}/{service.name}" if service else "the webhook"
-        problem = "cannot be called and has failurePolicy: Fail"
+        problem = "cannot be called"
         step = (
             f"Make {backend} reachable from the API server (check its pods and the network). If pods may be bound "
             "without the webhook, set its failurePolicy to Ignore or narrow its namespaceSelector"
         )
+    configuration = (
+        f"It belongs to {title_of(owner)}{', and has failurePolicy: Fail' if is_unreachable else ''}." if owner else ""
+    )
+    answer = bounded(record.message.partition(name)[2].lstrip(_QUOTE_END), _MAX_QUOTE)
     yield RECORDED_BINDING_FAILURE.finding(
-        f"pods that fit {'cannot' if proven else 'may not'} be bound: "
-        f"{title} {problem}. Recorded: {bounded(record.message.partition(name)[2].lstrip(_QUOTE_END), _MAX_QUOTE)}",
+        f"webhook {name} {problem}, so pods that fit {'cannot' if proven else 'may not'} be bound",
         [owner or record.subject],
+        evidence=[configuration, as_sentence(f"The scheduler recorded: {answer}")],
         weight=blocker_if(bool(proven)),
         blocks=dict.fromkeys(proven),
         next_step=step,
@@ -390,9 +397,12 @@ def _ended_by_defaults(contradiction: Contradiction, pod: Pod, session: Session)
     if not all(name in (resources.limits if prefix == "limits." else resources.requests) for prefix, name, _ in unset):
         return None
     return RECORDED_INJECTION.finding(
-        f"the LimitRange defaults end the refusal recorded for {record.subject}. Container {', '.join(injected)} is "
-        "not in the template, so its requests and limits are not counted",
+        f"the requests and limits of the injected container {listed(injected)} are not counted",
         [record.subject],
+        evidence=[
+            f"The LimitRange defaults end the refusal recorded for {title_of(record.subject)}, but that "
+            "container is not in the template."
+        ],
     )
 
 
@@ -408,19 +418,27 @@ def _finding(check: CheckResult, contradiction: Contradiction, weight: Weight | 
     record = contradiction.record
     scope = contradiction.scope
     clause = {
-        "Pool": f"pool {scope.name} may get no new node",
-        "Node": f"pods may not start on node {scope.name}",
-        "Image": f"image {scope.name} may not be pulled",
-        "StorageClass": f"StorageClass {scope.name} may provision no volume",
-        "PersistentVolumeClaim": f"PVC {scope.namespace}/{scope.name} may stay unbound",
-        "Namespace": f"new pods in namespace {scope.name} may be refused",
-        "PriorityClass": f"new pods with PriorityClass {scope.name} may be refused",
+        "Pool": f"the autoscaler has recently failed or declined to add a node to pool {scope.name}",
+        "Node": f"a pod already fails to start on node {scope.name}",
+        "Image": f"the cluster currently fails to pull image {scope.name}",
+        "StorageClass": f"StorageClass {scope.name} currently fails to provision a volume",
+        "PersistentVolumeClaim": f"PVC {scope.namespace}/{scope.name} currently fails to get a volume",
+        "Namespace": f"the API server currently refuses pods in namespace {scope.name}",
+        "PriorityClass": f"the API server currently refuses pods with PriorityClass {scope.name}",
     }.get(scope.kind) or {
-        Stage.CREATE: f"new pods of {scope} may be refused",
-        Stage.SCHEDULE: f"pods of {scope} may stay pending",
-        Stage.START: f"pods of {scope} may not start",
+        Stage.CREATE: f"the API server currently refuses the pods of {title_of(scope)}",
+        Stage.SCHEDULE: f"the cluster leaves a pod of {title_of(scope)} pending that fits in the simulation",
+        Stage.START: f"a pod of {title_of(scope)} already fails to start",
     }[contradiction.stage]
-    message = f"{clause}. Recorded for {record.subject}: {bounded(record.text, _MAX_QUOTE)}"
+    recorded = as_sentence(f"{title_of(record.subject)} reports {bounded(record.text, _MAX_QUOTE)}")
     failure = start_failure_of(record.reason, record.message)
     step = failure.next_step if failure else _CHECK_TEMPLATE if record.reason == "NotTriggerScaleUp" else ""
-    return check.finding(message, [record.subject], weight=weight, next_step=step)
+    commands = [kubectl_on("describe", record.subject)] if check is RECORDED_START_FAILURE and not step else []
+    return check.finding(
+        clause,
+        [record.subject],
+        evidence=[as_sentence(failure.cause) if failure else "", recorded],
+        weight=weight,
+        next_step=step,
+        commands=commands,
+    )

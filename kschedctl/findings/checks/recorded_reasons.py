@@ -22,7 +22,7 @@ SCHEDULER_DIFFERS = register(
     Weight.UNKNOWN,
     "The cluster's scheduler reported a reason that the assumed configuration cannot produce.",
     "the cluster's scheduler is configured differently",
-    "Pass the cluster's KubeSchedulerConfiguration with --scheduler-config FILE",
+    "Run this again with --scheduler-config and the cluster's KubeSchedulerConfiguration file",
 )
 
 _PREFIXES: Final = {
@@ -87,8 +87,10 @@ def _mismatch_by_scheduler(cluster: ClusterInput) -> dict[str, Finding]:
         for reason in filter_reasons(recorded_scheduler_message(pod) or ""):
             if not _can_produce_reason(profile, pod, reason, has_extenders=bool(configuration.extenders)):
                 finding_by_scheduler[scheduler_name] = SCHEDULER_DIFFERS.finding(
-                    f'{scheduler_name} reported "{reason}" for {pod.full_name}, which the assumed configuration '
-                    "cannot produce; pass the cluster's with --scheduler-config"
+                    f"the cluster's {scheduler_name} is configured differently from the simulated one",
+                    evidence=[
+                        f'It reported "{reason}" for {pod.full_name}, which the assumed configuration cannot produce.'
+                    ],
                 )
     return finding_by_scheduler
 

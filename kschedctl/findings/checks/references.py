@@ -5,19 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
-from kschedctl.apiserver.object_names import PRUNED, MissingName, Suppliers, find_missing
+from kschedctl.apiserver.object_names import ABSENT, PRUNED, MissingName, Suppliers, find_missing
 from kschedctl.apiserver.pod_requests import pod_request
 from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.findings.checks.admission import PRIORITY_CLASS_MISSING, RUNTIME_CLASS_MISSING, SERVICE_ACCOUNT_MISSING
 from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.refusal_words import uses_missing
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.requested_pods import requested_pods
 from kschedctl.findings.subjects import CreatedPods, SettledCluster
+from kschedctl.findings.wording import kubectl_on, titles_of
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import PriorityClass, RuntimeClass
 from kschedctl.objects.kinds import is_upstream_group, object_key
 from kschedctl.objects.manifest_spec import ManifestPodSpec, PatchedPodSpec
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import PodTemplateSpec
 from kschedctl.objects.references import required_references, stored_form
 from kschedctl.objects.report_object import Setting
@@ -34,7 +35,8 @@ CONFIG_MISSING = register(
     "A ConfigMap or Secret that a new pod requires is in neither the cluster nor the release. A note if the input "
     "does not list that kind and no running pod uses it. Secrets are never listed.",
     "{} was not found",
-    "Correct the name, or create it before the pods. If a controller creates it, use --allow-caveat config-missing",
+    "Correct the name, or create the object before the pods. If a controller creates it, use --allow-caveat "
+    "config-missing",
 )
 PVC_MISSING = register(
     "pvc-missing",
@@ -42,6 +44,7 @@ PVC_MISSING = register(
     Weight.BLOCKER,
     "The release prunes a PVC that a remaining workload uses. Its running pods stay, but cannot be replaced.",
     "{} would be deleted",
+    "Restore the PVC in the manifests, or remove its volume from the workload",
 )
 _CHECK_BY_KIND: Final = {
     "ServiceAccount": SERVICE_ACCOUNT_MISSING,
@@ -184,14 +187,24 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
             WorkloadKey(kind, "" if kind.endswith("Class") else namespace, name) for namespace, kind, name in parts
         )
         kind, _, name = reference.partition("/")
+        first_key = next(iter(keys))
+        message = text.replace("{}", titles_of(keys))
+        step = problem.next_step(first_key, workload)
+        commands = []
+        if text == ABSENT and weight is Weight.BLOCKER:
+            message = uses_missing(list(dict.fromkeys(entry.workload for entry in group)), first_key)
+        elif weight is Weight.UNKNOWN and not is_pruned:
+            step = f"Check that {kind} {name} exists, or that something creates it before the pods"
+            commands = [kubectl_on("get", first_key)]
         yield _CHECK_BY_KIND.get(kind, CONFIG_MISSING).finding(
-            text.replace("{}", format_names(list(map(str, keys)))),
+            message,
             keys,
             weight=weight,
             place=release.locate_field(workload),
             blocks=dict.fromkeys(
                 missing_reference.workload for missing_reference in group if weight is Weight.BLOCKER
             ),
-            next_step=problem.next_step(next(iter(keys)), workload),
+            next_step=step,
+            commands=commands,
             settings=[Setting(path=path, value=name)] if path and weight is not Weight.NOTE else (),
         )

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Final
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, DrainedNodes, SettledCluster
+from kschedctl.findings.wording import GRANT_ACCESS, PRINT_ROLE, listed, name_of, split_words, title_of
 from kschedctl.objects.apps import ReplicaSet
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
 from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.simulation.stages import Stage
@@ -29,6 +29,7 @@ REPLICAS_NOT_APPLIED = register(
     Weight.UNKNOWN,
     "A requested replica count or autoscaler bound could not be applied.",
     "a replica count was not applied",
+    "Set the replicas that you expect in the workload or its autoscaler, and run this again",
 )
 KEDA_FALLBACK = register(
     "keda-fallback",
@@ -36,6 +37,7 @@ KEDA_FALLBACK = register(
     Weight.UNKNOWN,
     "KEDA's fallback would run more replicas than were simulated. A note unless they would be pending.",
     "KEDA's fallback may not fit",
+    "Lower fallback.replicas in the ScaledObject, or add the nodes for that many pods",
 )
 
 REPLICAS_MAY_FALL = register(
@@ -56,21 +58,22 @@ def unscaled_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
     api_state = settled_cluster.result.api_state
     changes = settled_cluster.result.spec.changes
     gaps = settled_cluster.cluster.gaps
-    messages = list(dict.fromkeys(api_state.ignored_scaling))
+    yield from (REPLICAS_NOT_APPLIED.finding(split_words(text)) for text in dict.fromkeys(api_state.ignored_scaling))
     from kschedctl.whatif.changes.changes import Autoscale
     from kschedctl.whatif.changes.growth import Grow
 
     grows = any(isinstance(change, Grow) for change in changes)
     if grows or any(isinstance(change, Autoscale) and change.mode != ReplicaMode.CURRENT for change in changes):
-        messages += [
-            f"{gaps[kind].kind.plural} could not be read, so their workloads were not scaled (see snapshot rbac)"
-            for kind in (HorizontalPodAutoscaler, ScaledObject)
-            if kind in gaps
-        ]
+        for kind in (HorizontalPodAutoscaler, ScaledObject):
+            if kind in gaps:
+                message = f"{gaps[kind].kind.plural} could not be read, so their workloads were not scaled"
+                yield REPLICAS_NOT_APPLIED.finding(message, next_step=GRANT_ACCESS, commands=[PRINT_ROLE])
     if any(isinstance(change, Autoscale) and change.mode == ReplicaMode.MAX for change in changes):
         elastic = {user_facing_key(obj) for obj in api_state.all(ReplicaSet) if ELASTIC in obj.metadata.annotations}
-        messages += [f"{key} keeps its initial size: its own autoscaler is not simulated" for key in sorted(elastic)]
-    return map(REPLICAS_NOT_APPLIED.finding, messages)
+        for key in sorted(elastic):
+            yield REPLICAS_NOT_APPLIED.finding(
+                f"{title_of(key)} keeps its initial size, because its own autoscaler is not simulated"
+            )
 
 
 @runs_on(DrainedNodes)
@@ -110,9 +113,11 @@ def _temporary_replicas(result: SimulationResult, evicted_pods: Callable[[], Ite
             bounds, floor, replicas = floors.pop(key)
             for pdb in (pdb for pdb in pdbs.of(pod) if pdb.blocks_without(replicas - floor)):
                 yield REPLICAS_MAY_FALL.finding(
-                    f"{bounds} can scale {key} from {replicas} back to {floor}, "
-                    f"and PDB {pdb.name} then allows no eviction",
+                    f"an autoscaler can remove the added replicas of {name_of(key)}, and PDB {pdb.name} then "
+                    "allows no eviction",
                     [key],
+                    evidence=[f"{bounds} can scale it from {replicas} back to {floor}."],
+                    next_step=f"Raise the minimum of {title_of(workload_key(bounds.source))} to {replicas}",
                 )
 
 
@@ -146,7 +151,7 @@ def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
         return
     if not (fallback_counts := list(_fallback_counts(api_state, owners.union(map(workload_key, manifests))))):
         return
-    targets_text = format_names([f"{user_facing_key(workload)} to {count}" for workload, count in fallback_counts])
+    targets_text = listed(f"{title_of(user_facing_key(workload))} to {count}" for workload, count in fallback_counts)
     fallback_fits = None if simulator is None else _fallback_fits(simulator, fallback_counts)
     outlooks = {True: "fits", False: "may not fit", None: "was not checked (use kschedctl simulate --scale)"}
     yield KEDA_FALLBACK.finding(

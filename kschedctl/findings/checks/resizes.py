@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, CreatedPods
-from kschedctl.objects.phrases import format_names
+from kschedctl.findings.wording import listed
 from kschedctl.simulation.stages import Stage
 
 RESIZE_PREEMPTS = register(
@@ -16,6 +16,7 @@ RESIZE_PREEMPTS = register(
     Weight.UNKNOWN,
     "A deferred resize will preempt pods, which the result does not include.",
     "a resize will preempt pods",
+    "See which pods the resize preempts",
 )
 
 
@@ -31,8 +32,8 @@ def ignored_resizes(created: CreatedPods) -> Iterator[Finding]:
     """Report the running pods whose deferred resize is about to preempt other pods."""
     if not created.with_resizes and (preempting_pod_names := created.cluster.cached(_preempting_pods)):
         yield RESIZE_PREEMPTS.finding(
-            f"resizing {format_names(preempting_pod_names)} will preempt pods, which this result does not include "
-            f"(run preempt {preempting_pod_names[0]} on this input)"
+            f"resizing {listed(preempting_pod_names)} will preempt pods, which this result does not include",
+            next_step=f"Run kschedctl preempt {preempting_pod_names[0]} on this cluster to see which",
         )
 
 

@@ -8,8 +8,9 @@ from kschedctl.findings.checks.mutations import VPA_UPDATE_PENDING
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
+from kschedctl.findings.wording import EXPORT_STEP, export_command, title_of, titles_of
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
 from kschedctl.scheduler.cache.mutation.vertical_autoscaler import resized_spec
 from kschedctl.simulation.api_state import ApiState
@@ -21,7 +22,7 @@ from kschedctl.simulation.controllers.horizontal_autoscaler import (
 )
 from kschedctl.simulation.controllers.vpa_updater import active_vpa, limit_ranges_in
 from kschedctl.simulation.stages import Stage
-from kschedctl.workloads import WorkloadKey, replica_count
+from kschedctl.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.right_sizing import EntryRemark
 
 RIGHT_SIZE_SKIPPED = register(
@@ -30,6 +31,7 @@ RIGHT_SIZE_SKIPPED = register(
     Weight.UNKNOWN,
     "Recommendations were not applied. A note unless they would raise the requests of running pods, or none applies.",
     "recommendations were not applied",
+    "Set those requests in the workloads' manifests, and pass them with -f",
 )
 RIGHT_SIZE_STALE = register(
     "right-size-stale",
@@ -70,14 +72,19 @@ def recommendation_remarks(settled: SettledCluster) -> Iterator[Finding]:
     """Report the entries that were skipped, one finding for each reason, and those that are stale."""
     for right_sizing in settled.result.api_state.right_sizings:
         if stale := [remark for remark in right_sizing.remarks if remark.reason == "stale"]:
-            others = f"; also stale: {_titles(stale[1:])}" if stale[1:] else ""
-            yield RIGHT_SIZE_STALE.finding(f"{stale[0].title}: {stale[0].text}{others}", _workloads(stale))
+            others = f"Also stale: {_titles(stale[1:])}." if stale[1:] else ""
+            yield RIGHT_SIZE_STALE.finding(
+                f"the recommendation for {stale[0].title} is stale",
+                _workloads(stale),
+                evidence=[as_sentence(stale[0].text), others],
+            )
         skipped = (remark for remark in right_sizing.remarks if remark.reason != "stale")
         groups = group_pairs(((remark.text, remark.raises_requests), remark) for remark in skipped)
         for (text, raises_requests), remarks in groups.items():
             yield RIGHT_SIZE_SKIPPED.finding(
-                f"right-sizing skips {'an increase for ' * raises_requests}{_titles(remarks)}: {text}",
+                f"right-sizing skips {'an increase for ' * raises_requests}{_titles(remarks)}",
                 _workloads(remarks),
+                evidence=[as_sentence(text)],
                 weight=unknown_if(raises_requests or not right_sizing.matched),
             )
 
@@ -104,18 +111,28 @@ def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
         if demand.replicas > bounds.maximum:
             # Replicas that are missing would pass for a saving, or for growth that fits.
             is_planning = bool(api_state.right_sizings) or key in api_state.load_factors
-            message = f"with the lower requests, {key} needs {demand.replicas} replicas, more than {bounds} allows"
-            yield HPA_MAXIMUM_REACHED.finding(message, [key], weight=unknown_if(is_planning))
+            message = (
+                f"with the lower requests, {title_of(key)} needs {demand.replicas} replicas, but its HPA "
+                f"allows {bounds.maximum}"
+            )
+            step = (
+                f"Raise the maximum of {title_of(workload_key(bounds.source))} to {demand.replicas}, or keep the "
+                "requests"
+            )
+            yield HPA_MAXIMUM_REACHED.finding(message, [key], weight=unknown_if(is_planning), next_step=step)
         if replicas >= bounds.maximum:
             continue
         if resources := demand.unknown_loads:
             yield HPA_LOAD_UNKNOWN.finding(
-                f"with the new {resources[0]} request, {bounds} may add replicas; its status has no current load",
+                f"with the new {resources[0]} request, an HPA may add replicas to {title_of(key)}",
                 [key],
+                evidence=[f"The status of {bounds} has no current load."],
             )
         elif _may_scale_after_vpa(api_state, key, replicas):
             yield VPA_UPDATE_PENDING.finding(
-                f"its VPA may lower the requests of {key}; the replicas that its HPA then adds are not counted", [key]
+                f"a VPA may lower the requests of {title_of(key)}, so that its HPA adds replicas",
+                [key],
+                evidence=["Those replicas are not counted."],
             )
 
 
@@ -126,9 +143,10 @@ def missing_hpas(settled: SettledCluster) -> Iterator[Finding]:
     autoscaled = {key for right_sizing in api_state.right_sizings for key in right_sizing.autoscaled}
     if keys := sorted(autoscaled and autoscaled - replica_bounds_by_workload(api_state).keys()):
         yield HPA_LOAD_UNKNOWN.finding(
-            f"KRR lists an HPA for {format_names(list(map(str, keys)), 2)}, which is not in the input",
+            f"KRR lists an HPA for {titles_of(keys)}, but the input lacks that HPA",
             keys,
-            next_step="Add the output of kubectl get hpa -A -o json with -c",
+            next_step=EXPORT_STEP,
+            commands=[export_command("hpa")],
         )
 
 

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads
+from kschedctl.findings.wording import title_of
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
@@ -19,7 +20,7 @@ ROLES_DO_NOT_FIT = register(
     Weight.BLOCKER,
     "A pod of a custom resource with several roles fits alone, but not all of its pods fit together.",
     "the pods of {} do not all fit",
-    "Run kschedctl simulate -f with these manifests for the cause and a fix",
+    "Simulate all its pods to get the cause and a fix",
 )
 
 
@@ -31,8 +32,8 @@ def roles_together(applied: AppliedWorkloads) -> Iterator[Finding]:
     for key in map(user_facing_key, applied.workloads):
         placed, unschedulable = applied.manifests.cached(_pod_counts).get(key, (0, 0))
         if placed and unschedulable:
-            message = f"only {placed} of the {placed + unschedulable} pods of {key} are scheduled together"
-            yield ROLES_DO_NOT_FIT.finding(message, [key], blocks=[key])
+            message = f"only {placed} of the {placed + unschedulable} pods of {title_of(key)} fit together"
+            yield ROLES_DO_NOT_FIT.finding(message, [key], blocks=[key], command=["simulate"])
 
 
 def _pod_counts(manifests: AppliedObjects) -> dict[WorkloadKey, tuple[int, int]]:

@@ -11,9 +11,10 @@ from msgspec.structs import replace
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ChangesBeforeCount, CheckedScenario, SettledCluster
+from kschedctl.findings.wording import Words, name_of, title_of, titles_of
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.core import ResourceQuota
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.objects.template_digest import ROLLOUT_KINDS, UNKNOWN_DIGEST
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.quota import stops_slowly
@@ -35,6 +36,7 @@ WORKLOAD_UNFINISHED = register(
     Weight.UNKNOWN,
     "A rollout or scale-up that is under way in the input would not complete.",
     "later pods would not fit",
+    "Add the workload's manifest with -f, which shows why its pods do not fit",
 )
 CHANGE_UNFINISHED = register(
     "change-unfinished",
@@ -42,6 +44,7 @@ CHANGE_UNFINISHED = register(
     Weight.BLOCKER,
     "A rollout or a pool's move that a change starts does not finish, so `capacity` counts in a half-changed cluster.",
     "the changes leave {} short of pods",
+    "Simulate the changes to get the cause and a fix",
 )
 OLD_PODS_DELETED = register(
     "old-pods-deleted",
@@ -55,6 +58,7 @@ ROLLOUT_MAY_BE_STUCK = register(
     Weight.UNKNOWN,
     "A rollout would get stuck, and the input does not show whether one starts.",
     "a rollout may get stuck",
+    "Take a new snapshot without --redact, and run this again on it",
 )
 QUOTA_BACKOFF = register(
     "quota-backoff",
@@ -73,9 +77,12 @@ def quota_backoffs(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Name the workloads whose failed attempts add up. The simulation itself retries as soon as quota is free."""
     for key, reason in settled_cluster.result.simulator.informer.pod_creation.quota_backoffs.items():
         yield QUOTA_BACKOFF.finding(
-            f"{key} is rejected repeatedly by {reason}. Its controller does not watch quotas and doubles its wait "
-            "after each failure, up to 1000 seconds, so its last pod may be created after the rollout's deadline",
+            f"a ResourceQuota may delay the last pod of {title_of(key)} past the rollout's deadline",
             [key],
+            evidence=[
+                f"Its pods are rejected repeatedly by {reason}.",
+                "Its controller does not watch quotas, and doubles its wait after each failure, up to 1000 seconds.",
+            ],
         )
 
 
@@ -111,10 +118,14 @@ def quota_held_by_old_pods(settled_cluster: SettledCluster) -> Iterator[Finding]
         for quota, shortage in session.quotas.exceeded_limits(extra_pods, counts_objects=False)[:1]:
             peak = f"{shortage.name}: {shortage.used + shortage.requested}"
             yield QUOTA_BACKOFF.finding(
-                f"the rollout of {key} may pause: terminating pods count against ResourceQuota "
-                f"{quota.full_name} for up to {grace_seconds} s. If new pods start in {_START_SECONDS} s, "
-                f"the peak with {plural(len(old_pods), 'old pod')} is {peak} (limit {shortage.hard})",
+                f"the rollout of {name_of(key)} may pause, because terminating pods count against ResourceQuota "
+                f"{quota.full_name}",
                 [key],
+                evidence=[
+                    f"They take up to {grace_seconds} s to stop.",
+                    f"If new pods start in {_START_SECONDS} s, the peak with {plural(len(old_pods), 'old pod')} "
+                    f"is {peak} (limit {shortage.hard}).",
+                ],
                 next_step=f"Raise ResourceQuota {quota.full_name} to cover the old and new pods together ({peak})",
             )
 
@@ -141,15 +152,15 @@ def unfinished_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
         stuck_workloads = {task.workload for task in stuck_tasks} & unfinished_keys
     if stuck_workloads:
         yield WORKLOAD_UNFINISHED.finding(
-            f"{format_names(sorted(map(str, stuck_workloads)))}: the cluster input shows an unfinished rollout or "
-            "missing replicas, and the remaining pods would not fit; add the manifest to the simulation to see why",
+            f"the remaining pods of {titles_of(sorted(stuck_workloads))} would not fit",
             sorted(stuck_workloads),
+            evidence=["The cluster shows an unfinished rollout or missing replicas, so more pods will follow."],
         )
 
 
 def old_pods_deleted(workload: WorkloadKey, count: int) -> Finding:
     """Return the note for a single pod that is evaluated during its rollout."""
-    message = f"this pod is evaluated after the rollout of {workload} has deleted {plural(count, 'old pod')}"
+    message = f"this pod is evaluated after the rollout of {title_of(workload)} has deleted {plural(count, 'old pod')}"
     return OLD_PODS_DELETED.finding(message, [workload])
 
 
@@ -158,7 +169,9 @@ def unfinished_changes(changes: ChangesBeforeCount) -> Iterator[Finding]:
     """Name the other workloads that the changes leave stuck. For a counted one, the count itself shows that."""
     result = changes.settled.result
     problems = {
-        rollout.workload: f"the rollout of {rollout.workload} is stuck: {rollout.stuck}"
+        rollout.workload: Words(
+            f"the rollout of {title_of(rollout.workload)} is stuck", (as_sentence(str(rollout.stuck)),)
+        )
         for rollout in result.stuck_rollouts
     }
     replacement = changes.settled.replacement
@@ -166,10 +179,11 @@ def unfinished_changes(changes: ChangesBeforeCount) -> Iterator[Finding]:
         old_nodes = {node.name for move in result.api_state.pool_moves for node in move.removed}
         for pod in result.simulator.newly_unscheduled:
             if pod.running_on in old_nodes:
-                problems.setdefault(pod.workload, f"a pod of {pod.workload} cannot move to the new nodes: {pod.cause}")
+                message = f"a pod of {title_of(pod.workload)} cannot move to the new nodes"
+                problems.setdefault(pod.workload, Words(message, (as_sentence(pod.cause),)))
     for key, problem in problems.items():
         if key not in changes.counted:
-            yield CHANGE_UNFINISHED.finding(problem, [key], blocks=[key])
+            yield CHANGE_UNFINISHED.finding(problem, [key], blocks=[key], command=["simulate"])
 
 
 @runs_on(CheckedScenario)
@@ -181,8 +195,13 @@ def still_refused_workloads(scenario: CheckedScenario) -> Iterator[Finding]:
     reasons = {pod.workload: pod.waits_for or pod.cause for pod in result.unscheduled if pod.origin is PodOrigin.NEW}
     reasons |= {pod.workload: pod.waits_for for pod in result.not_created}
     if keys := sorted(reasons):
-        message = f"{format_names(list(map(str, keys)))} would still lack pods after this change: {reasons[keys[0]]}"
-        yield WORKLOAD_UNFINISHED.finding(message, keys, next_step="Search for fixes", command=["simulate"])
+        yield WORKLOAD_UNFINISHED.finding(
+            f"{titles_of(keys)} would still lack pods after this change",
+            keys,
+            evidence=[as_sentence(f"The obstacle is: {reasons[keys[0]]}")],
+            next_step="Search for fixes",
+            command=["simulate"],
+        )
 
 
 def _workloads_in_rollout(result: SimulationResult, applied_workloads: set[WorkloadKey]) -> Iterator[WorkloadKey]:
@@ -243,11 +262,14 @@ def possible_rollouts(settled_cluster: SettledCluster) -> Iterator[Finding]:
     workloads: list[Deployment | DaemonSet] = [*loaded.all(Deployment), *loaded.all(DaemonSet)]
     digests = (obj.spec.template.kschedctl_digest for obj in workloads if workload_key(obj) in stuck_workloads)
     if sum(digest not in ("", UNKNOWN_DIGEST) for digest in digests) == len(stuck_workloads):
-        uncertainty_clause = "exactly matches the earlier revision; if it does, this is a rollback that keeps its pods"
+        evidence = "If the pod template exactly matches the earlier revision, this is a rollback that keeps its pods."
+        step = "Compare the pod template with that revision, which kubectl rollout history shows"
     else:
-        uncertainty_clause = "changed; take a new snapshot without --redact"
+        evidence = "The cluster input does not show whether the pod template changed."
+        step = ""
     yield ROLLOUT_MAY_BE_STUCK.finding(
-        f"a rollout of {format_names(list(map(str, stuck_workloads)))} would get stuck, and the cluster input does "
-        f"not show whether the pod template {uncertainty_clause}",
+        f"if this starts a rollout of {titles_of(stuck_workloads)}, that rollout would get stuck",
         stuck_workloads,
+        evidence=[evidence],
+        next_step=step,
     )

@@ -11,6 +11,7 @@ from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, CreatedPods
+from kschedctl.findings.wording import NEW_SNAPSHOT, agreeing, listed
 from kschedctl.objects.phrases import format_names
 from kschedctl.products.platforms import FARGATE_SCHEDULER, PLATFORM_BY_SCHEDULER
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -28,6 +29,7 @@ EXTENDERS_NOT_CALLED = register(
     Weight.UNKNOWN,
     "Extenders are configured but were not called.",
     "extenders were not called",
+    "Run this again with --extenders call, on a machine that reaches them",
 )
 BIND_NOT_CALLED = register(
     "extender-bind-not-called", Stage.SCHEDULE, Weight.NOTE, "The extender that binds pods was not asked to."
@@ -38,6 +40,7 @@ PLUGINS_IGNORED = register(
     Weight.UNKNOWN,
     "Unknown plugins in the scheduler configuration were ignored.",
     "some plugins were ignored",
+    "Check in the documentation of each plugin whether it can reject these pods",
 )
 ANNOTATIONS_DROPPED = register(
     "annotations-dropped",
@@ -45,6 +48,7 @@ ANNOTATIONS_DROPPED = register(
     Weight.UNKNOWN,
     "A plugin or extender may read annotations that the snapshot dropped.",
     "the snapshot lacks annotations",
+    "Take a new snapshot that keeps them",
 )
 PLATFORM_SCHEDULER = register(
     "platform-scheduler", Stage.SCHEDULE, Weight.NOTE, "A managed platform's scheduler is approximated."
@@ -55,6 +59,7 @@ UNKNOWN_SCHEDULER = register(
     Weight.UNKNOWN,
     "No profile matches a pod's `schedulerName`, so `check` cannot evaluate its workload. A note in other commands.",
     "another scheduler decides for {}",
+    "If that scheduler is a kube-scheduler, pass its configuration with --scheduler-config",
 )
 
 
@@ -67,11 +72,14 @@ def skipped_parts(cluster: ClusterInput) -> Iterator[Finding]:
         yield BIND_NOT_CALLED.finding(f"extender {bind_url} was not called to bind the pod; a real binding could fail")
     if extenders and not cluster.calls_extenders:
         urls = ", ".join(extender.url_prefix for extender in extenders)
-        yield EXTENDERS_NOT_CALLED.finding(f"extender{'s' if extenders[1:] else ''} {urls} configured but not called")
+        subject = f"extenders {urls} are" if extenders[1:] else f"extender {urls} is"
+        yield EXTENDERS_NOT_CALLED.finding(
+            f"{subject} configured but not called", evidence=["An extender can reject nodes."]
+        )
     if ignored_plugin_names := cluster.scheduler.ignored_plugins:
         yield PLUGINS_IGNORED.finding(
-            f"ignored unknown plugin{'s' if ignored_plugin_names[1:] else ''} in the "
-            f"configuration: {format_names(ignored_plugin_names, 3)}"
+            f"this result ignores the unknown scheduler {agreeing(ignored_plugin_names, 'plugin', 'plugins')} "
+            f"{listed(ignored_plugin_names)}"
         )
 
 
@@ -106,7 +114,9 @@ def _custom_plugins(configuration: SchedulerConfiguration) -> Iterator[PluginSpe
 def _dropped_annotation_finding(reader_phrase: str, annotation_keys: Sequence[str], alternative: str = "") -> Finding:
     keep_flags = " ".join(f"--keep-annotation {shlex.quote(annotation_key)}" for annotation_key in annotation_keys)
     return ANNOTATIONS_DROPPED.finding(
-        f"{reader_phrase} annotations that the snapshot dropped; create it with {keep_flags}{alternative}"
+        f"{reader_phrase} annotations that the snapshot dropped",
+        next_step=f"{ANNOTATIONS_DROPPED.next_step}{alternative}",
+        commands=[f"{NEW_SNAPSHOT} {keep_flags}"],
     )
 
 
@@ -126,9 +136,12 @@ def scheduler_names(created: CreatedPods) -> Iterator[Finding]:
                 )
         elif not pod_record.pod.node_name:
             yield UNKNOWN_SCHEDULER.finding(
-                f"no profile for schedulerName {scheduler_name}, so its decision is unknown (see --scheduler-config). "
-                f"For comparison only: if it used default-scheduler, {pod_record.full_name} "
-                f"{_default_scheduler_verdict(pod_record, created.session)}",
+                f"there is no profile for schedulerName {scheduler_name}, so its decision is unknown",
+                evidence=[
+                    f"If it used default-scheduler, {pod_record.full_name} "
+                    f"{_default_scheduler_verdict(pod_record, created.session)}.",
+                    "--scheduler-config adds profiles.",
+                ],
                 weight=Weight.NOTE,  # such a pod never counts as scheduled, so it cannot cause a false pass
             )
 

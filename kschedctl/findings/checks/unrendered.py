@@ -12,7 +12,8 @@ from typing import Any
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects
-from kschedctl.objects.phrases import format_names
+from kschedctl.findings.wording import title_of, titles_of
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.products.bundles import BundleKind, bundle_kind
 from kschedctl.products.sync_errors import NEXT_STEPS, REASON, RENDERED, SYNC_ERROR
 from kschedctl.simulation.stages import Stage
@@ -35,9 +36,10 @@ SYNC_FAILS = register(
     "sync-fails",
     Stage.APPLY,
     Weight.BLOCKER,
-    "`kschedctl render` found that Argo CD or Flux would refuse an application. The message ends with the code of "
+    "`kschedctl render` found that Argo CD or Flux would refuse an application. The message has the code of "
     "the sync error.",
     "{} cannot be synced",
+    "Correct what the error names, and render the application again",
 )
 
 
@@ -62,9 +64,10 @@ def unrendered_bundles(manifests: AppliedObjects) -> Iterator[Finding]:
         keys = [bundle.key for bundle in bundles]
         command = first.text(first.row.commands, quote=shlex.quote)
         yield NOT_RENDERED.finding(
-            f"pods of {format_names(list(map(str, keys)))} are not counted; "
-            f"render {'it' if len(keys) == 1 else 'the first'} with: {command}",
+            f"the manifests of {titles_of(keys)} are not rendered, so their pods are not counted",
             keys,
+            # Only the user knows the chart and the files, so this command cannot be pasted.
+            next_step=f"Render {'them' if len(keys) == 1 else 'the first'} with {command}, and add the output with -f",
             place=first.skipped.place,
         )
 
@@ -74,16 +77,25 @@ def _renderer_findings(bundle: _Bundle, annotations: Mapping[str, Any]) -> Itera
     keys = [bundle.key]
     place = bundle.skipped.place
     reason = annotations.get(REASON)
+    title = title_of(bundle.key)
+    evidence = [as_sentence(f"kschedctl render reports: {reason}")] if reason else []
     if SYNC_ERROR in annotations:
         code, _, step = str(annotations[SYNC_ERROR]).partition("\n")
-        text = f"{bundle.key}: {reason} ({code})" if reason else f"{bundle.key}: {code}"
-        yield SYNC_FAILS.finding(text, keys, place=place, next_step=NEXT_STEPS.get(code, step))
+        yield SYNC_FAILS.finding(
+            f"{title} cannot be synced ({code})",
+            keys,
+            evidence=evidence,
+            place=place,
+            next_step=NEXT_STEPS.get(code, step),
+        )
     elif annotations[RENDERED] != "true":
-        step = "Read the warning of kschedctl render, and check this application yourself"
-        text = f"{bundle.key} could not be rendered" + (f": {reason}" if reason else ", so its pods are not counted")
-        yield NOT_RENDERED.finding(text, keys, place=place, next_step=step)
+        step = "Render this application with its own tool, and add the output with -f"
+        text = f"{title} could not be rendered, so its pods are not counted"
+        yield NOT_RENDERED.finding(text, keys, evidence=evidence, place=place, next_step=step)
     elif reason:
-        yield NOT_RENDERED.finding(f"{bundle.key}: {reason}", keys, weight=Weight.NOTE, place=place)
+        yield NOT_RENDERED.finding(
+            f"{title} was rendered under an assumption", keys, evidence=evidence, weight=Weight.NOTE, place=place
+        )
 
 
 class _Bundle:

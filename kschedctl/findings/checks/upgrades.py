@@ -13,6 +13,7 @@ from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import UpgradedPools
+from kschedctl.findings.wording import agreeing, listed, split_words, title_of, titles_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -43,6 +44,7 @@ UPGRADE_ASSUMED = register(
     Weight.UNKNOWN,
     "A node pool upgrade assumes that new nodes start. A note, unless only one node order was tried.",
     "only one node order was simulated",
+    "Run this again with --orders 8, which tries other orders of the nodes",
 )
 UPGRADE_ZONES_ASSUMED = register(
     "upgrade-zones-assumed",
@@ -67,7 +69,7 @@ TIED_TO_DELETED_NODE = register(
     Weight.BLOCKER,
     "A node that is replaced holds a bound local volume, or a workload's next run can use no other node.",
     "{} needs a node that is deleted",
-    "Before you replace the node, move the volume's data or change the workload's node selector",
+    "Copy the volume's data off the node before you replace it",
 )
 UPGRADE_RESTRICTED = register(
     "upgrade-restricted",
@@ -75,6 +77,7 @@ UPGRADE_RESTRICTED = register(
     Weight.UNKNOWN,
     "A Karpenter NodePool's limits, status or disruption settings restrict an upgrade.",
     "Karpenter may not follow this plan",
+    "Check the NodePool's limits, status and disruption budgets before you start",
 )
 UPGRADE_TIMEOUT = register(
     "upgrade-timeout",
@@ -82,6 +85,7 @@ UPGRADE_TIMEOUT = register(
     Weight.UNKNOWN,
     "A step of a node pool upgrade may outlast the platform's drain timeout.",
     "a step may time out",
+    "Drain the nodes of that step yourself before the upgrade, or raise the platform's drain timeout",
 )
 
 
@@ -94,22 +98,26 @@ def upgrade_assumptions(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
     if has_order and not can_repeat(session, session.scheduler.options, upgrade_simulation.spec):
         yield UPGRADE_ASSUMED.finding("pods move in several steps, and only one order of the nodes was simulated")
     else:
-        yield UPGRADE_ASSUMED.finding("assuming that upgraded nodes start, within cloud quota", weight=Weight.NOTE)
+        yield UPGRADE_ASSUMED.finding("upgraded nodes are assumed to start, within cloud quota", weight=Weight.NOTE)
     yield from waiting_replicas(upgrade_simulation.waited_for_node)
-    yield from map(UPGRADE_RESTRICTED.finding, _upgrade_restrictions(upgrade_simulation))
+    for restriction in _upgrade_restrictions(upgrade_simulation):
+        yield UPGRADE_RESTRICTED.finding(split_words(restriction), commands=["kubectl describe nodepools"])
     for step_number, step in enumerate(upgrade_simulation.steps, 1):
         timeout = step.pool.strategy.drain_timeout
-        if step.terminating_pods:
-            message = f"step {step_number} would wait for {format_names(step.terminating_pods)}, stuck terminating"
-        elif timeout is not None and step.seconds > timeout:
-            message = (
-                f"step {step_number} takes {step.seconds:g}s if pods use their whole grace periods, which exceeds the "
-                f"platform's drain timeout ({timeout}s)"
+        if pods := step.terminating_pods:
+            yield UPGRADE_TIMEOUT.finding(
+                f"step {step_number} would wait for {listed(pods)}, which {agreeing(pods, 'is', 'are')} stuck "
+                "terminating",
+                next_step="Check the finalizers and the node of each such pod before the upgrade",
             )
-        else:
-            continue
-        yield UPGRADE_TIMEOUT.finding(message)
-        return
+            return
+        if timeout is not None and step.seconds > timeout:
+            yield UPGRADE_TIMEOUT.finding(
+                f"step {step_number} may take {step.seconds:g}s, which exceeds the platform's drain timeout of "
+                f"{timeout}s",
+                evidence=["It takes that long if the pods use their whole grace periods."],
+            )
+            return
 
 
 @runs_on(UpgradedPools)
@@ -130,9 +138,12 @@ def zones_of_new_nodes(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
         }
         if workloads:
             yield UPGRADE_ZONES_ASSUMED.finding(
-                f"pool {pool.name} spans zones and chooses those of its new nodes; if it leaves a zone without one, "
-                f"pods of {format_names(list(map(str, sorted(workloads))))} may stay pending",
+                f"pool {pool.name} may put no new node in the zone of {titles_of(sorted(workloads))}",
                 sorted(workloads),
+                evidence=[
+                    "The pool spans zones and chooses those of its new nodes.",
+                    "Pods that need a zone stay pending while it has no node.",
+                ],
             )
 
 
@@ -173,10 +184,12 @@ def labels_set_by_hand(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
                     workloads.add(upgrade.api_state.workload_of(drained.pod))
         if workloads:
             yield UPGRADE_LOSES_LABELS.finding(
-                f"the nodes of pool {pool.name} differ in the label {format_names(sorted(required_keys))}. If it "
-                f"was set by hand, new nodes lack it, and pods of {format_names(list(map(str, sorted(workloads))))} "
-                "cannot run on them",
+                f"the new nodes of pool {pool.name} may lack the label {listed(sorted(required_keys))}",
                 sorted(workloads),
+                evidence=[
+                    "It differs between the pool's nodes, so it may have been set by hand.",
+                    f"Pods of {titles_of(sorted(workloads))} cannot run without it.",
+                ],
             )
 
 
@@ -200,7 +213,11 @@ def tied_to_deleted_nodes(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
             continue
         matches = partial(matches_node, pod_template(workload).spec)
         if any(map(matches, deleted)) and not any(map(matches, api_state.nodes)):
-            yield TIED_TO_DELETED_NODE.finding(f"the next run of {key} requires a node that is replaced", [key])
+            yield TIED_TO_DELETED_NODE.finding(
+                f"the next run of {title_of(key)} requires a node that is replaced",
+                [key],
+                next_step="Change its node selector to a label that the new nodes have too",
+            )
 
 
 @runs_on(UpgradedPools)
@@ -213,7 +230,7 @@ def control_plane_during_upgrade(upgraded_pools: UpgradedPools) -> Iterator[Find
             # Members can leave etcd one by one, as long as one is left. A node that only restarts keeps its data.
             is_lost = control_plane.is_proven and control_plane.names <= nodes
             weight = Weight.NOTE if step.pool.strategy.in_place else blocker_if(is_lost)
-            yield CONTROL_PLANE_LOST.finding(f"step {number} stops the control plane: {reason}", weight=weight)
+            yield CONTROL_PLANE_LOST.finding(f"step {number} stops the control plane, because {reason}", weight=weight)
             return
 
 
@@ -222,6 +239,9 @@ def _upgrade_restrictions(upgrade_simulation: UpgradeSimulation) -> Iterator[str
         yield from pool.restrictions
         node_pool_name = pool.nodes[0].metadata.labels.get(NODE_POOL)
         if node_pool_name and upgrade_simulation.api_state.find(NodePool, node_pool_name) is None:
-            yield f"no karpenter.sh/v1 NodePool {node_pool_name} in the input; its limits and budgets were not checked"
+            yield (
+                f"the input has no karpenter.sh/v1 NodePool {node_pool_name}, so its limits and budgets were not "
+                "checked"
+            )
     if delays := [text for text, is_blocking in upgrade_simulation.karpenter_obstacles.items() if not is_blocking]:
         yield f"an upgrade by Karpenter may have to wait: {format_names(delays)}"

@@ -14,12 +14,14 @@ from kschedctl.scheduler.framework.versions import DEFAULT, is_version, parse_ve
 from kschedctl.simulation.stages import Stage
 
 _DIFFERS: Final = "the cluster runs another version"
+_COMPARE_VERSIONS: Final = "Check the Kubernetes changelog for scheduling changes between those two versions"
 OTHER_VERSION = register(
     "other-version",
     Stage.SCHEDULE,
     Weight.UNKNOWN,
     "The cluster runs another Kubernetes version than the simulated one. A note for a newer add-on.",
     _DIFFERS,
+    _COMPARE_VERSIONS,
 )
 UNKNOWN_VERSION = register(
     "unknown-version",
@@ -27,6 +29,7 @@ UNKNOWN_VERSION = register(
     Weight.UNKNOWN,
     "The Kubernetes version is not supported, so the nearest one was simulated.",
     "this Kubernetes version is not supported",
+    _COMPARE_VERSIONS,
 )
 VERSION_ASSUMED = register(
     "version-assumed",
@@ -34,6 +37,7 @@ VERSION_ASSUMED = register(
     Weight.UNKNOWN,
     "The input has no version, so that of the newest kubelet was simulated. A note if that version is supported.",
     _DIFFERS,
+    "Pass the control plane's version, which kubectl version shows, with --kubernetes-version",
 )
 
 
@@ -44,12 +48,14 @@ def simulated_version(cluster: ClusterInput) -> Iterator[Finding]:
     kubelet_version = cluster.kubelet_version
     for version in (header.kubernetes_version for header in cluster.headers):
         if is_version(version) and not scheduler_version.matches_cluster_version(parse_version(version)):
-            yield OTHER_VERSION.finding(f"the cluster runs {version}; this result is for {scheduler_version}")
-    unsupported_clause = f"is not supported; this result is for {scheduler_version}, the nearest supported version"
+            yield OTHER_VERSION.finding(f"the cluster runs {version}, but this result is for {scheduler_version}")
+    evidence = [f"This result is for {scheduler_version}, the nearest supported version."]
     if scheduler_version.asked and kubelet_version:
-        yield VERSION_ASSUMED.finding(f"the nodes run kubelet {kubelet_version}, which {unsupported_clause}")
+        yield VERSION_ASSUMED.finding(
+            f"the nodes run kubelet {kubelet_version}, which is not supported", evidence=evidence
+        )
     elif scheduler_version.asked:
-        yield UNKNOWN_VERSION.finding(f"Kubernetes {scheduler_version.asked} {unsupported_clause}")
+        yield UNKNOWN_VERSION.finding(f"Kubernetes {scheduler_version.asked} is not supported", evidence=evidence)
     elif kubelet_version and not DEFAULT.matches_cluster_version(scheduler_version):
         yield VERSION_ASSUMED.finding(
             f"the input has no version; assuming {kubelet_version}, that of the "

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, PlannedNodes, SettledCluster, SinglePod
+from kschedctl.findings.wording import listed
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.storage import CsiNode
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -46,7 +46,7 @@ MULTI_ATTACH = register(
 )
 RECREATE_STEP = (
     "At the cost of an outage, set the Deployment's strategy to Recreate, so that the old pod releases the volume "
-    "first (not verified)"
+    "first"
 )
 """For a conflict that no simulated rollout shows. The search for fixes tests that change for the others."""
 VOLUME_LIMITS_UNKNOWN = register(
@@ -55,6 +55,7 @@ VOLUME_LIMITS_UNKNOWN = register(
     Weight.UNKNOWN,
     "Pods with PVCs are placed on new nodes whose attachment limits are unknown.",
     "volume limits were not checked",
+    "Base the node type on an existing node with the like field, which copies its limits",
 )
 PVC_NEVER_BOUND = register(
     "pvc-never-bound",
@@ -81,9 +82,13 @@ def claims_without_scheduler(created: CreatedPods) -> Iterator[Finding]:
 
 def _never_bound(pod_record: PodRecord, claim: str, workloads: Sequence[WorkloadKey]) -> Finding:
     return PVC_NEVER_BOUND.finding(
-        f"{pod_record.full_name} sets nodeName and bypasses the scheduler, so its PVC {claim}, which has "
-        "volumeBindingMode WaitForFirstConsumer, stays Pending and the pod never starts",
+        f"{pod_record.full_name} sets nodeName, so its PVC {claim} is never bound",
         [WorkloadKey("PersistentVolumeClaim", pod_record.namespace, claim)],
+        evidence=[
+            "With volumeBindingMode WaitForFirstConsumer, a PVC stays Pending until the scheduler picks a node.",
+            "A pod with nodeName bypasses the scheduler, so this one never starts.",
+        ],
+        next_step=f"Replace nodeName with the nodeSelector kubernetes.io/hostname: {pod_record.pod.node_name}",
         blocks=workloads,
         settings=[Setting(path="/spec/nodeName", value=pod_record.pod.node_name)],
     )
@@ -123,9 +128,9 @@ def volumes_shared_by_chance(created: CreatedPods) -> Iterator[Finding]:
             node_count = 0 if decision.feasible is None else len(decision.feasible)
         if node_count > 1:
             yield MULTI_ATTACH.finding(
-                f"PVC {claim.name} is ReadWriteOnce, and no rule keeps the pods that share it on one node: "
-                f"{pod.full_name} fits on {node_count} nodes, but can start on only one (Multi-Attach)",
+                f"PVC {claim.name} is ReadWriteOnce, and no rule keeps the pods that share it on one node",
                 [WorkloadKey("PersistentVolumeClaim", *claim)],
+                evidence=[f"{pod.full_name} fits on {node_count} nodes, but can start on only one (Multi-Attach)."],
                 weight=Weight.UNKNOWN,
                 blocks=[created.simulator.api_state.workload_of(pod.pod.source)],
             )
@@ -152,10 +157,13 @@ def multi_attach(
     is_certain = conflict.is_certain and not may_resolve
     is_in_rollout = are_revisions(conflict.pod, conflict.holder)
     return MULTI_ATTACH.finding(
-        f"PVC {conflict.claim} is ReadWriteOnce and in use by {conflict.holder.full_name} on {conflict.holder_node}: "
-        f"kube-scheduler places {conflict.pod.full_name} on {conflict.node}, "
-        "where its volume cannot be attached until that pod terminates (Multi-Attach)",
+        f"PVC {conflict.pod.namespace}/{conflict.claim} is ReadWriteOnce, but pods on two nodes need it",
         [WorkloadKey("PersistentVolumeClaim", conflict.pod.namespace, conflict.claim)],
+        evidence=[
+            f"It is in use by {conflict.holder.full_name} on {conflict.holder_node}.",
+            f"{conflict.pod.full_name} goes to {conflict.node}, and cannot attach it until that pod terminates "
+            "(Multi-Attach).",
+        ],
         weight=blocker_if(is_certain),
         blocks=workloads,
         next_step=RECREATE_STEP if is_in_rollout and not (is_certain and workloads) else "",
@@ -210,9 +218,11 @@ def volumes_of_unreachable_nodes(disruptions: Disruptions) -> Iterator[Finding]:
     if claim_by_pod:
         claims = claim_by_pod.values()
         yield MULTI_ATTACH.finding(
-            f"a replacement for {format_names(sorted(claim_by_pod))} cannot start while its ReadWriteOnce volume is "
-            "attached to the unreachable node (Multi-Attach)",
+            f"the ReadWriteOnce volume of {listed(sorted(claim_by_pod))} stays attached to the unreachable node",
             sorted(set(claims)),
+            evidence=["A replacement pod cannot start until it is detached (Multi-Attach)."],
+            next_step="Have failed nodes deleted, or tainted node.kubernetes.io/out-of-service, once they are "
+            "powered off",
             weight=blocker_if(any(requires_attachment(cluster_state, key.namespace, key.name) for key in claims)),
         )
 
@@ -245,8 +255,8 @@ def exceeded_attach_limits(settled_cluster: SettledCluster) -> Iterator[Finding]
         for name, count in sorted(Counter(driver_by_volume.values()).items()):
             if count > limits.get(name, count):
                 yield VOLUME_LIMITS_UNKNOWN.finding(
-                    f"new node {node.name} gets {count} volumes of {name}, but its attach limit is unknown "
-                    f"(the lowest on existing nodes is {limits[name]})",
+                    f"new node {node.name} gets {count} volumes of {name}, but its attach limit is unknown",
+                    evidence=[f"The lowest limit on existing nodes is {limits[name]}."],
                     next_step="Add a CSINode with the Node's name to the node file, or copy a node with like=NODE",
                 )
                 return
@@ -266,6 +276,5 @@ def attach_limits(planned_nodes: PlannedNodes) -> Iterator[Finding]:
     }
     if nodes_without_limits and api_state.all(CsiNode):
         yield VOLUME_LIMITS_UNKNOWN.finding(
-            f"volume attachment limits were not checked on {format_names(sorted(nodes_without_limits))}; "
-            "to check them, base the node type on an existing node with like: NODE"
+            f"volume attachment limits were not checked on {listed(sorted(nodes_without_limits))}"
         )

@@ -1,0 +1,189 @@
+"""Put what admission refuses into words: the cause first, and then the API server's own message."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
+from kschedctl.findings.wording import MAX_CLAUSE, Words, agreeing, title_of, titles_of
+from kschedctl.objects.phrases import as_sentence
+from kschedctl.workloads import WorkloadKey
+
+
+class Refusal(NamedTuple):
+    """The requests that one rule refuses in the same words.
+
+    Attributes:
+        subjects: The objects, or the workloads of pods.
+        violations: What the rule has found.
+        part: What is refused of each subject, such as `eviction` or `Pod`. Empty for the object itself.
+        is_sent: False for a pod that its workload does not need yet.
+    """
+
+    subjects: Sequence[WorkloadKey]
+    violations: Sequence[RuleViolation]
+    part: str
+    is_sent: bool
+
+    @property
+    def first(self) -> RuleViolation:
+        """The first violation."""
+        return self.violations[0]
+
+    @property
+    def culprit(self) -> WorkloadKey:
+        """The object that has the rule, or that is missing."""
+        assert self.first.culprit is not None
+        return WorkloadKey(*self.first.culprit)
+
+    @property
+    def target(self) -> str:
+        """What is refused, such as `the new pods of Deployment shop/web`."""
+        titles = titles_of(self.subjects)
+        if self.part == "Pod":
+            return f"the {'new' if self.is_sent else 'next'} pods of {titles}"
+        return f"the {self.part} of {titles}" if self.part else titles
+
+    @property
+    def rejects(self) -> str:
+        """The verb, which shows whether the refusal is certain."""
+        return "would reject" if self.first.is_certain else "may reject"
+
+    @property
+    def errors(self) -> str:
+        """The messages of the violations."""
+        return str(AdmissionRejection(tuple(self.violations)))
+
+    @property
+    def quoted(self) -> str:
+        """The errors as a sentence."""
+        return as_sentence(f"The error {'is' if self.first.is_certain else 'would be'}: {self.errors}")
+
+    def words(self) -> Words:
+        """Return the message and the evidence of its finding."""
+        return _WORDS_BY_RULE.get(self.first.rule, _rejected)(self)
+
+
+def uses_missing(workloads: Sequence[WorkloadKey], missing: WorkloadKey) -> str:
+    """Say that workloads name an object which the input proves not to exist."""
+    verb = agreeing(workloads, "uses", "use")
+    return f"{titles_of(workloads)} {verb} {missing.kind} {missing.name}, which does not exist"
+
+
+def _rejected(refusal: Refusal) -> Words:
+    first = refusal.first
+    message = f"the API server {refusal.rejects} {refusal.target}"
+    field = first.path.removeprefix("spec.template.spec.")
+    if first.is_immutable and field:
+        message += f", because its {field} cannot be changed"
+    elif first.culprit and field:
+        message += f", whose {field.partition('[')[0]} conflicts with {title_of(refusal.culprit)}"
+    elif first.culprit:
+        message = f"{title_of(refusal.culprit)} {refusal.rejects} {refusal.target}"
+    elif field:
+        message += f" for an invalid {field}"
+    return Words(message, (refusal.quoted,))
+
+
+def _missing_namespace(refusal: Refusal) -> Words:
+    name = refusal.culprit.name
+    if refusal.first.is_certain:
+        return Words(
+            f"namespace {name} does not exist", (f'The API server would answer: namespaces "{name}" not found.',)
+        )
+    return Words(
+        f"namespace {name} may not exist",
+        (
+            "It is in neither the cluster input nor the manifests. Without it, the API server answers: "
+            f'namespaces "{name}" not found.',
+        ),
+    )
+
+
+def _terminating_namespace(refusal: Refusal) -> Words:
+    return Words(f"namespace {refusal.culprit.name} is being deleted", (refusal.quoted,))
+
+
+def _namespace_selector(refusal: Refusal) -> Words:
+    message = f"namespace {refusal.culprit.name} may restrict its pods to nodes with {refusal.first.required}"
+    return Words(message, (as_sentence(refusal.errors),))
+
+
+def _missing_class(refusal: Refusal) -> Words:
+    closest = refusal.first.closest_name
+    evidence = ("The API server rejects every new pod that names it.", closest and f"The closest name is {closest}.")
+    return Words(uses_missing(refusal.subjects, refusal.culprit), evidence)
+
+
+def _missing_account(refusal: Refusal) -> Words:
+    return Words(refusal.errors)
+
+
+def _pod_security(refusal: Refusal) -> Words:
+    level = f"Pod Security level {refusal.first.required}"
+    return Words(
+        f"namespace {refusal.culprit.name} enforces {level}, which {refusal.rejects} {refusal.target}",
+        (refusal.quoted,),
+    )
+
+
+def _limit_range(refusal: Refusal) -> Words:
+    origins = dict.fromkeys(as_sentence(violation.origin) for violation in refusal.violations)
+    return Words(f"{title_of(refusal.culprit)} {refusal.rejects} {refusal.target}", (refusal.quoted, *origins))
+
+
+def _priority_without_quota(refusal: Refusal) -> Words:
+    return Words(
+        f"the PriorityClass of {titles_of(refusal.subjects)} needs a ResourceQuota that selects it",
+        (as_sentence(refusal.errors),),
+    )
+
+
+def _policy(refusal: Refusal) -> Words:
+    verb = "denies" if refusal.first.is_certain else "may deny"
+    message = f"admission policy {refusal.culprit.name} {verb} {refusal.target}"
+    # The API server puts the message of the policy's author last.
+    reason = refusal.first.message.partition(" denied request: ")[2]
+    with_reason = f'{message} with "{reason}"'
+    return Words(with_reason if reason and len(with_reason) <= MAX_CLAUSE else message, (as_sentence(refusal.errors),))
+
+
+def _mutation(refusal: Refusal) -> Words:
+    return Words(f"a policy may change the pods of {titles_of(refusal.subjects)}", (as_sentence(refusal.errors),))
+
+
+def _rejected_dry_run(refusal: Refusal) -> Words:
+    return Words(
+        f"the API server rejects {refusal.target} in a dry run", (as_sentence(f"It answered: {refusal.errors}"),)
+    )
+
+
+def no_dry_run(target: str, reason: str) -> Words:
+    """Say that the API server has not evaluated something."""
+    return Words(
+        f"there was no dry run for {target}, so only the offline checks apply",
+        (as_sentence(f"The reason is: {reason}"),),
+    )
+
+
+def _unanswered_dry_run(refusal: Refusal) -> Words:
+    return no_dry_run(f"the pods of {titles_of(refusal.subjects)}", refusal.errors)
+
+
+_WORDS_BY_RULE: Final[Mapping[str, Callable[[Refusal], Words]]] = {
+    "namespace-missing": _missing_namespace,
+    "namespace-terminating": _terminating_namespace,
+    "namespace-node-selector": _namespace_selector,
+    "service-account-missing": _missing_account,
+    "priority-class-missing": _missing_class,
+    "runtime-class-missing": _missing_class,
+    "pod-security": _pod_security,
+    "limit-range-rejected": _limit_range,
+    "priority-needs-quota": _priority_without_quota,
+    "admission-policy": _policy,
+    "mutation-unknown": _mutation,
+    "dry-run-pod-rejected": _rejected_dry_run,
+    "dry-run-failed": _unanswered_dry_run,
+    "dry-run-skipped": _unanswered_dry_run,
+}
