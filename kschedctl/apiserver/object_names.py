@@ -52,7 +52,11 @@ class MissingName(NamedTuple):
     def next_step(self, key: WorkloadKey, workload: WorkloadKey) -> str:
         """Return the advice if the release deletes it for certain. Otherwise, a custom resource may replace it."""
         is_deleted = self.is_pruned and self.is_certain
-        return f"Restore {key.kind}/{key.name}, or remove it from {workload}" if is_deleted else ""
+        return (
+            f"Restore {key.kind} {key.name} in the manifests, or remove it from {workload.in_words}"
+            if is_deleted
+            else ""
+        )
 
 
 def find_missing(state: AdmissionState, request: AdmissionRequest, reference: str) -> MissingName | None:

@@ -30,21 +30,16 @@ class Words(NamedTuple):
     evidence: tuple[str, ...] = ()
 
 
-def name_of(key: WorkloadKey) -> str:
-    """Name an object without its kind: `shop/web`."""
-    return f"{key.namespace}/{key.name}" if key.namespace else key.name
-
-
 def title_of(key: WorkloadKey) -> str:
     """Name an object in a sentence: `Deployment shop/web`."""
-    return f"{_SHORT_KINDS.get(key.kind, key.kind)} {name_of(key)}"
+    return f"{_SHORT_KINDS.get(key.kind, key.kind)} {key.full_name}"
 
 
 def titles_of(keys: Iterable[WorkloadKey]) -> str:
     """Name objects in a sentence. A kind is not repeated: `Deployment shop/api and shop/web`."""
     distinct_keys = list(dict.fromkeys(keys))
     return listed(
-        name_of(key) if index and key.kind == distinct_keys[index - 1].kind else title_of(key)
+        key.full_name if index and key.kind == distinct_keys[index - 1].kind else title_of(key)
         for index, key in enumerate(distinct_keys)
     )
 

@@ -121,6 +121,6 @@ def _stall(
         return Stall(component, text, bool(waiting) or other_time - expiry > SILENT_GRACE, waiting)
     for key, time in waiting.items():
         if (since := epoch_seconds(time)) and is_overdue(since, 0 if lease else records.confirmed_time):
-            text = f"{component} may not be working: {key} {problem} for {duration_phrase(now - since)}"
+            text = f"{component} may not be working, as {key.in_words} {problem} for {duration_phrase(now - since)}"
             return Stall(component, text, False, waiting)
     return None

@@ -125,7 +125,7 @@ def describe_failure(result: SimulationResult) -> str:
 
 def describe_unscheduled(tracked_pods: Sequence[TrackedPod]) -> str:
     """Name the workloads that are short of pods, with the first pod's reason."""
-    workloads = format_names(list(dict.fromkeys(str(tracked_pod.workload) for tracked_pod in tracked_pods)), 2)
+    workloads = format_names(list(dict.fromkeys(tracked_pod.workload.full_name for tracked_pod in tracked_pods)), 2)
     return f"{plural(pod_count(tracked_pods), 'pod')} of {workloads} cannot start: {tracked_pods[0].cause}"
 
 

@@ -39,6 +39,12 @@ class WorkloadKey(NamedTuple):
         kind_and_name = f"{self.kind}/{self.name}"
         return kind_and_name if self.namespace in ("default", "") else f"{self.namespace}/{kind_and_name}"
 
+    @classmethod
+    def parse(cls, title: str) -> WorkloadKey:
+        """Convert the `[NAMESPACE/]KIND/NAME` that `str` returns."""
+        namespace, kind, name = ["", "", *title.split("/", 2)][-3:]
+        return cls(kind, namespace or "default", name)
+
     @property
     def in_words(self) -> str:
         """Its name in a sentence, such as `Deployment shop/web`."""

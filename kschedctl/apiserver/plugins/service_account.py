@@ -36,7 +36,7 @@ class ServiceAccountAdmission(AdmissionPlugin):
             key = WorkloadKey("ServiceAccount", request.key.namespace, name)
             yield RuleViolation(
                 "",
-                missing.text.replace("{}", str(key)),
+                missing.text.replace("{}", key.in_words),
                 rule="service-account-missing",
                 culprit=key,
                 settings=(Setting(path=f"/spec/{field}"),),

@@ -8,7 +8,7 @@ from typing import Final
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster, SinglePod
-from kschedctl.findings.wording import name_of, title_of
+from kschedctl.findings.wording import title_of
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.phrases import as_sentence, count_of_total, format_names
 from kschedctl.objects.pod import Pod, PodSpec
@@ -74,7 +74,7 @@ def skipped_nodes(daemon_set: DaemonSet, session: Session, *, is_asked: bool) ->
         key = workload_key(daemon_set)
         reasons = [f"{reason} {format_names(sorted(names), _MAX_NAMES)}" for reason, names in names_by_reason.items()]
         more_reasons = ["Further taints keep it off other nodes."] if reasons[_MAX_NAMES:] else []
-        step = f"If {name_of(key)} should also run on the tainted nodes, let it tolerate "
+        step = f"If {key.full_name} should also run on the tainted nodes, let it tolerate "
         yield DAEMONSET_SKIPS_NODES.finding(
             f"{title_of(key)} covers {count_of_total(covered_count, len(nodes), 'node')}",
             [key],

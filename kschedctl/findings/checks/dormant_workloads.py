@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
-from kschedctl.findings.wording import name_of, title_of, titles_of
+from kschedctl.findings.wording import title_of, titles_of
 from kschedctl.objects.apps import CronJob, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.phrases import as_sentence, plural
@@ -219,6 +219,6 @@ def _trial(simulator: Simulator, started: Deployment | StatefulSet | Job) -> str
         fork.explain(failed[:1])
         # Without generated names, a gate can tell that the base revision has the same failure.
         return (
-            f"{plural(len(failed), 'pod')} of {name_of(failed[0].workload)} would not run: "
+            f"{plural(len(failed), 'pod')} of {failed[0].workload.full_name} would not run: "
             f"{failed[0].cause.rstrip('.')}"
         )

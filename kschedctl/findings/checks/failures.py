@@ -9,7 +9,7 @@ from typing import Final
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster
-from kschedctl.findings.wording import agreeing, listed, name_of, titles_of
+from kschedctl.findings.wording import agreeing, listed, titles_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
@@ -89,7 +89,7 @@ def replicas_lost_together(disruptions: Disruptions) -> Iterator[Finding]:
         for workload, nodes in replica_nodes.items():
             domains = {node.name if unit == "node" else node.metadata.first_label(keys) or "" for node in nodes}
             if len(domains) <= count and all(domains):
-                texts[workload] = f"{name_of(workload)} has all {len(nodes)} in {' and '.join(sorted(domains))}"
+                texts[workload] = f"{workload.full_name} has all {len(nodes)} in {' and '.join(sorted(domains))}"
         if not texts:
             continue
         first = next(iter(texts))
@@ -107,7 +107,7 @@ def replicas_lost_together(disruptions: Disruptions) -> Iterator[Finding]:
                 "To fail a gate on this, expect spread: "
                 f"[{{workload: {first}, over: {key}, minDomains: {count + 1}}}].",
             ],
-            next_step=spread_step(f"{count + 1} {unit}s", key, pods, list(map(name_of, texts))),
+            next_step=spread_step(f"{count + 1} {unit}s", key, pods, [workload.full_name for workload in texts]),
         )
         replica_nodes = {workload: nodes for workload, nodes in replica_nodes.items() if workload not in texts}
 
@@ -122,7 +122,8 @@ def replicas_on_failed_nodes(settled: SettledCluster) -> Iterator[Finding]:
         return
     nodes = {workload: sorted({pod.spec.node_name for pod in pods}) for workload, pods in lost_pods.items()}
     texts = [
-        f"{name_of(workload)} has all {len(pods)} on {listed(nodes[workload])}" for workload, pods in lost_pods.items()
+        f"{workload.full_name} has all {len(pods)} on {listed(nodes[workload])}"
+        for workload, pods in lost_pods.items()
     ]
     domain = next((change for change in settled.result.spec.changes if isinstance(change, FailDomain)), None)
     topology_key = domain.key if domain else HOSTNAME

@@ -16,6 +16,7 @@ from kschedctl.products.podless_kinds import podless_kind
 from kschedctl.scheduler.cache.mutation.vertical_autoscaler import pending_increases
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
+from kschedctl.workloads.workload import WorkloadKey
 
 PODS_MUTATED = register(
     "pods-mutated",
@@ -61,7 +62,7 @@ def _mutation_words(workloads_by_mutation: dict[str, list[str]], predicate: str)
     if omitted_workloads := [name for _, names in entries[_MAX_LINES:] for name in names]:
         shown_entries.append(("Run kschedctl explain on a workload for the details", omitted_workloads))
     for text, names in shown_entries:
-        yield Words(f"new pods of {titles_of(map(key_of_title, names))} {predicate}", (as_sentence(text),))
+        yield Words(f"new pods of {titles_of(map(WorkloadKey.parse, names))} {predicate}", (as_sentence(text),))
 
 
 @runs_on(AppliedObjects)

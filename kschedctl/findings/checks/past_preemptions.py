@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, SinglePod
-from kschedctl.findings.wording import name_of, title_of
+from kschedctl.findings.wording import title_of
 from kschedctl.objects.events import PREEMPTED, CoreEvent
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.stages import Stage
@@ -46,7 +46,7 @@ def past_preemptions(single_pod: SinglePod) -> Iterator[Finding]:
     message += f" ({len(events):,} preemptions in the last hour)" if events[1:] else ""
     step = ""
     if priority is not None and decision.pod.priority < priority <= MAX_USER_PRIORITY:
-        step = f"To avoid another preemption, give {name_of(workload)} a PriorityClass of at least {priority}"
+        step = f"To avoid another preemption, give {workload.full_name} a PriorityClass of at least {priority}"
     yield RECENTLY_PREEMPTED.finding(message, filter(None, (workload, preemptor)), next_step=step)
 
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, DrainedNodes, SettledCluster
-from kschedctl.findings.wording import GRANT_ACCESS, PRINT_ROLE, listed, name_of, split_words, title_of
+from kschedctl.findings.wording import GRANT_ACCESS, PRINT_ROLE, listed, split_words, title_of
 from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
 from kschedctl.simulation.modes import ReplicaMode
@@ -113,7 +113,7 @@ def _temporary_replicas(result: SimulationResult, evicted_pods: Callable[[], Ite
             bounds, floor, replicas = floors.pop(key)
             for pdb in (pdb for pdb in pdbs.of(pod) if pdb.blocks_without(replicas - floor)):
                 yield REPLICAS_MAY_FALL.finding(
-                    f"an autoscaler can remove the added replicas of {name_of(key)}, and PDB {pdb.name} then "
+                    f"an autoscaler can remove the added replicas of {key.full_name}, and PDB {pdb.name} then "
                     "allows no eviction",
                     [key],
                     evidence=[f"{bounds} can scale it from {replicas} back to {floor}."],

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ChangesBeforeCount, CheckedScenario, SettledCluster
-from kschedctl.findings.wording import Words, name_of, title_of, titles_of
+from kschedctl.findings.wording import Words, title_of, titles_of
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.phrases import as_sentence, plural
@@ -118,7 +118,7 @@ def quota_held_by_old_pods(settled_cluster: SettledCluster) -> Iterator[Finding]
         for quota, shortage in session.quotas.exceeded_limits(extra_pods, counts_objects=False)[:1]:
             peak = f"{shortage.name}: {shortage.used + shortage.requested}"
             yield QUOTA_BACKOFF.finding(
-                f"the rollout of {name_of(key)} may pause, because terminating pods count against ResourceQuota "
+                f"the rollout of {key.full_name} may pause, because terminating pods count against ResourceQuota "
                 f"{quota.full_name}",
                 [key],
                 evidence=[

@@ -29,7 +29,7 @@ EXTENDERS_NOT_CALLED = register(
     Weight.UNKNOWN,
     "Extenders are configured but were not called.",
     "extenders were not called",
-    "Run this again with --extenders call, on a machine that reaches them",
+    "Run this again with --allow-extenders, on a machine that reaches them",
 )
 BIND_NOT_CALLED = register(
     "extender-bind-not-called", Stage.SCHEDULE, Weight.NOTE, "The extender that binds pods was not asked to."

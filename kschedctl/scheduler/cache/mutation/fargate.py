@@ -18,6 +18,7 @@ from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
 from kschedctl.objects.selectors import lenient_node_terms
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.products.platforms import EKS_COMPUTE_TYPE, EKS_FARGATE, FARGATE
+from kschedctl.workloads.workload import WorkloadKey
 
 _TOLERATION: Final = Toleration(key=EKS_COMPUTE_TYPE, operator="Exists")
 
@@ -91,7 +92,9 @@ def pin_to_fargate_node(pod: AdmittedPod, node: Node) -> AdmittedPod:
         tolerations=(*pod.spec.tolerations, _TOLERATION),
         topology_spread_constraints=(),
     )
-    mutation_note = MutationNote(pod.full_name, f"Fargate starts a node for this pod, shown as {node.name}")
+    mutation_note = MutationNote(
+        str(WorkloadKey("Pod", pod.namespace, pod.name)), f"Fargate starts a node for this pod, shown as {node.name}"
+    )
     return replace(pod, spec=spec, node_name="", mutations=(*pod.mutations, mutation_note))
 
 
