@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
@@ -78,7 +79,7 @@ def _rejected(refusal: Refusal) -> Words:
     if first.is_immutable and field:
         message += f", because its {field} cannot be changed"
     elif first.culprit and field:
-        message += f", whose {field.partition('[')[0]} conflicts with {title_of(refusal.culprit)}"
+        message = f"the {field.partition('[')[0]} of {refusal.target} conflicts with {title_of(refusal.culprit)}"
     elif first.culprit:
         message = f"{title_of(refusal.culprit)} {refusal.rejects} {refusal.target}"
     elif field:
@@ -122,9 +123,12 @@ def _missing_account(refusal: Refusal) -> Words:
 
 def _pod_security(refusal: Refusal) -> Words:
     level = f"Pod Security level {refusal.first.required}"
+    # The details of the restricted level's controls would fill half a screen, so their names come first.
+    controls = re.sub(r" \([^()]*\)", "", refusal.errors.partition('": ')[2])
+    summary = f"The violations are {controls}." if len(refusal.errors) > 2 * MAX_CLAUSE else ""
     return Words(
         f"namespace {refusal.culprit.name} enforces {level}, which {refusal.rejects} {refusal.target}",
-        (refusal.quoted,),
+        (summary, refusal.quoted),
     )
 
 
@@ -136,7 +140,7 @@ def _limit_range(refusal: Refusal) -> Words:
 def _priority_without_quota(refusal: Refusal) -> Words:
     return Words(
         f"the PriorityClass of {titles_of(refusal.subjects)} needs a ResourceQuota that selects it",
-        (as_sentence(refusal.errors),),
+        (f"Platform {refusal.errors}.",),
     )
 
 

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.refused_fields import field_tokens
 from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
+from kschedctl.apiserver.object_names import ABSENT
 from kschedctl.apiserver.request import SCHEDULER, AdmissionRequest, AdmissionResponse, Verb
 from kschedctl.errors import Place
 from kschedctl.findings.finding import CheckResult, Finding, Weight, blocker_if
@@ -309,6 +310,9 @@ def _step_at_culprit(violation: RuleViolation) -> tuple[str, list[str]] | None:
     if check in (NAMESPACE_MISSING, SERVICE_ACCOUNT_MISSING):
         if not violation.is_certain:
             return f"Check that {culprit.kind} {culprit.name} exists", [kubectl_on("get", culprit)]
+        if check is SERVICE_ACCOUNT_MISSING and violation.message != ABSENT.format(culprit.in_words):
+            # The release has it, and Helm would refuse one that was created by hand.
+            return f"Let the release create {culprit.in_words} in an earlier hook or sync wave, and keep it", []
         return creation_step(culprit), [kubectl_on("create", culprit)]
     if check in (PRIORITY_CLASS_MISSING, RUNTIME_CLASS_MISSING):
         field = "priorityClassName" if check is PRIORITY_CLASS_MISSING else "runtimeClassName"

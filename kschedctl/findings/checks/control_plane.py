@@ -8,6 +8,7 @@ from functools import partial
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.simulation.stages import Stage
 
@@ -57,8 +58,8 @@ def stalled_components(created: CreatedPods) -> Iterator[Finding]:
         if stall is not None:
             workloads = dict.fromkeys(root_owner(pod, created.session.cluster.objects) for pod in needy_pods)
             yield CONTROL_PLANE_STALLED.finding(
-                stall.text,
-                evidence=[f"New pods stay missing or pending while {stall.component} does not work."],
+                f"{stall.component} has stopped working" if stall.is_proven else stall.text,
+                evidence=[as_sentence(stall.text) if stall.is_proven else "", "No new pod runs without it."],
                 weight=blocker_if(stall.is_proven),
                 blocks=workloads if stall.is_proven else (),
                 next_step=repair_step(stall.component),

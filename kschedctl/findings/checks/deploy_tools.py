@@ -143,9 +143,9 @@ def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
                 "it last"
             )
             yield WAVE_DEADLOCK.finding(
-                f"{reason.text} {controller.stall}",
+                f"{title_of(reason.blocker)} {controller.stall}",
                 [reason.blocker],
-                evidence=["The deploy tool waits for it, so the release does not get past it."],
+                evidence=[f"The release does not get past that step, because {reason.wording.reason}."],
                 place=_manifests(settled).locate_field(reason.blocker),
                 next_step="" if reason.blocker.kind == "PersistentVolumeClaim" else step,
             )

@@ -112,7 +112,14 @@ def removed_versions(applied: AppliedRelease) -> Iterator[Finding]:
     """Report the skipped objects that the API server would refuse."""
     for obj in applied.release.skipped_objects:
         if (removed := REMOVED_VERSIONS.get((obj.api_version, obj.kind))) and not obj.is_unchanged:
-            yield API_REMOVED.finding(f"{obj.kind} in version {obj.api_version} {removed}", place=obj.place)
+            step = f"Remove this {obj.kind} from the manifests"
+            if removed.replacement:
+                step = f"Rewrite this manifest to use {removed.replacement}"
+            yield API_REMOVED.finding(
+                f"{obj.kind} in version {obj.api_version} was removed in Kubernetes {removed.removed_in}",
+                place=obj.place,
+                next_step=step,
+            )
 
 
 @runs_on(AppliedWorkloads)

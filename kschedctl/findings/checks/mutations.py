@@ -53,7 +53,7 @@ def mutations(created: CreatedPods) -> Iterator[Finding]:
         workloads_by_text = workloads_by_unknown if note.is_unknown else workloads_by_mutation
         workloads_by_text.setdefault(note.text, []).append(note.workload)
     yield from map(MUTATION_UNKNOWN.finding, _mutation_words(workloads_by_unknown, "may differ from their template"))
-    yield from map(PODS_MUTATED.finding, _mutation_words(workloads_by_mutation, "differ from their template"))
+    yield from map(PODS_MUTATED.finding, _mutation_words(workloads_by_mutation, "pass through mutating admission"))
 
 
 def _mutation_words(workloads_by_mutation: dict[str, list[str]], predicate: str) -> Iterator[Words]:

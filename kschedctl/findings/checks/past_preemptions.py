@@ -10,6 +10,7 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, SinglePod
 from kschedctl.findings.wording import title_of
 from kschedctl.objects.events import PREEMPTED, CoreEvent
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
@@ -42,12 +43,16 @@ def past_preemptions(single_pod: SinglePod) -> Iterator[Finding]:
     priority = _priority_of(preemptor, store, cluster) if preemptor else None
     message = f"a pod of {_with_priority(workload, _priority_of(workload, store, cluster))} was preempted"
     message += f" by {_with_priority(preemptor, priority)}" if preemptor else ""
-    message += f" at {latest.last_seen}" if latest.last_seen else ""
-    message += f" ({len(events):,} preemptions in the last hour)" if events[1:] else ""
+    evidence = [
+        f"That was at {latest.last_seen}." if latest.last_seen else "",
+        f"There were {len(events):,} preemptions in the last hour." if events[1:] else "",
+    ]
     step = ""
     if priority is not None and decision.pod.priority < priority <= MAX_USER_PRIORITY:
         step = f"To avoid another preemption, give {workload.full_name} a PriorityClass of at least {priority}"
-    yield RECENTLY_PREEMPTED.finding(message, filter(None, (workload, preemptor)), next_step=step)
+    if decision.selected_node is None:  # a failure shows only its own next steps
+        evidence.append(as_sentence(step))
+    yield RECENTLY_PREEMPTED.finding(message, filter(None, (workload, preemptor)), evidence=evidence, next_step=step)
 
 
 def _with_priority(workload: WorkloadKey, priority: int | None) -> str:

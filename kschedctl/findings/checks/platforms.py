@@ -74,6 +74,8 @@ def serverless_pods(created: CreatedPods) -> Iterator[Finding]:
                 [workload],
                 weight=Weight.NOTE if stays_pending else None,
                 blocks=[workload],
+                place=created.session.admission_inputs.release.locate_field(workload),
+                next_step=f"Remove {listed(features)} from the pod template, or run the workload on ordinary nodes",
             )
 
 

@@ -77,6 +77,7 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
                 next_step=f"Add {OS}: {os_name} to the pod template's nodeSelector. If {os_name} is wrong, correct "
                 f"{setting}",
                 weight=blocker_if(is_proven),
+                place=created.session.admission_inputs.release.locate_field(key),
                 blocks=[key] if is_proven else (),
             )
 

@@ -116,7 +116,9 @@ def _temporary_replicas(result: SimulationResult, evicted_pods: Callable[[], Ite
                     f"an autoscaler can remove the added replicas of {key.full_name}, and PDB {pdb.name} then "
                     "allows no eviction",
                     [key],
-                    evidence=[f"{bounds} can scale it from {replicas} back to {floor}."],
+                    evidence=[
+                        f"{title_of(workload_key(bounds.source))} can scale it from {replicas} back to {floor}."
+                    ],
                     next_step=f"Raise the minimum of {title_of(workload_key(bounds.source))} to {replicas}",
                 )
 
@@ -153,7 +155,7 @@ def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
         return
     targets_text = listed(f"{title_of(user_facing_key(workload))} to {count}" for workload, count in fallback_counts)
     fallback_fits = None if simulator is None else _fallback_fits(simulator, fallback_counts)
-    outlooks = {True: "fits", False: "may not fit", None: "was not checked (use kschedctl simulate --scale)"}
+    outlooks = {True: "fits", False: "may not fit", None: "simulate --scale can check"}
     yield KEDA_FALLBACK.finding(
         f"if triggers fail, KEDA's fallback scales {targets_text}, which {outlooks[fallback_fits]}",
         [user_facing_key(workload) for workload, _ in fallback_counts],

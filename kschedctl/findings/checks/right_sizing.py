@@ -126,7 +126,10 @@ def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
             yield HPA_LOAD_UNKNOWN.finding(
                 f"with the new {resources[0]} request, an HPA may add replicas to {title_of(key)}",
                 [key],
-                evidence=[f"The status of {bounds} has no current load."],
+                evidence=[
+                    f"The status of {title_of(workload_key(bounds.source))} has no current load.",
+                    f"It allows {bounds.minimum} to {bounds.maximum} replicas.",
+                ],
             )
         elif _may_scale_after_vpa(api_state, key, replicas):
             yield VPA_UPDATE_PENDING.finding(
