@@ -8,8 +8,9 @@ from enum import StrEnum
 from msgspec import Struct
 
 from kschedctl.errors import Place
-from kschedctl.findings.wording import Words, titles_of
+from kschedctl.findings.wording import titles_of
 from kschedctl.objects.report_object import Setting
+from kschedctl.objects.wording import Wording
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
 
@@ -60,7 +61,7 @@ class CheckResult(Struct, frozen=True):
 
     def finding(
         self,
-        message: str | Words,
+        message: str | Wording,
         objects: Iterable[WorkloadKey] = (),
         *,
         weight: Weight | None = None,
@@ -74,9 +75,10 @@ class CheckResult(Struct, frozen=True):
     ) -> Finding:
         """Return a finding of this check."""
         weight = weight or self.weight
-        if isinstance(message, Words):
+        if isinstance(message, Wording):
+            next_step = next_step or message.advice
             evidence = (*message.evidence, *evidence)
-            message = message.message
+            message = message.reason
         return Finding(
             self,
             weight,

@@ -7,8 +7,9 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
-from kschedctl.findings.wording import MAX_CLAUSE, Words, agreeing, title_of, titles_of
+from kschedctl.findings.wording import MAX_CLAUSE, agreeing, title_of, titles_of
 from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.wording import Wording, quotation
 from kschedctl.workloads import WorkloadKey
 
 
@@ -61,7 +62,7 @@ class Refusal(NamedTuple):
         """The errors as a sentence."""
         return as_sentence(f"The error {'is' if self.first.is_certain else 'would be'}: {self.errors}")
 
-    def words(self) -> Words:
+    def words(self) -> Wording:
         """Return the message and the evidence of its finding."""
         return _WORDS_BY_RULE.get(self.first.rule, _rejected)(self)
 
@@ -72,7 +73,7 @@ def uses_missing(workloads: Sequence[WorkloadKey], missing: WorkloadKey) -> str:
     return f"{titles_of(workloads)} {verb} {missing.kind} {missing.name}, which does not exist"
 
 
-def _rejected(refusal: Refusal) -> Words:
+def _rejected(refusal: Refusal) -> Wording:
     first = refusal.first
     message = f"the API server {refusal.rejects} {refusal.target}"
     field = first.path.removeprefix("spec.template.spec.")
@@ -84,16 +85,16 @@ def _rejected(refusal: Refusal) -> Words:
         message = f"{title_of(refusal.culprit)} {refusal.rejects} {refusal.target}"
     elif field:
         message += f" for an invalid {field}"
-    return Words(message, (refusal.quoted,))
+    return Wording(message, (refusal.quoted,))
 
 
-def _missing_namespace(refusal: Refusal) -> Words:
+def _missing_namespace(refusal: Refusal) -> Wording:
     name = refusal.culprit.name
     if refusal.first.is_certain:
-        return Words(
+        return Wording(
             f"namespace {name} does not exist", (f'The API server would answer: namespaces "{name}" not found.',)
         )
-    return Words(
+    return Wording(
         f"namespace {name} may not exist",
         (
             "It is in neither the cluster input nor the manifests. Without it, the API server answers: "
@@ -102,80 +103,86 @@ def _missing_namespace(refusal: Refusal) -> Words:
     )
 
 
-def _terminating_namespace(refusal: Refusal) -> Words:
-    return Words(f"namespace {refusal.culprit.name} is being deleted", (refusal.quoted,))
+def _terminating_namespace(refusal: Refusal) -> Wording:
+    return Wording(f"namespace {refusal.culprit.name} is being deleted", (refusal.quoted,))
 
 
-def _namespace_selector(refusal: Refusal) -> Words:
+def _namespace_selector(refusal: Refusal) -> Wording:
     message = f"namespace {refusal.culprit.name} may restrict its pods to nodes with {refusal.first.required}"
-    return Words(message, (as_sentence(refusal.errors),))
+    return Wording(message, (as_sentence(refusal.errors),))
 
 
-def _missing_class(refusal: Refusal) -> Words:
+def _missing_class(refusal: Refusal) -> Wording:
     closest = refusal.first.closest_name
     evidence = ("The API server rejects every new pod that names it.", closest and f"The closest name is {closest}.")
-    return Words(uses_missing(refusal.subjects, refusal.culprit), evidence)
+    return Wording(uses_missing(refusal.subjects, refusal.culprit), evidence)
 
 
-def _missing_account(refusal: Refusal) -> Words:
-    return Words(refusal.errors)
+def _missing_account(refusal: Refusal) -> Wording:
+    return Wording(refusal.errors)
 
 
-def _pod_security(refusal: Refusal) -> Words:
+def _pod_security(refusal: Refusal) -> Wording:
     level = f"Pod Security level {refusal.first.required}"
     # The details of the restricted level's controls would fill half a screen, so their names come first.
     controls = re.sub(r" \([^()]*\)", "", refusal.errors.partition('": ')[2])
     summary = f"The violations are {controls}." if len(refusal.errors) > 2 * MAX_CLAUSE else ""
-    return Words(
+    return Wording(
         f"namespace {refusal.culprit.name} enforces {level}, which {refusal.rejects} {refusal.target}",
         (summary, refusal.quoted),
     )
 
 
-def _limit_range(refusal: Refusal) -> Words:
-    origins = dict.fromkeys(as_sentence(violation.origin) for violation in refusal.violations)
-    return Words(f"{title_of(refusal.culprit)} {refusal.rejects} {refusal.target}", (refusal.quoted, *origins))
+def _limit_range(refusal: Refusal) -> Wording:
+    from kschedctl.admission.refusal_wording import refusal_wording  # only a refusal needs it
+
+    detail = refusal_wording(AdmissionRejection((refusal.first,)).explained, refusal.culprit.namespace)
+    origins = list(dict.fromkeys(violation.origin for violation in refusal.violations if violation.origin))
+    if not origins:
+        return Wording(f"{title_of(refusal.culprit)} {refusal.rejects} {refusal.target}", (refusal.quoted,))
+    evidence = (f"The API server {refusal.rejects} the pods: {refusal.errors}.", *map(as_sentence, origins[1:]))
+    return Wording(f"in {titles_of(refusal.subjects)}, {origins[0]}", evidence, detail.advice)
 
 
-def _priority_without_quota(refusal: Refusal) -> Words:
-    return Words(
+def _priority_without_quota(refusal: Refusal) -> Wording:
+    return Wording(
         f"the PriorityClass of {titles_of(refusal.subjects)} needs a ResourceQuota that selects it",
         (f"Platform {refusal.errors}.",),
     )
 
 
-def _policy(refusal: Refusal) -> Words:
+def _policy(refusal: Refusal) -> Wording:
     verb = "denies" if refusal.first.is_certain else "may deny"
     message = f"admission policy {refusal.culprit.name} {verb} {refusal.target}"
     # The API server puts the message of the policy's author last.
     reason = refusal.first.message.partition(" denied request: ")[2]
     with_reason = f'{message} with "{reason}"'
-    return Words(with_reason if reason and len(with_reason) <= MAX_CLAUSE else message, (as_sentence(refusal.errors),))
-
-
-def _mutation(refusal: Refusal) -> Words:
-    return Words(f"a policy may change the pods of {titles_of(refusal.subjects)}", (as_sentence(refusal.errors),))
-
-
-def _rejected_dry_run(refusal: Refusal) -> Words:
-    return Words(
-        f"the API server rejects {refusal.target} in a dry run", (as_sentence(f"It answered: {refusal.errors}"),)
+    return Wording(
+        with_reason if reason and len(with_reason) <= MAX_CLAUSE else message, (as_sentence(refusal.errors),)
     )
 
 
-def no_dry_run(target: str, reason: str) -> Words:
+def _mutation(refusal: Refusal) -> Wording:
+    return Wording(f"a policy may change the pods of {titles_of(refusal.subjects)}", (as_sentence(refusal.errors),))
+
+
+def _rejected_dry_run(refusal: Refusal) -> Wording:
+    return Wording(f"the API server rejects {refusal.target} in a dry run", quotation("It answered", refusal.errors))
+
+
+def no_dry_run(target: str, reason: str) -> Wording:
     """Say that the API server has not evaluated something."""
-    return Words(
+    return Wording(
         f"there was no dry run for {target}, so only the offline checks apply",
-        (as_sentence(f"The reason is: {reason}"),),
+        quotation("The reason is", reason),
     )
 
 
-def _unanswered_dry_run(refusal: Refusal) -> Words:
+def _unanswered_dry_run(refusal: Refusal) -> Wording:
     return no_dry_run(f"the pods of {titles_of(refusal.subjects)}", refusal.errors)
 
 
-_WORDS_BY_RULE: Final[Mapping[str, Callable[[Refusal], Words]]] = {
+_WORDS_BY_RULE: Final[Mapping[str, Callable[[Refusal], Wording]]] = {
     "namespace-missing": _missing_namespace,
     "namespace-terminating": _terminating_namespace,
     "namespace-node-selector": _namespace_selector,

@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterable, Sized
-from typing import Final, NamedTuple
+from typing import Final
 
 from kschedctl.objects.phrases import as_sentence, join_with_remainder
+from kschedctl.objects.wording import Wording
 from kschedctl.workloads import WorkloadKey
 
 MAX_CLAUSE: Final = 120
@@ -21,13 +22,6 @@ EXPORT_STEP: Final = "Export the missing objects, and add that file with another
 _SHORT_KINDS: Final = {"PersistentVolumeClaim": "PVC", "PodDisruptionBudget": "PDB", "HorizontalPodAutoscaler": "HPA"}
 _MAX_NAMES: Final = 5
 _MAX_NAMES_WIDTH: Final = 50
-
-
-class Words(NamedTuple):
-    """The message of a finding, and the sentences that support it."""
-
-    message: str
-    evidence: tuple[str, ...] = ()
 
 
 def title_of(key: WorkloadKey) -> str:
@@ -60,10 +54,10 @@ def agreeing(items: Sized, singular: str, plural: str) -> str:
     return singular if len(items) == 1 else plural
 
 
-def split_words(text: str) -> Words:
+def split_words(text: str) -> Wording:
     """Break free text, such as a note that a snapshot has stored, after its first clause."""
     message, *rest = re.split(r"[;.] (?![^(]*\))", text, maxsplit=1)
-    return Words(message, tuple(map(as_sentence, rest)))
+    return Wording(message, tuple(map(as_sentence, rest)))
 
 
 def kubectl_on(verb: str, key: WorkloadKey, *options: str) -> str:

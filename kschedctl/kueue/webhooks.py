@@ -48,7 +48,7 @@ def webhook_problems(
 
 
 def _immutable(path: str, hint: str) -> FieldProblem:
-    return FieldProblem(path, "Invalid value: field is immutable", hint)
+    return FieldProblem(path, "Invalid value: field is immutable", f"Undo that change, because {hint}")
 
 
 def _shape(spec: PodSpec) -> PodSpec:

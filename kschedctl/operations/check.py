@@ -349,7 +349,7 @@ def _urgency(row: _RiskRow, question: CheckQuestion) -> tuple[bool, ...]:
 def _order_caveats(risks: Iterable[WorkloadRisk], question: CheckQuestion, cluster: Cluster) -> Iterator[Caveat]:
     severe = (risk for risk in risks if risk.is_open and risk.effect.rank <= question.fail_on.rank)
     if names := list(dict.fromkeys(risk.title for risk in severe if risk.likelihood == "possible")):
-        finding = ORDER_DEPENDENT.finding(f"in some orders of events, {format_names(names)} may not come back")
+        finding = ORDER_DEPENDENT.finding(f"depending on timing, {format_names(names)} may not come back")
         yield caveat_of(finding, cluster.allowed_caveats)
 
 

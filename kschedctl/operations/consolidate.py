@@ -253,7 +253,7 @@ def _require_all_pods(cluster: Cluster, question: ConsolidationQuestion) -> None
     for finding in missing_pod_findings(cluster.input) if is_exported or not question.manifests else ():
         if finding.check.id not in cluster.allowed_caveats:
             raise UnsupportedError(
-                f"cannot tell which nodes can be removed: {finding.message}",
+                f"cannot tell which nodes can be removed: {finding.full_message}",
                 hint=f"Supply the pods of all namespaces. If no others exist, use --allow-caveat {finding.check.id}.",
             )
 

@@ -15,8 +15,8 @@ from kschedctl.findings.checks.deploy_tools import HISTORY_UNKNOWN, WAIT_TIMES_O
 from kschedctl.findings.checks.expectations import BASE_NOT_DEPLOYED
 from kschedctl.findings.finding import Finding, unknown_if
 from kschedctl.findings.subjects import AppliedRelease, CheckedScenario, SettledCluster
+from kschedctl.findings.wording import titles_of
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names
 from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.scenario_orders import repeat_scenario
@@ -176,7 +176,7 @@ class Baseline(Struct, frozen=True, dict=True):
         live_keys = {change.workload for change in drift.workloads if change.before}
         undeployed = sorted(self._not_failing_yet(drift) & failing)
         for is_live, keys in group_pairs((key in live_keys, key) for key in undeployed).items():
-            text = f"the failing base revision of {format_names(list(map(str, keys)))} is not deployed"
+            text = f"the failing base revision of {titles_of(keys)} is not deployed"
             yield BASE_NOT_DEPLOYED.finding(
                 text, keys, place=self.release.locate_field(keys[0]), weight=unknown_if(is_live)
             )
@@ -214,16 +214,16 @@ class Baseline(Struct, frozen=True, dict=True):
     def _doubts_about_upgrade(self, failing: set[WorkloadKey | None], caveats: Sequence[Caveat]) -> Iterator[Finding]:
         """Report why Helm may fail a change that passes. `failing` are the workloads that were excused."""
         if stuck := sorted(self._scope.awaited & failing):
-            text = f"{format_names(list(map(str, stuck)))} already lacks pods, and is in the same Helm release"
-            step = "Repair that workload in this change. If you deploy without --wait, accept this finding"
+            text = f"helm --wait would time out, because {titles_of(stuck)} in the same release already lacks pods"
+            step = "If you deploy with --wait, repair that workload in this change"
             yield WAIT_TIMES_OUT.finding(text, stuck, place=self.release.locate_field(stuck[0]), next_step=step)
         hooks = sorted(self._scope.upgrade_hooks)
         if hooks and self._base_fails() and not replace(self, release=as_upgrade(self.release))._passes(caveats):
             text = "if the install of the base revision has failed, Helm runs the upgrade hooks, and that may fail too"
-            step = "Uninstall the failed release first, and accept this finding"
+            step = "Check with helm history whether the install has failed. If so, uninstall that release first"
             yield HISTORY_UNKNOWN.finding(text, hooks, next_step=step)
         if (dropped := self._scope.dropped) and self._base_fails():
-            names = format_names(list(map(str, dropped)))
+            names = titles_of(dropped)
             text = f"pods need {names}, which Helm deletes if the last successful revision of this release had it"
             yield HISTORY_UNKNOWN.finding(text, dropped)
 
@@ -234,10 +234,10 @@ class Baseline(Struct, frozen=True, dict=True):
             pruned = [obj for obj in self.question.pruned if obj not in doubtful] + ([] if passes else doubtful)
             if replace(self, question=replace(self.question, pruned=tuple(pruned)))._passes(caveats) != passes:
                 keys = sorted(set(map(user_facing_key, doubtful)))
-                names = format_names(list(map(str, keys)))
+                names = titles_of(keys)
                 outcome = f"fails if Helm keeps {names}" if passes else f"passes if Helm deletes {names}"
-                text = f"the base revision fails, and Helm prunes by the last successful one; the release {outcome}"
-                yield HISTORY_UNKNOWN.finding(text, keys)
+                evidence = "The base revision fails, and Helm prunes by the last successful one."
+                yield HISTORY_UNKNOWN.finding(f"the release {outcome}", keys, evidence=[evidence])
 
     def _base_fails(self) -> bool:
         assert self._context is not None

@@ -104,7 +104,7 @@ def _overview(
         caveats += cluster.caveats(NodeAutoscaling(cluster.session, skipped=reason))
     if growth and not growth.percent and growth.obstacle and growth.obstacle.depends_on_order:
         caveats.append(
-            caveat_of(ORDER_DEPENDENT.finding("some growth fits in some orders of events"), cluster.allowed_caveats)
+            caveat_of(ORDER_DEPENDENT.finding("depending on timing, some growth may fit"), cluster.allowed_caveats)
         )
     counted_nodes = {name for pool in pools for name in pool.nodes}
     report = CapacityOverview(

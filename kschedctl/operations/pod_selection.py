@@ -20,6 +20,7 @@ from kschedctl.findings.kind_roles import Activity
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, SinglePod
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.observer import SILENT, Observer
@@ -317,7 +318,7 @@ def request_for_existing(
             from kschedctl.findings.checks.daemon_sets import skipped_nodes
 
             findings = skipped_nodes(pod_or_workload, cluster.session, is_asked=True)
-            hint = next((f"{finding.message}." for finding in findings), None)
+            hint = next((as_sentence(finding.full_message) for finding in findings), None)
         raise UsageError(f"{workload_key(pod_or_workload)} would not create a pod on any node", hint=hint)
     workload = workload_summary(pod_or_workload, from_cluster=True)
     findings = write_findings(AppliedObjects(cluster.input, ManifestSet(), pod_candidates).objections)

@@ -173,13 +173,13 @@ def _report(
 def _further_doubts(check: ReplacementCheck, survival: FailureTolerance) -> Iterator[Finding]:
     """Report what the checks of a settled cluster leave to the command: a no in only some orders, and `--survive`."""
     if check.move_problem is not None and not check.fails_in_every_order:
-        yield ORDER_DEPENDENT.finding("the pods fit in some other orders of the move")
+        yield ORDER_DEPENDENT.finding("the pods fit if the nodes are drained in another order")
     if not survival.is_required:
         return
     if (problem := check.at("low").problem) and problem.failed and not check.at("high").problem:
         yield ALLOCATABLE_ESTIMATED.finding(f"at the low end of the estimate, {problem.text}")
     elif not check.problem and (problem := check.problem_in_any_order) and problem.failed:
-        yield ORDER_DEPENDENT.finding(f"in some orders of the move, {problem.text}")
+        yield ORDER_DEPENDENT.finding(f"depending on the order in which the nodes are drained, {problem.text}")
 
 
 def _pool_report(

@@ -16,6 +16,7 @@ from kschedctl.findings.checks.recorded_failures import WORKLOAD_WAITING
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.kueue import KueueWorkload, is_queued
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.units import format_distinct_amounts
@@ -351,7 +352,11 @@ class StuckWorkloads:
         summary = cluster.summary
         workload = shortfall.workload
         if not shortfall.is_certain:
-            finding = WORKLOAD_WAITING.finding(f"{workload} lacks pods: {shortfall.reason.text}", [workload])
+            finding = WORKLOAD_WAITING.finding(
+                f"{workload.in_words} lacks pods, which may be intended or temporary",
+                [workload],
+                evidence=[as_sentence(shortfall.reason.text)],
+            )
             summary = with_caveats(summary, caveat_of(finding, cluster.allowed_caveats))
         pods = [pod for shortfall in shortfalls for pod in shortfall.pods if not pod.is_terminating]
         pod = pod_summary(

@@ -73,7 +73,7 @@ class PodNodeSelector(AdmissionPlugin):
             yield RuleViolation(
                 "spec.nodeSelector",
                 f"pod node label selector conflicts with its {scope} node label selector",
-                f"The {scope} requires {selector}.",
+                f"Change the nodeSelector. The {scope} requires {selector}.",
                 culprit=key,
                 required=selector,
                 settings=(Setting(path="/spec/nodeSelector"), annotation_setting),

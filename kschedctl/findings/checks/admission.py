@@ -298,7 +298,7 @@ def _next_step(
     is_disruption = first.part.endswith(("eviction", "deletion")) or first.subject.kind == "Node"
     if is_proven and is_disruption and check is not APPLY_REJECTED:
         return REFUSED_REQUEST
-    return hint if first.stage or check is LIMIT_RANGE_REJECTED else ""
+    return hint if first.stage or first.violations[0].path else ""
 
 
 def _step_at_culprit(violation: RuleViolation) -> tuple[str, list[str]] | None:

@@ -76,9 +76,9 @@ def skipped_nodes(daemon_set: DaemonSet, session: Session, *, is_asked: bool) ->
         more_reasons = ["Further taints keep it off other nodes."] if reasons[_MAX_NAMES:] else []
         step = f"If {key.full_name} should also run on the tainted nodes, let it tolerate "
         yield DAEMONSET_SKIPS_NODES.finding(
-            f"{title_of(key)} covers {count_of_total(covered_count, len(nodes), 'node')}",
+            f"{title_of(key)} covers {count_of_total(covered_count, len(nodes), 'node')}, because {reasons[0]}",
             [key],
-            evidence=[*map(as_sentence, reasons[:_MAX_NAMES]), *more_reasons],
+            evidence=[*map(as_sentence, reasons[1:_MAX_NAMES]), *more_reasons],
             next_step=step + format_names(list(doubtful_taints), _MAX_NAMES) if doubtful_taints else "",
         )
 

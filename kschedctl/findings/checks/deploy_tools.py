@@ -138,6 +138,7 @@ def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
     for controller in _controllers(settled):
         if controller.stall and (reason := controller.blocker):
             assert reason.blocker is not None
+            assert reason.wording is not None
             step = (
                 f"{'Delete' if 'failed' in controller.stall else 'Resume'} {title_of(reason.blocker)}, or deploy "
                 "it last"
@@ -145,7 +146,7 @@ def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
             yield WAVE_DEADLOCK.finding(
                 f"{title_of(reason.blocker)} {controller.stall}",
                 [reason.blocker],
-                evidence=[f"The release does not get past that step, because {reason.wording.reason}."],
+                evidence=[f"The release never finishes, because {reason.wording.reason}."],
                 place=_manifests(settled).locate_field(reason.blocker),
                 next_step="" if reason.blocker.kind == "PersistentVolumeClaim" else step,
             )

@@ -12,7 +12,7 @@ from kschedctl.findings.refusal_words import no_dry_run
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads
 from kschedctl.findings.wording import kubectl_on, title_of, titles_of
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.wording import quotation
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.workload import user_facing_key
@@ -62,7 +62,7 @@ def manifest_answers(manifests: AppliedObjects) -> Iterator[Finding]:
             yield DRY_RUN_REJECTED.finding(
                 f"the API server rejects {titles_of(keys)} in a dry run",
                 keys,
-                evidence=[_quoted(answer)],
+                evidence=quotation("It answered", answer.message),
                 place=answer.place,
                 blocks=blocks,
             )
@@ -76,7 +76,7 @@ def manifest_answers(manifests: AppliedObjects) -> Iterator[Finding]:
             yield UNKNOWN_FIELDS.finding(
                 f"the API server reports unknown fields in {title_of(key)}",
                 [key],
-                evidence=[_quoted(answer)],
+                evidence=quotation("It answered", answer.message),
                 place=answer.place,
             )
 
@@ -112,7 +112,10 @@ def _missing_namespace(answer: DryRunAnswer, keys: list[WorkloadKey], blocks: li
     return NAMESPACE_MISSING.finding(
         f"namespace {namespace.name} does not exist",
         [namespace],
-        evidence=[f"The API server rejects {titles_of(keys)} in a dry run.", _quoted(answer)],
+        evidence=[
+            f"The API server rejects {titles_of(keys)} in a dry run.",
+            *quotation("It answered", answer.message),
+        ],
         place=answer.place,
         blocks=blocks,
         next_step=creation_step(namespace),
@@ -123,7 +126,3 @@ def _missing_namespace(answer: DryRunAnswer, keys: list[WorkloadKey], blocks: li
 def _unanswered(answer: DryRunAnswer, keys: list[WorkloadKey], describe: Callable[[str], str]) -> Finding:
     check = DRY_RUN_SKIPPED if answer.outcome is DryRunOutcome.SKIPPED else DRY_RUN_FAILED
     return check.finding(no_dry_run(describe(titles_of(keys)), answer.message), keys, place=answer.place)
-
-
-def _quoted(answer: DryRunAnswer) -> str:
-    return as_sentence(f"It answered: {answer.message}") if answer.message else ""

@@ -15,7 +15,6 @@ from kschedctl.findings.wording import (
     GRANT_ACCESS,
     NEW_SNAPSHOT,
     PRINT_ROLE,
-    Words,
     export_command,
     listed,
 )
@@ -27,6 +26,7 @@ from kschedctl.objects.kinds import KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.wording import Wording
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.missing_kinds import UNAVAILABLE
@@ -172,14 +172,14 @@ def gap_findings(gaps: Gaps, dependencies: Iterable[Reading], *, changes: bool =
             yield VERSION_NOT_READ.finding(gap.text, weight=unknown_if(affects_verdict[gap.kind.type]))
 
 
-def _describe_gaps(gaps: Sequence[UnreadKind]) -> Words:
+def _describe_gaps(gaps: Sequence[UnreadKind]) -> Wording:
     """Describe kinds that are missing for one reason, grouped by their effect."""
     resources_by_effect = group_pairs((gap.weakens, gap.kind.resource) for gap in gaps)
     message = f"{listed(gap.kind.resource for gap in gaps)} could not be read ({gaps[0].reason})"
     if len(gaps) == 1:
-        return Words(message, (as_sentence(gaps[0].weakens),))
+        return Wording(message, (as_sentence(gaps[0].weakens),))
     effects = (f"Without {', '.join(resources)}, {effect}." for effect, resources in resources_by_effect.items())
-    return Words(message, tuple(effects))
+    return Wording(message, tuple(effects))
 
 
 def _step_for_gaps(gaps: Collection[UnreadKind]) -> tuple[str, list[str]]:

@@ -9,8 +9,9 @@ from kschedctl.admission.validation.field import Field
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
-from kschedctl.findings.wording import ASK_SERVER, Words, titles_of
-from kschedctl.objects.phrases import as_sentence, format_names
+from kschedctl.findings.wording import ASK_SERVER, split_words, titles_of
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.wording import Wording
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler, VpaSpec
 from kschedctl.products.podless_kinds import podless_kind
 from kschedctl.scheduler.cache.mutation.vertical_autoscaler import pending_increases
@@ -52,17 +53,18 @@ def mutations(created: CreatedPods) -> Iterator[Finding]:
     for note in dict.fromkeys(note for record in created.pods for note in record.pod.mutations):
         workloads_by_text = workloads_by_unknown if note.is_unknown else workloads_by_mutation
         workloads_by_text.setdefault(note.text, []).append(note.workload)
-    yield from map(MUTATION_UNKNOWN.finding, _mutation_words(workloads_by_unknown, "may differ from their template"))
-    yield from map(PODS_MUTATED.finding, _mutation_words(workloads_by_mutation, "pass through mutating admission"))
+    yield from map(
+        MUTATION_UNKNOWN.finding, _mutation_words(workloads_by_unknown, "may also differ from their templates")
+    )
+    yield from map(PODS_MUTATED.finding, _mutation_words(workloads_by_mutation, "were also mutated"))
 
 
-def _mutation_words(workloads_by_mutation: dict[str, list[str]], predicate: str) -> Iterator[Words]:
-    entries = list(workloads_by_mutation.items())
-    shown_entries = entries[:_MAX_LINES]
-    if omitted_workloads := [name for _, names in entries[_MAX_LINES:] for name in names]:
-        shown_entries.append(("Run kschedctl explain on a workload for the details", omitted_workloads))
-    for text, names in shown_entries:
-        yield Words(f"new pods of {titles_of(map(WorkloadKey.parse, names))} {predicate}", (as_sentence(text),))
+def _mutation_words(workloads_by_mutation: dict[str, list[str]], predicate: str) -> Iterator[Wording]:
+    entries = [(text, list(map(WorkloadKey.parse, names))) for text, names in workloads_by_mutation.items()]
+    for text, workloads in entries[:_MAX_LINES]:
+        yield split_words(f"for {titles_of(workloads)}, {text}")
+    if omitted := [workload for _, workloads in entries[_MAX_LINES:] for workload in workloads]:
+        yield Wording(f"pods of {titles_of(omitted)} {predicate}", ("Explain a workload for the details.",))
 
 
 @runs_on(AppliedObjects)

@@ -26,6 +26,7 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.workload import pod_template
 
 CONFIG_MISSING = register(
@@ -168,6 +169,11 @@ def _changes_custom_resources(release: ManifestSet) -> bool:
     )
 
 
+def _manifest_path(workload: WorkloadKey, pod_pointer: str) -> tuple[str | int, ...]:
+    tokens = [int(token) if token.isdecimal() else token for token in pod_pointer.split("/")[1:]]
+    return (*template_path(workload.kind), *tokens) if tokens else ()
+
+
 def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Finding]:
     """Yield a finding for each object and field, but one for all notes."""
     groups: dict[object, list[_Missing]] = {}
@@ -200,7 +206,7 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
             message,
             keys,
             weight=weight,
-            place=release.locate_field(workload),
+            place=release.locate_field(workload, _manifest_path(workload, path)),
             blocks=dict.fromkeys(
                 missing_reference.workload for missing_reference in group if weight is Weight.BLOCKER
             ),

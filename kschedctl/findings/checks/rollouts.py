@@ -11,11 +11,12 @@ from msgspec.structs import replace
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ChangesBeforeCount, CheckedScenario, SettledCluster
-from kschedctl.findings.wording import Words, title_of, titles_of
+from kschedctl.findings.wording import title_of, titles_of
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.objects.template_digest import ROLLOUT_KINDS, UNKNOWN_DIGEST
+from kschedctl.objects.wording import Wording
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.quota import stops_slowly
 from kschedctl.simulation.stages import Stage
@@ -169,7 +170,7 @@ def unfinished_changes(changes: ChangesBeforeCount) -> Iterator[Finding]:
     """Name the other workloads that the changes leave stuck. For a counted one, the count itself shows that."""
     result = changes.settled.result
     problems = {
-        rollout.workload: Words(
+        rollout.workload: Wording(
             f"the rollout of {title_of(rollout.workload)} is stuck", (as_sentence(str(rollout.stuck)),)
         )
         for rollout in result.stuck_rollouts
@@ -180,7 +181,7 @@ def unfinished_changes(changes: ChangesBeforeCount) -> Iterator[Finding]:
         for pod in result.simulator.newly_unscheduled:
             if pod.running_on in old_nodes:
                 message = f"a pod of {title_of(pod.workload)} cannot move to the new nodes"
-                problems.setdefault(pod.workload, Words(message, (as_sentence(pod.cause),)))
+                problems.setdefault(pod.workload, Wording(message, (as_sentence(pod.cause),)))
     for key, problem in problems.items():
         if key not in changes.counted:
             yield CHANGE_UNFINISHED.finding(problem, [key], blocks=[key], command=["simulate"])

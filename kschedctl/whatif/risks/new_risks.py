@@ -196,9 +196,9 @@ def _no_diagnosis(_: Disruption, __: SimulationResult, keys: Sequence[WorkloadKe
 
 def _describe(impact: RiskImpact[str], restarted: WorkloadKey, *, is_idle: bool) -> str:
     if impact.workload != restarted:
-        return f"new pods of {restarted} would displace {impact.workload}"
+        return f"new pods of {restarted.in_words} would displace {impact.workload.in_words}"
     if is_idle:
-        return f"the next run of {restarted} would have no node"
+        return f"the next run of {restarted.in_words} would have no node"
     if impact.disruption.event is RiskEvent.ROLLOUT:
-        return f"the next rollout of {restarted} would not finish"
-    return f"a deleted pod of {restarted} would not come back"
+        return f"the next rollout of {restarted.in_words} would not finish"
+    return f"a deleted pod of {restarted.in_words} would not come back"

@@ -254,6 +254,6 @@ def _warn_about_constraints(draft: PodDraft, sample: WorkloadSample, additions: 
 def _note_changes(draft: PodDraft, sample: WorkloadSample, change_descriptions: list[str]) -> None:
     if change_descriptions:
         draft.note(
-            f"added {', '.join(change_descriptions)}, learned from pod {sample.pod.name}. "
+            f"admission added {', '.join(change_descriptions)}, learned from pod {sample.pod.name}. "
             "The template lacks this, so a webhook probably injects it. The requests in this report include it"
         )

@@ -89,7 +89,7 @@ class PodMutator:
                 and GKE_BIN_PACKING in self._existing_pods.scheduler_names
             ):
                 draft.spec = replace(draft.spec, scheduler_name=GKE_BIN_PACKING)
-                draft.note(f"added schedulerName {GKE_BIN_PACKING}, as on the cluster's other pods")
+                draft.note(f"admission added schedulerName {GKE_BIN_PACKING}, as on the cluster's other pods")
         reason = (
             "the namespace has no injected pod to learn from" if self._learns_mutations else "learning is turned off"
         )
