@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -31,10 +30,7 @@ from .save_fix import SaveFix, prepare_fix_file
 if TYPE_CHECKING:
     from kschedctl.operations.node_details import NodeDetailSelection
     from kschedctl.operations.pod_selection import PodEvaluationRequest
-    from kschedctl.reports.document import ReportDocument
     from kschedctl.reports.explain.model import Explanation
-
-    from .pod_selection import SelectedPods
 
 
 WRITERS = REPORT_KINDS["Explanation"].writers
@@ -194,21 +190,5 @@ def explain(
             explain_headline,
             report,
             has_details=has_details,
-            shorten=partial(_shorten, selection),
             fix_file=fix_file,
         )
-
-
-def _shorten(selection: SelectedPods, reports: list[Explanation]) -> Explanation | ReportDocument:
-    """Return the only report that the others follow from, or else a summary with a fix for all of them."""
-    from kschedctl.operations.shortfalls import fixes_for_selection
-    from kschedctl.reports.explain.pending_overview import explain_headline
-    from kschedctl.reports.explain.several import root_report, summary_document, with_shared_proofs
-
-    if (root := root_report(reports)) is not None:
-        return with_shared_proofs(root, reports) if root.fixes else root
-    if selection.stuck is not None and selection.stuck.has_several_causes:
-        return selection.stuck.overview_document(explain_headline, reports, has_details=False)
-    has_failure = any(report.verdict == "no" for report in reports)
-    fixes = fixes_for_selection(selection.requests, selection.stuck) if has_failure else []
-    return summary_document(reports, fixes)

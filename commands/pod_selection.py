@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cache
 from itertools import chain
-from typing import TYPE_CHECKING, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Generic, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -26,14 +27,12 @@ from kschedctl.operations.pod_selection import (
     requests_for_resizes,
     requests_from_manifests,
 )
-from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.reports.document import Headline, ReportDocument
+from kschedctl.reports.document import DocumentContext, ReportDocument
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.explain.pending_overview import HeadlineBuilder, no_pending_pods_document, overview_document
 from kschedctl.reports.model import Caveat, Report
 from kschedctl.reports.report_list import ReportList
 from kschedctl.reports.suggest.fixes import FixReport
-from kschedctl.reports.tone import Tone
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.sources.paths import rereadable
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
@@ -43,7 +42,7 @@ from kschedctl.writers.writer_loading import Writer
 from .change_options import PreparedChanges
 from .errors import ExitCode
 from .inputs import load_cluster, load_clusters
-from .one_screen import MAX_REPORTS, one_screen
+from .one_screen import MAX_REPORTS, document_context, one_screen
 from .options import ClusterOptions, ManifestOptions, ReportOptions, SchedulerOptions
 from .output import ReportedAnswers, display_options, emit_chunks
 from .pod_arguments import split_arguments
@@ -77,6 +76,11 @@ class SelectedPods(Struct, frozen=True):
     """If that namespace has no pending pods: where others are."""
     caveats: Sequence[Caveat] = ()
     """If nothing is pending: what may hide a pending pod from the input."""
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether no pod was named, and none is pending or missing."""
+        return self.pending and not (self.requests or (self.stuck and self.stuck.reports) or self.resizes)
 
     def shows_reports(self, report: ReportOptions, *, has_details: bool) -> bool:
         """Return whether the reports are printed. In the default format, a long list has only its overview."""
@@ -368,54 +372,52 @@ def print_pod_results(
     report: ReportOptions,
     *,
     has_details: bool = False,
-    shorten: Callable[[list[A]], A | ReportDocument],
     fix_file: FixFile | None = None,
 ) -> ExitCode:
     """Print the results and return the exit code.
 
-    A list of several pending pods or stuck workloads starts with an overview. `has_details` says that an
-    option asks for more. `shorten` returns the one report or summary to print if the default output would not fit
-    on a screen. It gets outlines of all but the first few reports. `fix_file` gets the first fix.
+    The default view is one screen, unless `has_details` says that an option asks for more. In other views, a list of
+    several pending pods or stuck workloads starts with an overview. `fix_file` gets the first fix.
     """
-    shows_reports = selection.shows_reports(report, has_details=has_details)
-    is_default = report.output is Format.TABLE and not report.quiet and not has_details
-    leading_documents = _leading_documents(
-        selection, headline, report.output, has_details=has_details, is_default=is_default
-    )
     outcome_recorder = _OutcomeRecorder(pod_reports, ReportedAnswers(caveats=selection.caveats))
     display = display_options(report)
-    report_list = ReportList(outcome_recorder, selection.shared_fixes, selection.caveats)
-    if is_default:
+    shared_fixes = cache(selection.shared_fixes)
+    report_list = ReportList(outcome_recorder, shared_fixes, selection.caveats)
+
+    def find_fixes() -> list[FixReport]:
+        summary = report_list.summary
+        # The pods of a long list have no fixes of their own.
+        return summary.fixes or (shared_fixes() if summary.verdict == "no" else [])
+
+    if selection.is_empty:
+        scope = f"namespace {selection.namespace}" if selection.namespace else "the cluster"
+        document = no_pending_pods_document(selection.caveats, document_context(display), scope, selection.hint)
+        chunks = write_report(report_list, display, [document])
+    elif report.output is Format.TABLE and not report.quiet and not has_details:
         reports = [
             pod_report if index < MAX_REPORTS else pod_report.outline() for index, pod_report in enumerate(report_list)
         ]
-        if shows_reports and selection.stuck is not None and selection.stuck.has_several_causes:
-            explanations = cast("list[Explanation]", reports)
-            leading_documents = [selection.stuck.overview_document(headline, explanations, has_details=True)]
-            if queue_headline := _common_queue_headline(explanations):
-                reports = reports[:1]  # it stands for the others
-                leading_documents = [ReportDocument(queue_headline)]
-        is_long = _would_repeat_root(reports) or not shows_reports
-        emit_chunks(one_screen(write_report, reports, display, shorten, leading_documents, is_long=is_long), report)
+        chunks = one_screen(write_report, reports, display, find_fixes)
     else:
-        emit_chunks(write_report(report_list, display, leading_documents), report)
+        chunks = write_report(report_list, display, _overviews(selection, headline, report, document_context(display)))
+    emit_chunks(chunks, report)
     save_first_fix(fix_file, report_list.summary.fixes if fix_file else ())
     return outcome_recorder.verdicts.exit_code(report)
 
 
-def _leading_documents(
-    selection: SelectedPods, headline: HeadlineBuilder, output: Format, *, has_details: bool, is_default: bool
+def _overviews(
+    selection: SelectedPods, headline: HeadlineBuilder, report: ReportOptions, context: DocumentContext
 ) -> list[ReportDocument]:
     """Return what precedes the reports. Building an overview raises any error before output starts."""
     stuck = selection.stuck
-    if selection.pending and not (selection.requests or (stuck and stuck.reports) or selection.resizes):
-        scope = f"namespace {selection.namespace}" if selection.namespace else "the cluster"
-        return [no_pending_pods_document(selection.caveats, scope, selection.hint)]
     if stuck is not None and stuck.has_several_causes:
-        if output in (Format.WIDE, Format.MARKDOWN, Format.HTML) or (has_details and output is Format.TABLE):
-            return [stuck.overview_document(headline, has_details=True)]
-        if not is_default:
-            overview_of(selection.requests)  # only for its errors
+        if report.output in (Format.WIDE, Format.MARKDOWN, Format.HTML) or (
+            report.output is Format.TABLE and not report.quiet
+        ):
+            from kschedctl.reports.explain import several
+
+            return [several.overview_document(stuck.outlines(), context)]
+        overview_of(selection.requests)  # only for its errors
         return []
     return [_pending_overview(selection.requests, headline)] if selection.pending and selection.requests[1:] else []
 
@@ -429,18 +431,3 @@ def _pending_overview(requests: Sequence[PodEvaluationRequest], headline: Headli
         summary = scale_up.summarize(summary)
         overview_headline = f"{overview_headline} (with autoscaling)"
     return overview_document(overview, overview_headline, summary)
-
-
-def _common_queue_headline(reports: Sequence[Explanation]) -> Headline | None:
-    """Return a headline if one queue holds all the workloads for one reason."""
-    causes = {report.kueue.cause if report.kueue else index for index, report in enumerate(reports)}
-    if len(causes) != 1:
-        return None
-    held = [report.kueue.workload for report in reports if report.kueue]
-    names = format_names([f"{workload.namespace}/{workload.kind}/{workload.name}" for workload in held])
-    return Headline(Tone.NO, f"Kueue holds {len(held)} workloads for the same cause: {names}")
-
-
-def _would_repeat_root(reports: Sequence[DiagnosedReport]) -> bool:
-    """Return whether the reports include a chain of causes, whose root each of them would print."""
-    return len(reports) > 1 and any(entry.root for report in reports for entry in report.blocked_workloads)

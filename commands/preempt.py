@@ -74,7 +74,6 @@ def preempt(
     from kschedctl.advice.search_limits import default_limits_for
     from kschedctl.operations.preempt import evaluate_preemption
     from kschedctl.reports.explain.pending_overview import preempt_headline
-    from kschedctl.reports.preempt.document import summary_document
 
     from .output import observer_for, writer_for
     from .pod_selection import print_pod_results, select_pods
@@ -115,6 +114,5 @@ def preempt(
             write_report,
             preempt_headline,
             report,
-            shorten=summary_document,
             fix_file=fix_file,
         )

@@ -49,7 +49,7 @@ def view(
     from kschedctl.reports.report_list import ReportList
     from kschedctl.writers.saved_reports import read_saved_reports
 
-    from .one_screen import one_screen, shortener_for
+    from .one_screen import document_context, one_screen
     from .output import display_options, emit_chunks, writer_for
 
     saved_reports = read_saved_reports(file, sys.stdin.buffer)
@@ -62,9 +62,10 @@ def view(
         if saved_reports.summary is not None:
             report_list.summary = saved_reports.summary
         if not reports:
-            yield from write_report(report_list, display, [no_pending_pods_document(report_list.summary.findings)])
-        elif report.output is Format.TABLE and not report.quiet and (shorten := shortener_for(reports)):
-            yield from one_screen(write_report, reports, display, shorten)
+            document = no_pending_pods_document(report_list.summary.findings, document_context(display))
+            yield from write_report(report_list, display, [document])
+        elif report.output is Format.TABLE and not report.quiet:
+            yield from one_screen(write_report, list(report_list), display, lambda: report_list.summary.fixes)
         else:
             yield from write_report(report_list, display)
 

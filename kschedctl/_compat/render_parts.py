@@ -119,7 +119,9 @@ def stacked(
 ) -> Iterator[str]:
     """Yield each report's verdict and header, followed by its `body`."""
     for report in reports:
-        head = terminal.table_pieces([replace(explain.document(report, DocumentContext(look.now)), blocks=())], look)
+        head = terminal.table_pieces(
+            [replace(explain.document(report, DocumentContext(look.now)), blocks=(), diagnostic=None)], look
+        )
         yield "".join(head) + ("" if look.quiet else f"{terminal.render_to_string(body(report, look), look)}\n")
 
 

@@ -39,7 +39,7 @@ from kschedctl.reports.cause.chains import link_lines, root_cause
 from kschedctl.reports.check.model import Check, CheckedWorkload, PoolReserve, RiskGroup, WorkloadRisk
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.explain.shortfalls import CONSEQUENCES, shortfall_advice, shortfall_facts
+from kschedctl.reports.explain.shortfalls import CONSEQUENCES
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Caveat, ClusterSummary
 from kschedctl.reports.simulate.model import Load
@@ -257,12 +257,8 @@ def _shortfall_risks(
         if (shortfall := report.shortfall) and report.verdict == "no" and (key := _workload(report)) not in stuck:
             stuck.add(key)
             entry = workloads.entry(shortfall)
-            assert isinstance(entry.cause, StageCause)
-            text, *facts = shortfall_facts(shortfall)
-            reason = replace(entry.cause.reason, text=text, next_step=shortfall_advice(report, shortfall))
-            entry = replace(entry, cause=replace(entry.cause, reason=reason, further_facts=tuple(facts)))
             impact = RiskImpact(key, Disruption(RiskEvent.NOW), RiskEffect.STUCK, shortfall.ready, entry)
-            yield FoundRisk([impact], entry, reason.code in _QUEUED_CODES, shortfall.blocked_by.message)
+            yield FoundRisk([impact], entry, shortfall.blocked_by.code in _QUEUED_CODES, shortfall.blocked_by.message)
 
 
 def _traced(found_risks: Sequence[FoundRisk], risks: ClusterRisks) -> list[FoundRisk]:

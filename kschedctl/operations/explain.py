@@ -27,6 +27,7 @@ from kschedctl.causes.base import BlockCause
 from kschedctl.causes.steps.costs import COSTS
 from kschedctl.errors import Place
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.wording import Wording
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster, announce_failure
 from kschedctl.operations.feature_gate_effects import feature_gate_notes
@@ -40,17 +41,17 @@ from kschedctl.operations.pod_selection import (
 from kschedctl.operations.spread_policies import spread_policy_notes
 from kschedctl.reports.cause.build import cause_report
 from kschedctl.reports.cause.chains import only_root
-from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.build import (
     ReportHeader,
     bound_explanation,
     explanation_and_symptom,
     invalid_pod_explanation,
 )
-from kschedctl.reports.explain.model import Explanation, RecordReport
+from kschedctl.reports.explain.model import Explanation, NotStarted, RecordReport
 from kschedctl.reports.explain.not_started import is_not_started, not_started_report
 from kschedctl.reports.explain.queue_state import queue_state, under_other_configuration
 from kschedctl.reports.explain.shortfalls import record_report
+from kschedctl.reports.explain.start_cause import volume_wording
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
@@ -126,6 +127,8 @@ def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Ex
     reports = []
     for record in pod_records:
         not_started = not_started_report(record, cluster_state, claim_users)
+        old_revision = _old_revision(cluster, record) if not_started.node_ready else None
+        not_started = replace(not_started, wording=_start_wording(cluster, record, not_started, old_revision))
         request = PodEvaluationRequest(cluster, record, cluster.place)
         pod = request.pod_summary(priority=record.priority, running_on=record.pod.node_name)
         report = bound_explanation(not_started, report_header, pod)
@@ -133,19 +136,34 @@ def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Ex
             replace(
                 report,
                 records=_records_of(cluster, record),
-                cause=_old_revision(cluster, record) if not_started.node_ready else None,
+                cause=cause_report(old_revision) if old_revision else None,
             )
         )
     return reports
 
 
-def _old_revision(cluster: Cluster, pod_record: PodRecord) -> RootCause | None:
+def _start_wording(
+    cluster: Cluster, pod_record: PodRecord, state: NotStarted, old_revision: BlockCause | None
+) -> Wording | None:
+    from kschedctl.whatif.shortfall_wording import down_node_wording, start_wording  # only a bound pod needs them
+
+    if (pod := pod_record.pod.source) is None:
+        return None
+    if not state.node_ready:
+        return down_node_wording(pod)
+    if (cause := old_revision) is not None:
+        return Wording(cause.text(), tuple(cause.evidence()), cause.advice(), tuple(cause.hint_commands()))
+    record = cluster.records.start_failure(pod)
+    return volume_wording(state) or (start_wording(pod, record) if record else None)
+
+
+def _old_revision(cluster: Cluster, pod_record: PodRecord) -> BlockCause | None:
     from kschedctl.causes.stages.registry import cause_of_reason  # only a pod that has not started needs these
     from kschedctl.whatif.stuck_revisions import stuck_revision
 
     records = cluster.records
     if (pod := pod_record.pod.source) and (reason := stuck_revision(records, pod, records.start_failure(pod))):
-        return cause_report(cause_of_reason(reason, records.store.workload_of(pod)))
+        return cause_of_reason(reason, records.store.workload_of(pod))
     return None
 
 
@@ -210,9 +228,13 @@ def explain_request(
         evaluation_request = replace(evaluation_request, origin=since.cluster)
     # No change to the nodes helps a workload that Kueue holds, and removing its gate would bypass the quota.
     is_held = kueue is not None and not kueue.admitted
-    if search_limits is None or is_held or not evaluation_request.cluster.options.fixes:
+    if search_limits is not None and not is_held and evaluation_request.cluster.options.fixes:
+        report = _with_fixes(report, evaluation_request, rejection, scale_up, search_limits, fix_costs, observer)
+    if not report.blocked_workloads:
         return report
-    return _with_fixes(report, evaluation_request, rejection, scale_up, search_limits, fix_costs, observer)
+    from kschedctl.reports.explain.pod_advice import with_pod_advice  # only a failure needs it
+
+    return with_pod_advice(report)
 
 
 def _with_fixes(

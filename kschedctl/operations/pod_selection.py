@@ -36,7 +36,7 @@ from kschedctl.reports.explain.pending_overview import (
 )
 from kschedctl.reports.explain.recorded_event import compare_with_recorded
 from kschedctl.reports.kueue.model import KueueDecision
-from kschedctl.reports.model import Caveat, ClusterSummary, PodSummary, WorkloadSummary
+from kschedctl.reports.model import Caveat, ClusterSummary, PodSummary, WorkloadStatus, WorkloadSummary
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats, workload_summary
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -77,6 +77,7 @@ class PodEvaluationRequest(Struct, frozen=True):
         is_update: Whether its manifest updates a workload that is in the cluster.
         base_cluster: For a workload in the cluster, `cluster` without the objects that the pod needs.
         origin: For a pod from a manifest, `cluster` without the other manifests.
+        statuses: How many pods the workloads of these pods have, if the question is about workloads.
     """
 
     cluster: Cluster
@@ -91,6 +92,7 @@ class PodEvaluationRequest(Struct, frozen=True):
     is_update: bool = False
     base_cluster: Cluster | None = None
     origin: Cluster | None = None
+    statuses: Sequence[WorkloadStatus] = ()
 
     @property
     def loaded_cluster(self) -> Cluster:
@@ -135,7 +137,10 @@ class PodEvaluationRequest(Struct, frozen=True):
             equal_pods=[pod_record.name for pod_record in self.equivalent_pods],
         )
         return replace(
-            summary, owner=owner and NamedObject(kind=owner.kind, namespace=owner.namespace, name=owner.name)
+            summary,
+            owner=owner and NamedObject(kind=owner.kind, namespace=owner.namespace, name=owner.name),
+            exists=isinstance(self.pod, PodRecord),
+            statuses=list(self.statuses),
         )
 
     def compare_with_recorded(self, decision: Decision) -> EventComparison | None:

@@ -5,40 +5,32 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
-from itertools import chain
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockedWorkload
+from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.findings.checks.recorded_failures import WORKLOAD_WAITING
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.kueue import KueueWorkload, is_queued
-from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.wording import Wording
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain import explain_bound, explain_request
-from kschedctl.operations.pod_selection import PodEvaluationRequest, overview_of, requests_for_pending_pods
-from kschedctl.reports.document import FactList, ReportDocument
-from kschedctl.reports.explain import pending_overview
+from kschedctl.operations.pod_selection import PodEvaluationRequest, requests_for_pending_pods
 from kschedctl.reports.explain.build import ReportHeader, shortfall_explanation
 from kschedctl.reports.explain.model import Explanation, ShortfallReport
 from kschedctl.reports.explain.not_started import is_not_started
-from kschedctl.reports.explain.pending_overview import EVALUATED_ALONE_NOTE, HeadlineBuilder
-from kschedctl.reports.explain.problems import ShortWorkload, report_problems
-from kschedctl.reports.explain.several import stuck_document
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, record_report, shortfall_report
-from kschedctl.reports.follow_up import follow_up_command
-from kschedctl.reports.model import Caveat
+from kschedctl.reports.model import WorkloadStatus
 from kschedctl.reports.quota_increases import defaults_remark, recorded_increases
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
-from kschedctl.reports.verdicts import caveat_facts
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.shortfalls import Shortfall, desired_count, find_shortfalls, next_pod
@@ -72,7 +64,6 @@ def explain_missing_first(
     """Explain each request. For a workload in the cluster, first explain the pods that it already lacks."""
     for request in requests:
         is_refused = False
-        notes = list[str]()
         if (workload := request.workload) is not None and request.base_cluster is not None:
             key = WorkloadKey(workload.kind, workload.namespace, workload.name)
             stuck = StuckWorkloads(request.base_cluster, None, key)
@@ -86,10 +77,8 @@ def explain_missing_first(
                 report.records and report.shortfall and report.shortfall.blocked_by.stage == "create"
                 for report in stuck.reports
             )
-            ready, desired = stuck.pod_counts(key)
-            notes = [f"{ready}/{desired} pods are ready now"] if desired and workload.kind != "Job" else []
+            request = replace(request, statuses=[stuck.status(key, 0)])
         report = explain(request)
-        report = replace(report, surprises=[*notes, *report.surprises])
         # The recorded refusal outranks the simulated one.
         if not (is_refused and any(caveat.blocks and caveat.stage == "create" for caveat in report.cluster.caveats)):
             yield report
@@ -101,18 +90,21 @@ def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWo
     from kschedctl.operations.pod_fixes import fixes_for_all  # most reports need no simulation
     from kschedctl.reports.suggest.build import fix_report
 
-    named = [
+    requested = [
         StuckWorkloads(request.base_cluster, None, WorkloadKey(workload.kind, workload.namespace, workload.name))
         for request in requests
         if (workload := request.workload) is not None and request.base_cluster is not None
     ]
     reports = [
-        report for selection in filter(None, [stuck, *named]) for report in selection.reports if report.verdict == "no"
+        report
+        for selection in filter(None, [stuck, *requested])
+        for report in selection.reports
+        if report.verdict == "no"
     ]
     refused, is_simulated = _refused_workloads(reports)
     fixes = fixes_for_all(
         stuck.cluster if stuck else requests[0].loaded_cluster,
-        [*(request for selection in named for request in selection.pending), *requests],
+        [*(request for selection in requested for request in selection.pending), *requests],
         refused,
     )
     lacking = (report.shortfall for report in reports if report.shortfall)
@@ -174,7 +166,8 @@ class StuckWorkloads:
     @cached_property
     def pending(self) -> list[PodEvaluationRequest]:
         """One request for each set of equivalent unscheduled pods."""
-        return requests_for_pending_pods(self.cluster, self.namespace, self._is_selected)
+        requests = requests_for_pending_pods(self.cluster, self.namespace, self._is_selected)
+        return [replace(request, statuses=self._statuses(request)) for request in requests]
 
     def _is_selected(self, pod_record: PodRecord) -> bool:
         pod = pod_record.pod.source
@@ -214,6 +207,9 @@ class StuckWorkloads:
         for pod, report in zip(bound_pods, explain_bound(cluster, bound_pods), strict=True):
             assert report.not_started is not None
             stuck_report = shortfall_by_pod.get(pod.full_name)
+            if stuck_report and stuck_report.blocked_by.code == "not-started":
+                reason = replace(stuck_report.blocked_by, wording=report.not_started.wording)
+                stuck_report = replace(stuck_report, blocked_by=reason)
             is_new = (
                 has_clock and records.age(pod.pod.status.start_time, pod.pod.metadata.creation_timestamp) is not None
             )
@@ -352,10 +348,13 @@ class StuckWorkloads:
         summary = cluster.summary
         workload = shortfall.workload
         if not shortfall.is_certain:
+            words = shortfall.reason.wording or Wording(shortfall.reason.text)
             finding = WORKLOAD_WAITING.finding(
-                f"{workload.in_words} lacks pods, which may be intended or temporary",
+                f"{workload.in_words} lacks pods because {words.reason}",
                 [workload],
-                evidence=[as_sentence(shortfall.reason.text)],
+                evidence=[*words.evidence, "That may be intended or temporary."],
+                next_step=words.advice,
+                commands=words.commands,
             )
             summary = with_caveats(summary, caveat_of(finding, cluster.allowed_caveats))
         pods = [pod for shortfall in shortfalls for pod in shortfall.pods if not pod.is_terminating]
@@ -391,55 +390,27 @@ class StuckWorkloads:
 
     @property
     def is_long(self) -> bool:
-        """Whether the reports would push the overview off the screen."""
+        """Whether there are too many reports to search for the fixes of each."""
         return self._report_count > _MAX_REPORTS
 
-    def overview_document(
-        self, pending_headline: HeadlineBuilder, reports: Sequence[Explanation] = (), *, has_details: bool
-    ) -> ReportDocument:
-        """List the workloads by cause. `has_details` says that the reports follow, with their own steps.
-
-        If given, `reports` start with those of `pending`.
+    def outlines(self) -> list[Explanation]:
+        """Return short reports on everything, without a search for the fixes of unscheduled pods.
 
         Raises:
             KschedError: A pod cannot be evaluated.
         """
-        pod_reports = reports[: len(self.pending)] or [
-            explain_request(request, None, with_node_capacities=False).outline() for request in self.pending
-        ]
-        overview = overview_of(self.pending)
-        shortfalls = [report for report in self.reports if report.shortfall is not None]
-        summary = with_caveats(self.cluster.summary, *_deciding_caveats(pod_reports, shortfalls))
-        lead_lines = []
-        headline = pending_headline(overview) if self.pending[1:] else ""
-        if headline:
-            if self.cluster.autoscales and (scale_up := self.pending[0].simulate_scale_up()):
-                summary = scale_up.summarize(summary)
-                headline = f"{headline} (with autoscaling)"
-            lead_lines = [f"{headline}. {EVALUATED_ALONE_NOTE}", follow_up_command(["simulate"], summary)]
-        if not shortfalls and all(report.scheduled for report in pod_reports):
-            document = pending_overview.overview_document(overview, headline, summary)
-            caveat_rows = caveat_facts(caveat for caveat in summary.caveats if caveat.may_change_answer)
-            return document if has_details else replace(document, blocks=[FactList.from_pairs(caveat_rows)])
-        workloads = [*map(self._short_workloads, self.pending), *[()] * len(shortfalls)]
-        listed = [*pod_reports, *shortfalls]
-        problems = list(chain.from_iterable(map(report_problems, listed, workloads)))
-        fixes = None if has_details else fixes_for_selection(self.pending, self)
-        return stuck_document(listed, problems, summary, lead_lines, fixes)
+        pod_reports = (explain_request(request, None, with_node_capacities=False) for request in self.pending)
+        return [*(report.outline() for report in pod_reports), *self.reports]
 
-    def _short_workloads(self, request: PodEvaluationRequest) -> list[ShortWorkload]:
+    def status(self, key: WorkloadKey, lacking: int) -> WorkloadStatus:
+        """Return the counts of a workload, for a report on some of its pods."""
+        ready, desired = self.pod_counts(key)
+        return WorkloadStatus(workload=named(key), ready=ready, desired=desired, lacking=lacking)
+
+    def _statuses(self, request: PodEvaluationRequest) -> list[WorkloadStatus]:
         counts = Counter[WorkloadKey]()
         for pod in map(as_unbound_pod, (request.pod, *request.equivalent_pods)):
             key = self._records.store.workload_of(pod)
             # An owner that is a pod is not the one that is pending.
             counts[key._replace(name=pod.name) if key.kind == "Pod" else key] += 1
-        return [ShortWorkload(key, count, *self.pod_counts(key)) for key, count in counts.items()]
-
-
-def _deciding_caveats(pod_reports: Sequence[Explanation], shortfalls: Sequence[Explanation]) -> list[Caveat]:
-    """Return the caveats that decide the overview's verdict, if the simulation shows no failure."""
-    if any(report.simulated_answer() == "no" for report in (*pod_reports, *shortfalls)):
-        return []
-    # A pod that fits is stuck only if the checks say so, and its own report may not be printed.
-    caveats = (caveat for report in pod_reports if report.scheduled for caveat in report.cluster.caveats)
-    return [caveat for caveat in caveats if caveat.may_change_answer]
+        return [self.status(key, count) for key, count in counts.items()]

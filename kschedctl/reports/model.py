@@ -345,6 +345,15 @@ class WorkloadSummary(ReportObject, frozen=True, kw_only=True):
     role: Annotated[str, doc("Which of a custom resource's pod templates it is, such as worker. May be empty.")] = ""
 
 
+class WorkloadStatus(ReportObject, frozen=True, kw_only=True):
+    """How many pods a workload of the cluster has."""
+
+    workload: Annotated[NamedObject, doc("The workload, or a pod without a controller.")]
+    ready: Annotated[int, doc("Its ready pods.")]
+    desired: Annotated[int | None, doc("Its desired pods, if known.")]
+    lacking: Annotated[int, doc("Its pods that the report is about. 0 if it is about an additional one.")]
+
+
 class PodSummary(ReportObject, frozen=True, kw_only=True):
     """The evaluated pod."""
 
@@ -360,6 +369,10 @@ class PodSummary(ReportObject, frozen=True, kw_only=True):
     equal_pods: Annotated[
         list[str],
         doc("Equivalent pending pods in the same namespace, each of which gets this result when evaluated alone."),
+    ] = []
+    exists: Annotated[bool, doc("Whether it is a pod of the cluster. False in reports before 0.9.")] = False
+    statuses: Annotated[
+        list[WorkloadStatus], doc("The workloads of these pods, if `explain` was asked about workloads or a cluster.")
     ] = []
 
     @property

@@ -5,12 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from types import MappingProxyType
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from kschedctl.objects.phrases import count_of_total, plural, readable_count
-from kschedctl.reports.explain.model import OutcomeName
+from kschedctl.reports.diagnostic.model import NextStep, Statement
+from kschedctl.reports.document import TextLines
+from kschedctl.reports.explain.model import Explanation, OutcomeName
 from kschedctl.reports.follow_up import follow_up_command, object_words
 from kschedctl.reports.model import ClusterSummary, PodSummary, WorkloadSummary
+
+if TYPE_CHECKING:
+    from kschedctl.reports.preempt.model import Preemption
 
 _MAX_NAMES: Final = 4
 _DURATION_UNITS: Final = ((86_400, "d"), (3_600, "h"), (60, "min"), (1, "s"))
@@ -62,6 +67,20 @@ def subject_text(pod: PodSummary) -> str:
     return f"{pod_description} ({count_text})"
 
 
+def unevaluated_failures(report: Explanation | Preemption, advice: str | None = None) -> list[Statement]:
+    """Say why an invalid pod, or one for which a plugin fails, gets no answer. Such a report blocks no workload."""
+    if report.simulated_answer() != "error":
+        return []
+    pod = report.pod
+    state = "would be rejected by the API server" if report.outcome == "Invalid" else "cannot be evaluated"
+    name = f"{pod.namespace}/{pod.workload.name}" if pod.workload else pod.full_name
+    problem, *other_problems = report.problems or [report.message]
+    advice = advice or ("Correct that field in the manifest" if report.problems else "")
+    step = NextStep.untested(advice.removesuffix(".")) if advice else None
+    evidence = [f"{other}." for other in other_problems]
+    return [Statement(f"{name} {state}: {problem}", evidence, step, location=str(pod.source or ""))]
+
+
 def pod_notes(
     pod: PodSummary, cluster: ClusterSummary, *, show_all: bool = False, in_group: bool = False
 ) -> list[tuple[str, str]]:
@@ -92,13 +111,11 @@ def _other_replicas_hint(pod: PodSummary, workload: WorkloadSummary, cluster: Cl
     return f"Only one replica was evaluated. To schedule all of them: {command}"
 
 
-def together_lines(pods: Sequence[PodSummary], cluster: ClusterSummary, *, has_groups: bool = False) -> list[str]:
+def together_block(pods: Sequence[PodSummary], cluster: ClusterSummary) -> TextLines:
     """Say how to schedule pods together that were evaluated alone."""
     files = {pod.source.file: None for pod in pods if pod.source and pod.source.file != ", ".join(cluster.source)}
-    return [
-        f"Each pod{' or pod group' * has_groups} was evaluated alone. To schedule them together:",
-        follow_up_command(["simulate"], cluster, manifests=list(filter(None, files))),
-    ]
+    command = follow_up_command(["simulate"], cluster, manifests=list(filter(None, files)))
+    return TextLines([command], heading="Each was evaluated alone. To schedule them together:", no_wrap=True)
 
 
 def schedulable_count_text(schedulable_count: int, pod_count: int) -> str:

@@ -53,7 +53,7 @@ class StatedCause(Struct, frozen=True):
 def stated_causes(subject: Subject, answer: Answer) -> list[StatedCause]:
     """Return all causes of a no, the worst first. Kinds take turns, so that many of one cannot hide another."""
     blockers = {caveat.reason or caveat.message: caveat for caveat in answer.caveats if caveat.blocks}
-    groups = taking_turns(grouped(answer.blocked, _cause_key), lambda group: _root_cause(group[0]).type)
+    groups = taking_turns(grouped(answer.blocked, cause_key), lambda group: _root_cause(group[0]).type)
     causes = [_of_workloads(group, subject, answer, blockers) for group in groups]
     stated_reasons = {_reason(cause) for entry in answer.blocked for cause in (entry.cause, _root_cause(entry))}
     other_blockers = [blocker for reason, blocker in blockers.items() if reason not in stated_reasons]
@@ -82,7 +82,8 @@ def _root_cause(entry: Blocked) -> BlockedCause:
     return BlockedCause(code=root.code, type=root.code, text=reason, evidence=evidence, next_step=root.next_step)
 
 
-def _cause_key(entry: Blocked) -> Hashable:
+def cause_key(entry: Blocked) -> Hashable:
+    """Return what is equal for the workloads that share one statement."""
     cause = _root_cause(entry)
     return cause.type, cause.key or _reason(cause), entry.during
 

@@ -1,4 +1,4 @@
-"""Lay out an `explain` report: verdict, cause, fixes, then detail."""
+"""Lay out an `explain` report: the tables below its diagnostic, and the detail of `-o wide`."""
 
 from __future__ import annotations
 
@@ -10,14 +10,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.units import format_resource_amount
-from kschedctl.reports.cause.settings import setting_rows
-from kschedctl.reports.cause.since import since_rows
 from kschedctl.reports.charts import Chart
+from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
     FactList,
-    Headline,
     MediaSpecificBlock,
     ReasonsTable,
     ReportDocument,
@@ -27,18 +25,20 @@ from kschedctl.reports.document import (
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation, Holder, NodeReport, PreemptionCandidate
 from kschedctl.reports.explain.node_details import node_detail_blocks
-from kschedctl.reports.explain.not_started import not_started_document
-from kschedctl.reports.explain.notes import event_notes, notes, pod_steps
+from kschedctl.reports.explain.not_started import not_started_rows, not_started_table
+from kschedctl.reports.explain.notes import event_notes, notes
 from kschedctl.reports.explain.plugin_context import BackgroundReport, cell_text
 from kschedctl.reports.explain.pod_group_report import GroupReport
-from kschedctl.reports.explain.rejection_reasons import eligible_first, natural_key
+from kschedctl.reports.explain.rejection_reasons import natural_key
 from kschedctl.reports.explain.resource_consumers import consumer_remarks_text
-from kschedctl.reports.explain.shortfalls import shortfall_document
-from kschedctl.reports.explain.waiting import cause_block, with_root_step
+from kschedctl.reports.explain.short_reasons import short_reasons
+from kschedctl.reports.explain.shortfalls import shortfall_rows
+from kschedctl.reports.explain.subject import explain_answer, explain_subject
 from kschedctl.reports.free_capacity.histogram import histogram_blocks
 from kschedctl.reports.header import header_line
 from kschedctl.reports.key_figures import explain_key_figures
-from kschedctl.reports.kueue.document import with_kueue
+from kschedctl.reports.kueue.document import is_held, kueue_blocks
+from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.output_media import (
     BRIEF_MEDIA,
     DEFAULT_MEDIA,
@@ -47,16 +47,12 @@ from kschedctl.reports.output_media import (
     UNLIMITED,
     OutputMedium,
 )
-from kschedctl.reports.scale_up.document import with_autoscaler
-from kschedctl.reports.suggest.fixes import without_spare_advice
+from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
 from kschedctl.reports.suggest.sentences import fix_sections
 from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table, TableBuilder
-from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import caveat_facts, with_findings
 from kschedctl.scheduler.framework.registry import Registry
 from kschedctl.scheduler.plugins.registry import IN_TREE
 
-_TONES: Final = MappingProxyType({"Scheduled": Tone.YES, "Gated": Tone.MIXED})
 _WITHOUT_GROUP: Final = ("pod-groups-unknown", "pod-groups-dropped", "pod-groups-not-evaluated")
 _SCORE_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 5, OutputMedium.MARKDOWN: 10})
 _DOMAIN_ROW_LIMITS: Final = MappingProxyType({OutputMedium.WIDE: 40})
@@ -80,9 +76,14 @@ def documents(reports: Iterable[Explanation], context: DocumentContext) -> Itera
     if evaluated_reports[1:]:
         from kschedctl.reports.explain.several import total_document
 
-        yield total_document(evaluated_reports, has_groups=bool(printed_groups))
-    if not_started_reports:
-        yield not_started_document(not_started_reports, context)
+        yield total_document(evaluated_reports)
+    if not_started_reports[1:]:
+        from kschedctl.reports.explain.several import summary_document
+
+        fixes = [fix for report in not_started_reports for fix in report.fixes]
+        yield summary_document(not_started_reports, context, fixes)
+    elif not_started_reports:
+        yield document(not_started_reports[0], context)
 
 
 def _without_repeated_group_caveat(report: Explanation, printed_caveats: set[str]) -> Explanation:
@@ -91,7 +92,7 @@ def _without_repeated_group_caveat(report: Explanation, printed_caveats: set[str
     for caveat in report.cluster.caveats:
         if caveat.code in _WITHOUT_GROUP and caveat.message in printed_caveats:
             short_message = f"The pod group caveat above also applies to {report.pod.full_name}"
-            caveat = replace(caveat, message=short_message)
+            caveat = replace(caveat, message=short_message, evidence=[])
         elif caveat.code in _WITHOUT_GROUP:
             printed_caveats.add(caveat.message)
         caveats.append(caveat)
@@ -110,15 +111,6 @@ def document(
     report: Explanation, context: DocumentContext, printed_groups: list[GroupReport] | None = None
 ) -> ReportDocument:
     """Build a report's document. `printed_groups` collects the pod groups already printed, which are not repeated."""
-    if report.not_started is not None:
-        return not_started_document([report], context)
-    if report.shortfall is not None:
-        return with_kueue(
-            shortfall_document(report, report.shortfall, context),
-            report.kueue,
-            report.cluster.caveats,
-            since_rows([report]),
-        )
     group = report.group
     if printed_groups is not None and group is not None:
         if group in printed_groups:
@@ -126,49 +118,83 @@ def document(
         else:
             printed_groups.append(group)
     registry = context.registry or IN_TREE
-    cause = sentences.cause_lines(report)
-    steps = [] if report.stories else with_root_step(report, pod_steps(report))
     report_document = ReportDocument(
-        Headline(_TONES.get(report.outcome, Tone.NO), sentences.verdict(report)),
-        lead_lines=[sentences.score_summary(report)] if report.scheduled else [],
         header_line=header_line(report, context.now),
         changes=report.cluster.changes,
-        nodes=report.nodes,
-        build_charts=lambda: _build_charts(report, registry, group),
-        key_figures=explain_key_figures(report),
-        blocks=[
-            cause_block(report, cause),
-            FactList.from_pairs([*setting_rows(report.blocked_workloads), *steps]),
-            *_blocks(report, group, registry),
-        ],
-        fits_screen=not report.stories and report.searched != "fully",
+        nodes=report.nodes or [NamedNode(name) for name in filter(None, [report.selected_node])],
+        blocks=[*scale_up_blocks(report.cluster, name_pods=False), *kueue_blocks(report.kueue)],
+        screen_blocks=list(screen_blocks(report, registry)),
     )
-    report_document = with_kueue(report_document, report.kueue, report.cluster.caveats, since_rows([report]))
-    report_document = with_autoscaler(report_document, report.cluster, name_pods=False)
-    caveats = without_spare_advice(report.cluster.caveats, report.fixes)
-    return with_findings(report_document, caveats, report.simulated_answer())
+    if report.shortfall or report.not_started or is_held(report.kueue):
+        details = list[Block]([FactList.from_pairs(_state_rows(report))])
+    else:
+        details = list(_blocks(report, group, registry))
+        report_document = replace(
+            report_document,
+            build_charts=lambda: _build_charts(report, registry, group),
+            key_figures=[*explain_key_figures(report), *scale_up_figures(report.cluster)],
+        )
+    report_document = replace(report_document, blocks=[*report_document.blocks, *details])
+    report_document = with_diagnostic(report_document, explain_subject(report), explain_answer(report), context)
+    if report.stories or (report.searched == "fully" and report.fixes_for_workload):
+        # --node and --suggest ask for more than a screen, and their sections have the fixes.
+        return replace(without_steps(report_document), screen_blocks=None)
+    return report_document
+
+
+def without_steps(report_document: ReportDocument) -> ReportDocument:
+    """Leave the next steps to the sections or reports that follow."""
+    diagnostic = report_document.diagnostic
+    assert diagnostic is not None
+    other_causes = [replace(cause, step=None) for cause in diagnostic.other_causes]
+    return replace(report_document, diagnostic=replace(diagnostic, steps=(), other_causes=other_causes))
+
+
+def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
+    """Yield the tables of the default view: the scores of the best nodes, and why the others are filtered out."""
+    yield from kueue_blocks(report.kueue, is_brief=True)
+    if is_held(report.kueue):
+        return
+    if report.shortfall and report.not_started:
+        yield not_started_table([report])
+    if report.scored and report.nodes:
+        yield replace(_scores_table(report, registry), notes=())
+    if report.reasons:
+        yield MediaSpecificBlock(DEFAULT_MEDIA, partial(_short_reasons_table, report))
+    if report.verdict != "no":
+        yield FactList.from_pairs(("" if index else "note", text) for index, text in enumerate(report.surprises))
+
+
+def _short_reasons_table(report: Explanation) -> ReasonsTable:
+    return ReasonsTable.single_group("filtered out", short_reasons(report.reasons), report.cluster.nodes)
+
+
+def _state_rows(report: Explanation) -> Iterator[tuple[str, str]]:
+    if report.not_started is not None:
+        yield from not_started_rows(report, report.not_started)
+    elif report.shortfall is not None and report.kueue is None:
+        yield from shortfall_rows(report.shortfall)
 
 
 def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) -> Iterator[Block]:
-    if problem_lines := report.problems or [report.message] * bool(report.message and report.outcome == "Error"):
+    if problem_lines := report.problems or [report.message] * bool(report.message):
         location_text = f" (at {report.pod.source})" if report.problems and report.pod.source else ""
-        yield FactList.from_pairs(("cause", f"{line}{location_text}") for line in problem_lines)
+        yield FactList.from_pairs(("message", f"{line}{location_text}") for line in problem_lines)
     if group is not None:
         from kschedctl.reports.explain.pod_group_document import group_block
 
         yield group_block(group)
     if report.stories:
-        yield from node_detail_blocks(report.stories)
-        yield FactList.from_pairs(caveat_facts(report.cluster.caveats))
+        yield from node_detail_blocks(report.stories, report.cluster)
         return
     if report.scored:
         yield _scores_table(report, registry)
     if report.reasons:
         title = "filtered out" if report.scheduled else "reason"
         build_reasons_table = partial(ReasonsTable.single_group, title, total_nodes=report.cluster.nodes)
-        yield MediaSpecificBlock(DEFAULT_MEDIA, lambda: build_reasons_table(eligible_first(report.reasons)))
+        yield MediaSpecificBlock(DEFAULT_MEDIA, partial(_short_reasons_table, report))
         yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: build_reasons_table(report.reasons))
-    yield MediaSpecificBlock(BRIEF_MEDIA, lambda: FactList.from_pairs(notes(report)))
+    yield MediaSpecificBlock(BRIEF_MEDIA - DEFAULT_MEDIA, lambda: FactList.from_pairs(notes(report)))
     yield MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs(notes(report, show_all=True)))
     if report.searched == "fully":
         yield from fix_sections(report.fixes_for_workload)
@@ -186,8 +212,6 @@ def _detail_blocks(report: Explanation) -> Iterator[Block]:
     if (preemption := report.preemption) is not None and preemption.candidates:
         yield MediaSpecificBlock(FULL_MEDIA, partial(_candidates_table, preemption.candidates, preemption.nominated))
     yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: FactList.from_pairs(event_notes(report)))
-    if not report.scheduled or report.written is not None:
-        yield MediaSpecificBlock(DEFAULT_MEDIA, lambda: FactList.from_pairs(event_notes(report, show_all=False)))
 
 
 def _scores_table(report: Explanation, registry: Registry) -> Table:
@@ -214,8 +238,6 @@ def _scores_table(report: Explanation, registry: Registry) -> Table:
         LazyRows(nodes_by_score, score_row),
         row_noun="node",
         limits=_SCORE_ROW_LIMITS,
-        is_essential=True,
-        min_rows=2 if report.verdict == "yes" else 0,
         notes=["Weighted scores by plugin (x is the weight); the highest total wins."],
     )
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.wording import Wording
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
 from kschedctl.reports.cause.model import RootCause
@@ -299,6 +300,7 @@ class NotStarted(ReportObject, frozen=True, kw_only=True):
     node_cordoned: Annotated[bool, doc("Whether the node is cordoned.")] = False
     replaces_pvc_user: Annotated[bool, doc("Whether both pods are revisions of one Deployment.")] = False
     pvc_node: Annotated[str | None, doc("The node of the pod that uses that PVC.")] = None
+    wording: Annotated[Wording | None, doc("Why it has not started, if the input shows that.")] = None
 
 
 class RecordReport(ReportObject, frozen=True, kw_only=True):

@@ -3,41 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from math import inf
 from typing import Final
 
-from kschedctl.causes.filter_wording import STEP_BY_OUTCOME
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.objects.units import amount_phrase
-from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.document import EVENT_LABEL, RECORDED_LABEL
 from kschedctl.reports.explain import sentences
-from kschedctl.reports.explain.model import Explanation, Holder, PreemptionReport
+from kschedctl.reports.explain.model import Explanation, PreemptionReport
 from kschedctl.reports.explain.resource_consumers import blocked_by_rows, device_consumer_rows
-from kschedctl.reports.explain.resource_shortage import request_with_decimal_suffix, shortage_texts
+from kschedctl.reports.explain.resource_shortage import shortage_texts
 from kschedctl.reports.explain.shortfalls import record_rows
-from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.sentences import join_names, pod_notes
-from kschedctl.reports.suggest.sentences import action_rows, fix_rows, question_rows, with_leading_clause
-from kschedctl.reports.verdicts import caveat_facts
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
 _MAX_CONTEXT_NOTES: Final = 2
-_MAX_SUGGESTIONS: Final = 3
-_GROUP_HINT: Final = (
-    "The group needs all of its minimum at once: add nodes for the members that do not fit, or shrink it"
-)
-_EVICTING_FIX_KINDS: Final = (FixKind.MOVE, FixKind.EVICT, FixKind.SCALE_DOWN, FixKind.AUTOSCALE)
-"""Kinds of fix that do not avoid an eviction. kube-scheduler preempts without waiting for an autoscaler."""
 
 
 def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str]]:
-    """Return (label, text) pairs for the detail and the caveats.
+    """Return (label, text) pairs for the detail.
 
     An empty label continues the previous entry. `show_all` adds the detail of `-o wide`.
     """
-    note_rows = _comparison_rows(report)
+    note_rows = [("result", sentences.score_summary(report))] if report.scheduled else []
+    note_rows += _comparison_rows(report)
     if (tie_text := sentences.tie_break_text(report)) is not None:
         note_rows.append(("tie", tie_text))
     note_rows += [("" if i else "request", text) for i, text in enumerate(report.requests)]
@@ -47,7 +33,8 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
     if report.fault is not None:
         note_rows.append(("known bug", sentences.known_bug_text(report.fault)))
     has_traced_cause = report.cause is not None and (report.cause.object or not report.cause.detail)
-    if report.advice not in (None, specific_hint(report)) and (show_all or not has_traced_cause):
+    next_steps = [entry.cause.next_step for entry in report.blocked_workloads]
+    if report.advice not in (None, *next_steps) and (show_all or not has_traced_cause):
         note_rows.append(("hint", report.advice or ""))
     note_rows += _preemption_rows(report, show_all=show_all)
     note_rows += [("" if i else "note", text) for i, text in enumerate(report.surprises)]
@@ -55,7 +42,6 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
     if report.queue is not None and (show_all or report.outcome != "Unschedulable"):
         note_rows.append(("queue", report.queue.text))
     note_rows += pod_notes(report.pod, report.cluster, show_all=show_all, in_group=report.group is not None)
-    note_rows += caveat_facts(report.cluster.caveats)
     return note_rows
 
 
@@ -65,94 +51,6 @@ def _preemption_rows(report: Explanation, *, show_all: bool) -> Iterator[tuple[s
         remarks = [*sentences.preemption_remarks(preemption), *sentences.victim_order_notes(report)]
         yield from (("", text) for text in remarks)
         yield from (("" if i else "effect", text) for i, text in enumerate(sentences.preemption_effects(preemption)))
-
-
-def pod_steps(report: Explanation) -> list[tuple[str, str]]:
-    """Return the next step and the fixes as alternatives, the preferred one first."""
-    if report.fixes_for_question:
-        return question_rows(report.fixes_for_question)
-    if report.needs_preemption and (rows := _steps_without_eviction(report)):
-        return rows
-    if report.scheduled:
-        return [("next step", step) for step in caveat_steps(report.cluster.caveats)]
-    has_cause = report.outcome == "Unschedulable" and not (report.needs_preemption or report.feasible or report.group)
-    cause = (
-        (report.cause or cause_of_reasons(report.reasons)) if has_cause and not report.cluster.unevaluated else None
-    )
-    return action_rows(cause, report.fixes_for_workload[:_MAX_SUGGESTIONS], specific_hint(report))
-
-
-def _steps_without_eviction(report: Explanation) -> list[tuple[str, str]]:
-    fixes = [
-        fix
-        for fix in report.fixes_for_workload
-        if fix.placement and not fix.placement.preempts and set(fix.kinds).isdisjoint(_EVICTING_FIX_KINDS)
-    ]
-    timing_text = "the pod is created" if report.queue is None else "kube-scheduler next tries the pod"
-    leading_clause = f"Decide whether that eviction is acceptable. If not, before {timing_text}"
-    return list(with_leading_clause(fix_rows(fixes[:_MAX_SUGGESTIONS]), leading_clause))
-
-
-def specific_hint(report: Explanation) -> str:
-    """Return advice that needs more of the report than its cause."""
-    if report.outcome == "NoProfile" and report.cause is not None:
-        return report.cause.next_step
-    if report.group is not None and report.outcome == "Unschedulable" and not report.needs_preemption:
-        return "" if report.fixes_for_workload else _GROUP_HINT
-    if report.blocked_by is not None and report.blocked_by.unset_fields:
-        return report.blocked_by.advice()
-    if (blocker := report.blocked_by) is not None and blocker.kind not in (None, "Pod"):
-        return f"Check {blocker.kind} {blocker.name}, which keeps the pod from the scheduler"
-    spared_pod = _pod_spared_by_never_policy(report)
-    if spared_pod is not None and spared_pod.priority < 0:  # the convention for overprovisioning
-        return (
-            f"Give {report.pod.full_name} a PriorityClass with preemptionPolicy: PreemptLowerPriority, if "
-            f"{spared_pod.pod} is a placeholder that reserves capacity. It can then evict any lower-priority pod"
-        )
-    if decimal_quantity := next(filter(None, map(request_with_decimal_suffix, report.room)), ""):
-        return f"Correct the request's unit to {decimal_quantity}. If {decimal_quantity}i is right, add a larger node"
-    if step := _move_step(report):
-        return step
-    if report.advice and not (report.cause and report.cause.next_step) and not report.fixes_for_workload:
-        return report.advice
-    return STEP_BY_OUTCOME.get(report.outcome, "")
-
-
-def _sole_shortages(report: Explanation) -> dict[tuple[str, str], int]:
-    """Return what is missing, by node and resource, on the nodes that lack nothing else."""
-    return {
-        (node.name, detail.subject): detail.needs - (detail.free or 0)
-        for node in report.nodes
-        if len(node.all_failures) == 1 and len(node.all_failures[0].details) == 1
-        for detail in node.all_failures[0].details
-        if detail.needs is not None and detail.cause.code == CauseCode.INSUFFICIENT_RESOURCE
-    }
-
-
-def _move_step(report: Explanation) -> str:
-    """Name the smallest pod whose move would free enough of the only resource that its node lacks."""
-    cause = report.cause
-    if cause is None or cause.code != CauseCode.INSUFFICIENT_RESOURCE or cause.decisive or cause.object:
-        return ""
-    has_better_fix = any(
-        fix.risk == "safe" or (fix.placement and fix.placement.evicts) for fix in report.fixes_for_workload
-    )
-    if report.needs_preemption or report.predecessors or has_better_fix:
-        return ""
-    missing = _sole_shortages(report)
-    movable = [
-        holder
-        for holder in report.holders
-        if holder.amount >= missing.get((holder.node, holder.resource), inf)
-        and not (holder.stays or holder.is_sibling or holder.needed_by_affinity or holder.terminating)
-    ]
-    if (holder := min(movable, key=lambda holder: (holder.priority, holder.amount), default=None)) is None:
-        return ""
-    return (
-        f"Free {amount_phrase(holder.resource, missing[holder.node, holder.resource])} on {holder.node}: "
-        f"ask the owner of {holder.pod} to move or stop it"
-        + (". It has no controller, so an eviction would delete it permanently" if holder.owner is None else "")
-    )
 
 
 def event_notes(report: Explanation, *, show_all: bool = True) -> list[tuple[str, str]]:
@@ -249,12 +147,3 @@ def _preemption_matters(preemption: PreemptionReport) -> bool:
         or preemption.nominated is not None
         or any(failure.plugin for failure in preemption.failed)
     )
-
-
-def _pod_spared_by_never_policy(report: Explanation) -> Holder | None:
-    """Return a lower-priority pod that keeps its resources because of `preemptionPolicy: Never`."""
-    if report.preemption is None or report.preemption.message != REASON_POLICY_NEVER:
-        return None
-    evictable_consumers = (consumer for consumer in report.holders if not (consumer.terminating or consumer.stays))
-    lowest = min(evictable_consumers, key=lambda consumer: consumer.priority, default=None)
-    return lowest if lowest is not None and lowest.priority < (report.pod.priority or 0) else None

@@ -8,15 +8,16 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.reports.document import FactList, Headline, ReportDocument
-from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.diagnostic.build import with_diagnostic
+from kschedctl.reports.diagnostic.subject import Answer, Subject
+from kschedctl.reports.document import DocumentContext, Headline, ReportDocument
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Caveat, ClusterSummary
 from kschedctl.reports.output_media import SHORT_ROW_LIMITS
 from kschedctl.reports.preempt.model import OutcomeName
+from kschedctl.reports.sentences import together_block
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import caveat_facts, qualified, with_findings
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.cycle.unknown_nodes import fail_if_unknown_node
 
@@ -82,7 +83,6 @@ class PendingOverview(Struct, frozen=True):
 HeadlineBuilder = Callable[[PendingOverview], str]
 """Builds an overview's headline."""
 
-EVALUATED_ALONE_NOTE: Final = "Each pod was evaluated alone. To schedule them together: "
 
 _REASON_COLUMN_TITLE: Final = "main reason"
 
@@ -92,13 +92,14 @@ def overview_document(overview: PendingOverview, headline: str, cluster: Cluster
     reasons = overview.reasons
     columns = [Column(_REASON_COLUMN_TITLE), Column("count", CellKind.NUMBER), Column("pods")]
     rows = [Row([reason.text, reason.pods, reason.pods_text]) for reason in reasons]
-    report_document = ReportDocument(
-        Headline(Tone.NO if reasons else Tone.YES, headline),
-        lead_lines=[EVALUATED_ALONE_NOTE, follow_up_command(["simulate"], cluster)],
-        blocks=[Table(columns, rows, row_noun="reason", limits=SHORT_ROW_LIMITS)] if reasons else [],
+    tables = [Table(columns, rows, row_noun="reason", limits=SHORT_ROW_LIMITS)] if reasons else []
+    is_uncertain = any(caveat.is_open for caveat in cluster.caveats)
+    is_blocked = reasons or any(caveat.blocks for caveat in cluster.caveats)
+    return ReportDocument(
+        Headline(Tone.NO if is_blocked else Tone.YES, headline, is_qualified=is_uncertain),
+        blocks=[*tables, together_block((), cluster)],
         is_summary=True,
     )
-    return with_findings(report_document, cluster.caveats)
 
 
 def explain_headline(overview: PendingOverview) -> str:
@@ -174,8 +175,13 @@ def _main_reason(decision: Decision) -> str:
     return max(node_count_by_reason, key=lambda reason: node_count_by_reason[reason], default=decision.event)
 
 
-def no_pending_pods_document(caveats: Sequence[Caveat], scope: str = "", hint: str = "") -> ReportDocument:
+def no_pending_pods_document(
+    caveats: Sequence[Caveat], context: DocumentContext, scope: str = "", hint: str = ""
+) -> ReportDocument:
     """Lay out a List without items."""
-    title = qualified(Headline(Tone.YES, f"No pending pods in {scope}" if scope else "No pending pods"), caveats)
-    blocks = [FactList.from_pairs(caveat_facts(caveats))] if caveats else []
-    return ReportDocument(title, lead_lines=[hint] if hint else [], blocks=blocks)
+    subject = Subject(
+        result=f"No pending pods in {scope}" if scope else "No pending pods",
+        question="whether any pod is pending",
+        warnings=[hint] if hint else [],
+    )
+    return with_diagnostic(ReportDocument(), subject, Answer(simulated="yes", caveats=caveats), context)

@@ -21,19 +21,19 @@ def group_headline(pod_group: GroupReport) -> str:
         case "Gated":
             return _gated_text(pod_group)
         case "Error":
-            return f"{_group_title(pod_group)} cannot be scheduled: {pod_group.message}"
+            return f"{group_title(pod_group)} cannot be scheduled: {pod_group.message}"
         case "WaitingForPreemption":
-            return f"{_group_title(pod_group)} fits after preempting {_victims_text(pod_group)}"
+            return f"{group_title(pod_group)} fits after preempting {_victims_text(pod_group)}"
         case "Scheduled":
             placed_member_count = sum(member.placed for member in pod_group.members)
             topology_text = f", all with {pod_group.topology_key}={pod_group.placement}" if pod_group.placement else ""
             minimum_text = f" ({_minimum_text(pod_group)})" if pod_group.minimum is not None else ""
             return (
-                f"{_group_title(pod_group)}: {count_of_total(placed_member_count, len(pod_group.members), 'pod')} "
+                f"{group_title(pod_group)}: {count_of_total(placed_member_count, len(pod_group.members), 'pod')} "
                 f"scheduled{topology_text}{minimum_text}"
             )
         case "Unschedulable":
-            return f"{_group_title(pod_group)} is unschedulable: {_unschedulable_text(pod_group)}"
+            return f"{group_title(pod_group)} is unschedulable: {_unschedulable_text(pod_group)}"
 
 
 def member_verdict(pod: str, pod_group: GroupReport, feasible_node_count: int) -> str | None:
@@ -69,7 +69,8 @@ def short_name(pod: str) -> str:
     return pod.partition("/")[2]
 
 
-def _group_title(pod_group: GroupReport) -> str:
+def group_title(pod_group: GroupReport) -> str:
+    """Name the group with its kind."""
     return f"{_KIND_TITLES[pod_group.kind]} {pod_group.name}"
 
 
@@ -98,8 +99,8 @@ def _victims_text(pod_group: GroupReport) -> str:
 
 def _gated_text(pod_group: GroupReport) -> str:
     if not pod_group.exists:
-        return f"{_group_title(pod_group)} not found: its pods stay pending until it is created"
+        return f"{group_title(pod_group)} not found: its pods stay pending until it is created"
     if pod_group.kind == "PodGroup" and pod_group.minimum is not None and pod_group.known < pod_group.minimum:
         created_text = f"{pod_group.known} created"
-        return f"{_group_title(pod_group)} is waiting for more pods: {_minimum_text(pod_group)}, {created_text}"
-    return f"{_group_title(pod_group)} is not queued yet: {pod_group.message}"
+        return f"{group_title(pod_group)} is waiting for more pods: {_minimum_text(pod_group)}, {created_text}"
+    return f"{group_title(pod_group)} is not queued yet: {pod_group.message}"

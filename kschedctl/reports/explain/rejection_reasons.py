@@ -93,7 +93,10 @@ def eligible_first(reasons: Sequence[ReasonGroup]) -> list[ReasonGroup]:
         taint_keys_text = format_names(list(dict.fromkeys(reason.cause.key for reason in taint_reasons)), 2)
         nodes = sorted({node for reason in taint_reasons for node in reason.nodes}, key=natural_key)
         excluding_reasons = [reason for reason in excluding_reasons if reason not in taint_reasons]
-        excluding_reasons.append(replace(taint_reasons[0], text=f"Untolerated taints {taint_keys_text}", nodes=nodes))
+        text = f"Untolerated taints {taint_keys_text}"
+        excluding_reasons.append(
+            replace(taint_reasons[0], text=text, nodes=nodes, cause=Cause(CauseCode.UNTOLERATED_TAINT))
+        )
     return [*sorted(eligible_node_reasons, key=lambda reason: -len(reason.nodes)), *excluding_reasons]
 
 

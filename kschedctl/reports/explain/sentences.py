@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.findings.subjects import NO_NODES
-from kschedctl.objects.phrases import nodes_phrase, plural
-from kschedctl.reports.cause.build import cause_of_reasons
+from kschedctl.objects.phrases import as_sentence, nodes_phrase, plural
 from kschedctl.reports.explain.model import Explanation, FaultReport, NodeReport, PreemptionReport, Victim
-from kschedctl.reports.explain.pod_group_sentences import group_headline, member_verdict
+from kschedctl.reports.explain.pod_group_sentences import member_verdict
+from kschedctl.reports.explain.pod_states import pod_title
 from kschedctl.reports.explain.rejection_reasons import count_rejecting_plugins, group_by_failures, natural_key
-from kschedctl.reports.sentences import UNEVALUATED_VERDICTS, UNREADABLE_DEPENDENCIES_TEXT, join_names, subject_text
+from kschedctl.reports.sentences import UNEVALUATED_VERDICTS, UNREADABLE_DEPENDENCIES_TEXT, join_names
 from kschedctl.scheduler.plugins.affinity_counts import REASON_AFFINITY
 from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
@@ -20,44 +19,28 @@ _MAX_VICTIMS: Final = 2
 
 
 def verdict(report: Explanation) -> str:
-    """Return the headline."""
-    pod_title = subject_text(report.pod)
+    """Return the scheduler's result, without its cause."""
+    title = as_sentence(pod_title(report.pod)).removesuffix(".")
     node_count = report.cluster.nodes
     is_plural = bool(report.pod.equal_pods)
     group_verdict = _group_verdict(report)
     match report.outcome:
         case "Scheduled":
-            return f"{pod_title} can {'each ' if is_plural else ''}be scheduled on {_selected_node_text(report)}"
+            return f"{title} can {'each ' if is_plural else ''}be scheduled on {_selected_node_text(report)}"
         case outcome if outcome in UNEVALUATED_VERDICTS:
-            return f"{pod_title} {UNEVALUATED_VERDICTS[outcome][is_plural]}"
+            return f"{title} {UNEVALUATED_VERDICTS[outcome][is_plural]}"
         case _ if report.cluster.unevaluated:
-            return f"{pod_title} cannot be evaluated: {UNREADABLE_DEPENDENCIES_TEXT if node_count else NO_NODES}"
+            return f"{title} cannot be evaluated: {UNREADABLE_DEPENDENCIES_TEXT if node_count else NO_NODES}"
         case _ if not node_count:
-            return f"{pod_title} {'are' if is_plural else 'is'} unschedulable: the cluster has no nodes"
+            return f"{title} {'are' if is_plural else 'is'} unschedulable: the cluster has no nodes"
         case _ if group_verdict is not None:
-            return f"{pod_title} {group_verdict}"
+            return f"{title} {group_verdict}"
         case _ if report.preemption is not None and report.needs_preemption:
-            return f"{pod_title} {'each fit' if is_plural else 'fits'} {preempting_text(report.preemption)}"
+            return (
+                f"{title} {'each fit' if is_plural else 'fits'} only by preempting {victims_phrase(report.preemption)}"
+            )
         case _:
-            return f"{pod_title} {'are' if is_plural else 'is'} unschedulable: 0/{node_count} nodes are available"
-
-
-def cause_lines(report: Explanation, *, with_detail: bool = False) -> list[str]:
-    """Say why the pod is not scheduled, one fact in each entry. `with_detail` adds what the reasons would show."""
-    if report.outcome == "NoProfile" and report.cause:
-        return report.cause.lines()
-    if report.outcome == "NoProfile":
-        return [f"kschedctl has no configuration for that scheduler ({report.message})"]
-    if report.group is not None and report.outcome == "Unschedulable":
-        return [group_headline(report.group)]
-    if report.outcome != "Unschedulable" or report.feasible:
-        return [report.message] if report.message and not (report.problems or report.outcome == "Error") else []
-    if report.cluster.unevaluated or (cause := report.cause or cause_of_reasons(report.reasons)) is None:
-        return []
-    lines = cause.lines(with_detail=with_detail)
-    if any(FixKind.WAIT in fix.kinds for fix in report.fixes_for_workload[:1]):
-        lines[0] += ", until terminating pods are gone"
-    return lines
+            return f"{title} {'are' if is_plural else 'is'} unschedulable: 0/{node_count} nodes are available"
 
 
 def _nominated_victims(preemption: PreemptionReport) -> list[Victim]:
@@ -66,14 +49,54 @@ def _nominated_victims(preemption: PreemptionReport) -> list[Victim]:
     )
 
 
-def preempting_text(preemption: PreemptionReport) -> str:
-    """Say where the pod fits, and at whose expense."""
-    victim_names = [f"{victim.namespace}/{victim.name}" for victim in _nominated_victims(preemption)]
-    victims_text = (
-        plural(len(victim_names), "pod") if victim_names[1:] else next(iter(victim_names), "lower-priority pods")
-    )
-    tie_clause = f" (tied with {plural(len(preemption.chosen) - 1, 'other node')})" if preemption.chosen[1:] else ""
-    return f"on {preemption.nominated}{tie_clause} only by preempting {victims_text}"
+def victims_phrase(preemption: PreemptionReport) -> str:
+    """Count the victims on the nominated node. A brief report does not have them."""
+    victims = _nominated_victims(preemption)
+    return plural(len(victims), "pod") if victims else "lower-priority pods"
+
+
+def eviction_warnings(preemption: PreemptionReport) -> Iterator[str]:
+    """Say which pods the preemption evicts, and which of them do not come back."""
+    tie = f", one of {len(preemption.chosen)} tied nodes" if preemption.chosen[1:] else ""
+    yield f"kube-scheduler picks {preemption.nominated}{tie}{_victims_text(preemption)}"
+    yield from _lasting_effects(preemption)
+    yield from preemption_remarks(preemption)[:1]
+
+
+def preemption_obstacles(preemption: PreemptionReport) -> Iterator[str]:
+    """Say why the pod does not preempt, if a reader might expect it to."""
+    if preemption.message == REASON_POLICY_NEVER:
+        yield "It evicts no other pod, because it has preemptionPolicy: Never"
+    elif any(failure.reasons == [REASON_AFFINITY] for failure in preemption.failed):
+        yield "Preemption does not help, because it would also evict the pod that the affinity needs"
+    elif any(failure.plugin for failure in preemption.failed):
+        yield "Evicting the lower-priority pods would not help"
+
+
+def selection_text(report: Explanation) -> str:
+    """Say why the selected node wins."""
+    node_count = report.cluster.nodes
+    if report.feasible == 1:
+        return "No other node fits, so kube-scheduler skips scoring" if node_count > 1 else "It is the only node"
+    fitting = f"All {node_count:,} nodes fit" if report.feasible == node_count else _fitting_text(report)
+    if report.ties is not None:
+        return f"{fitting}, and kube-scheduler may pick any of the {len(report.ties.nodes):,} with the best score"
+    if report.comparison is None or not report.comparison.gaps:
+        return fitting
+    gap = report.comparison.gaps[0]
+    lead = f"{report.selected_node} beats {report.comparison.runner_up} mainly on {gap.plugin}"
+    return f"{fitting}. {lead}: {gap.why}" if gap.why else f"{fitting}. {lead}"
+
+
+def _fitting_text(report: Explanation) -> str:
+    if unevaluated_count := _unevaluated_count(report):
+        evaluated_count = report.cluster.nodes - unevaluated_count
+        return f"{report.feasible:,} of the {evaluated_count:,} nodes that kube-scheduler samples fit"
+    return f"{report.feasible:,} of {report.cluster.nodes:,} nodes fit"
+
+
+def _unevaluated_count(report: Explanation) -> int:
+    return sum(not node.feasible and node.status is None and not node.all_failures for node in report.nodes)
 
 
 def _group_verdict(report: Explanation) -> str | None:
@@ -106,10 +129,7 @@ def score_summary(report: Explanation) -> str:
 
 def _feasible_text(report: Explanation) -> str:
     node_count_text = plural(report.cluster.nodes, "node")
-    unevaluated_count = sum(
-        1 for node in report.nodes if not node.feasible and node.status is None and not node.all_failures
-    )
-    if unevaluated_count:
+    if unevaluated_count := _unevaluated_count(report):
         evaluated_count = report.cluster.nodes - unevaluated_count
         return f"{report.feasible} feasible of {evaluated_count} evaluated, {node_count_text} in total"
     return f"{report.feasible} of {node_count_text} feasible"
@@ -188,8 +208,7 @@ def victim_order_notes(report: Explanation) -> list[str]:
     return ["At equal priority, kube-scheduler tries to keep the pods that started first, whatever their controller"]
 
 
-def preemption_effects(preemption: PreemptionReport) -> Iterator[str]:
-    """Say what happens to the victims on the nominated node."""
+def _lasting_effects(preemption: PreemptionReport) -> Iterator[str]:
     victims = _nominated_victims(preemption)
     if victim_names := [victim.name for victim in victims if victim.unmanaged]:
         pod_noun, have_verb, be_verb = ("Pods", "have", "are") if victim_names[1:] else ("Pod", "has", "is")
@@ -204,6 +223,12 @@ def preemption_effects(preemption: PreemptionReport) -> Iterator[str]:
             f"The {pod_noun} {join_names(victim_names)} {stay_verb} pending until "
             f"capacity is freed on {preemption.nominated}"
         )
+
+
+def preemption_effects(preemption: PreemptionReport) -> Iterator[str]:
+    """Say what happens to the victims on the nominated node."""
+    yield from _lasting_effects(preemption)
+    victims = _nominated_victims(preemption)
     if victim_names := [victim.name for victim in victims if victim.controller_kind not in ("", "DaemonSet")]:
         pod_noun, have_verb = ("Pods", "have controllers") if victim_names[1:] else ("Pod", "has a controller")
         yield (

@@ -1,32 +1,33 @@
-"""One screen for several pods or workloads, if their own reports would not fit on it."""
+"""One screen for several pods or workloads."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final
+from collections import Counter
+from collections.abc import Hashable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import format_names, plural
-from kschedctl.reports.blocked import named_workload
-from kschedctl.reports.cause.chains import rooted
-from kschedctl.reports.cause.since import since_rows
-from kschedctl.reports.document import Block, FactList, Headline, ReportDocument
+from kschedctl.objects.phrases import format_names
+from kschedctl.reports.diagnostic.build import with_diagnostic
+from kschedctl.reports.diagnostic.causes import cause_key
+from kschedctl.reports.diagnostic.subject import Answer, Subject, short_name
+from kschedctl.reports.document import Block, DocumentContext, Headline, ReportDocument
+from kschedctl.reports.explain.document import screen_blocks, without_steps
+from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.explain.problems import SCHEDULABLE, report_problems, workload_of
-from kschedctl.reports.explain.shortfalls import CONSEQUENCES, is_surge
-from kschedctl.reports.follow_up import follow_up_command, object_words
-from kschedctl.reports.model import ClusterSummary
-from kschedctl.reports.next_steps import caveat_steps
+from kschedctl.reports.explain.not_started import not_started_table, starting_activity
+from kschedctl.reports.explain.pod_states import pod_label, pod_title
+from kschedctl.reports.explain.shortfalls import CONSEQUENCES, shortfall_status
+from kschedctl.reports.explain.subject import explain_answer, explain_subject
+from kschedctl.reports.header import header_line
+from kschedctl.reports.kueue.document import with_kueue_subject
+from kschedctl.reports.model import WorkloadStatus
 from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.sentences import schedulable_count_text, together_lines
+from kschedctl.reports.sentences import schedulable_count_text, together_block
 from kschedctl.reports.suggest.fixes import FixReport
-from kschedctl.reports.summary import Problem, by_cause, cause_facts, step_rows
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import caveat_facts, with_findings
-
-_EXPLAINED_KINDS: Final = ("Pod", "Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "CronJob")
+from kschedctl.scheduler.plugins.registry import IN_TREE
 
 
 def _passes_alone(report: Explanation) -> bool:
@@ -34,17 +35,18 @@ def _passes_alone(report: Explanation) -> bool:
     return report.verdict != "no" or blockers == {"roles-do-not-fit"}
 
 
-def total_document(reports: Sequence[Explanation], *, has_groups: bool = False) -> ReportDocument:
+def total_document(reports: Sequence[Explanation]) -> ReportDocument:
     """Count the pods that fit, and say how to schedule them together."""
+    blocks = [together_block([report.pod for report in reports], reports[-1].cluster)]
+    return ReportDocument(Headline(Tone.PLAIN, _total_text(reports)), blocks=blocks, is_summary=True)
+
+
+def _total_text(reports: Sequence[Explanation]) -> str:
     scheduled = sum(report.pod.count for report in reports if report.scheduled and _passes_alone(report))
     text = schedulable_count_text(scheduled, sum(report.pod.count for report in reports))
     if preempting := sum(report.pod.count for report in reports if report.needs_preemption):
         text += f" without preemption, and {preempting} with it"
-    return ReportDocument(
-        Headline(Tone.PLAIN, text),
-        lead_lines=together_lines([report.pod for report in reports], reports[-1].cluster, has_groups=has_groups),
-        is_summary=True,
-    )
+    return text
 
 
 def with_shared_proofs(root: Explanation, reports: Sequence[Explanation]) -> Explanation:
@@ -86,93 +88,130 @@ def root_report(reports: Sequence[Explanation]) -> Explanation | None:
     return first if is_root and name.startswith(min(workloads)[1]) else None
 
 
-def summary_document(reports: Sequence[Explanation], fixes: Sequence[FixReport] = ()) -> ReportDocument:
-    """Group the failures of pods that were named by cause. If there are none, list each pod's node."""
-    evaluated = [report for report in reports if report.shortfall is None]
-    total = total_document(evaluated or reports, has_groups=any(report.group for report in reports))
-    caveats = list(
-        dict.fromkeys(caveat for report in reports for caveat in report.cluster.caveats if not caveat.blocks)
-    )
-    caveat_rows = caveat_facts(caveat for caveat in caveats if caveat.may_change_answer)
-    caveat_rows += since_rows(reports)
-    if all(map(_starts, reports)):
-        steps = [("next step", step) for step in caveat_steps(caveats)]
-        tone = Tone.YES
-        blocks = list[Block]([_nodes_table(reports), FactList.from_pairs([*steps, *caveat_rows])])
+def summary_document(
+    reports: Sequence[Explanation], context: DocumentContext, fixes: Sequence[FixReport] = ()
+) -> ReportDocument:
+    """State each cause once, the one of most pods first. If nothing fails, list each pod's node."""
+    reports = _worst_first(_without_consequences(reports))
+    first = reports[0]
+    subject, answer = merged_diagnosis([(explain_subject(report), explain_answer(report)) for report in reports])
+    if any(report.verdict == "no" for report in reports[1:]) or not answer.fixes:
+        answer = replace(answer, fixes=fixes)
+    fitting = list(filter(_fits, reports))
+    if first.not_started and first.not_started.starting:
+        activity = starting_activity([report.not_started for report in reports if report.not_started])
+        subject = Subject(result=f"{len(reports):,} bound pods are {activity}", question="whether the pods will start")
+        tables = list[Block]()
+    elif _fits(first) and fitting[1:]:
+        subject = _fitting_subject(fitting)
+        tables = [_nodes_table(fitting), together_block([report.pod for report in fitting], first.cluster)]
     else:
-        problems = [problem for report in reports for problem in report_problems(report)]
-        problems = _rooted(problems, reports)
-        tone = Tone.NO if any(report.verdict == "no" for report in reports) else Tone.MIXED
-        blocks = _problem_blocks(problems, [*step_rows(problems, fixes), *caveat_rows])
+        subject = replace(subject, warnings=[*subject.warnings, *_other_pods_text(reports[1:])])
+        tables = _failure_tables(reports, answer, context)
     document = ReportDocument(
-        Headline(tone, total.verdict.text),
-        lead_lines=total.lead_lines,
-        blocks=blocks,
-        nodes=[NamedNode(report.selected_node) for report in reports if report.selected_node],
-        fits_screen=True,
+        header_line=header_line(first, context.now),
+        changes=first.cluster.changes,
+        blocks=tables if _fits(first) or first.not_started else _workload_tables(reports),
+        screen_blocks=tables,
+        nodes=first.nodes or [NamedNode(report.selected_node) for report in reports if report.selected_node],
     )
-    return with_findings(document, caveats)
+    return with_diagnostic(document, subject, answer, context)
 
 
-def _rooted(problems: Sequence[Problem], reports: Sequence[Explanation]) -> list[Problem]:
-    return rooted(problems, [entry for report in reports for entry in report.blocked_workloads])
+def overview_document(reports: Sequence[Explanation], context: DocumentContext) -> ReportDocument:
+    """Sum up the reports that follow it, which have the steps."""
+    return replace(without_steps(summary_document(reports, context)), header_line="", changes=(), is_summary=True)
 
 
-def _starts(report: Explanation) -> bool:
-    return report.scheduled and report.verdict != "no" and not report.not_started
+def _fits(report: Explanation) -> bool:
+    return report.scheduled and report.verdict != "no" and not (report.not_started or report.shortfall)
 
 
-def _problem_blocks(problems: Sequence[Problem], rows: Sequence[tuple[str, str]]) -> list[Block]:
-    fitting = list(dict.fromkeys(problem.name for problem in problems if problem.kind == SCHEDULABLE))
+def _statuses(report: Explanation) -> Sequence[WorkloadStatus]:
+    return [shortfall_status(report.shortfall)] if report.shortfall else report.pod.statuses
+
+
+def _without_consequences(reports: Sequence[Explanation]) -> list[Explanation]:
+    """Leave out a workload's later replicas, and its additional one, if another report has its cause."""
+
+    def is_consequence(report: Explanation) -> bool:
+        if report.shortfall is not None:
+            return report.shortfall.blocked_by.code in CONSEQUENCES
+        return any(not status.lacking for status in report.pod.statuses)
+
+    causes = (report for report in reports if report.verdict == "no" and not is_consequence(report))
+    explained = {status.workload for report in causes for status in _statuses(report)}
     return [
-        FactList(cause_facts(problem for problem in problems if problem.kind != SCHEDULABLE)),
-        FactList.from_pairs([*[(SCHEDULABLE, f"a node fits now for {format_names(fitting)}")] * bool(fitting), *rows]),
+        report for report in reports if not (is_consequence(report) and _statuses(report)[0].workload in explained)
     ]
+
+
+def _worst_first(reports: Sequence[Explanation]) -> list[Explanation]:
+    pods_by_cause = Counter[Hashable]()
+    for entry in (entry for report in reports for entry in report.blocked_workloads[:1]):
+        pods_by_cause[cause_key(entry)] += entry.pods or 1
+
+    def rank(report: Explanation) -> tuple[bool, bool, bool, int, bool]:
+        entry = next(iter(report.blocked_workloads), None)
+        is_starting = report.not_started is not None and report.not_started.starting
+        pod_count = pods_by_cause[cause_key(entry)] if entry else 0
+        return report.verdict != "no", is_starting, _fits(report), -pod_count, bool(entry and entry.root)
+
+    return sorted(reports, key=rank)
+
+
+def _fitting_subject(reports: Sequence[Explanation]) -> Subject:
+    result = _total_text(reports)
+    if any(
+        scale_up and scale_up.counted and scale_up.count
+        for scale_up in (report.cluster.scale_up for report in reports)
+    ):
+        result += " with autoscaling"
+    subject = Subject(result=result, question="whether the pods can be scheduled")
+    decisions = (report.kueue for report in reports if report.kueue and report.kueue.victims)
+    return with_kueue_subject(subject, next(decisions, None))
+
+
+def _other_pods_text(reports: Sequence[Explanation]) -> Iterator[str]:
+    """Mention the pods that are neither a cause nor a doubt."""
+    if fitting := [pod_title(report.pod) for report in reports if _fits(report)]:
+        yield f"A node fits now for {format_names(fitting, 2)}."
+    waiting = [
+        report.pod.full_name
+        for report in reports
+        if report.not_started and not (report.not_started.starting or report.shortfall)
+    ]
+    if waiting:
+        yield f"{format_names(waiting, 2)} {'have' if waiting[1:] else 'has'} a node, but did not start yet."
+
+
+def _failure_tables(reports: Sequence[Explanation], answer: Answer, context: DocumentContext) -> list[Block]:
+    """Return the tables for the only cause. Several causes need those rows for themselves."""
+    if reports[0].not_started:
+        return [
+            not_started_table([report for report in reports if report.not_started and not report.not_started.starting])
+        ]
+    if len(set(map(cause_key, answer.blocked))) > 1:
+        return []
+    return list(screen_blocks(reports[0], context.registry or IN_TREE))
+
+
+def _workload_tables(reports: Sequence[Explanation]) -> list[Block]:
+    lacking = Counter[WorkloadStatus]()
+    for status in (status for report in reports for status in _statuses(report)):
+        lacking[replace(status, lacking=0)] += status.lacking
+    table = TableBuilder(list(lacking))
+    table.add(Column("workload", CellKind.NAME), lambda status: short_name(status.workload))
+    table.add(Column("kind"), lambda status: status.workload.kind)
+    table.add(Column("ready"), lambda status: f"{status.ready}/{status.desired}" if status.desired else "")
+    table.add(Column("short of", CellKind.NUMBER), lambda status: lacking[status])
+    return [Table(table.columns, table.rows, row_noun="workload")] if lacking else []
 
 
 def _nodes_table(reports: Sequence[Explanation]) -> Table:
     columns = [Column("workload", CellKind.NAME), Column("node", CellKind.NAME_CUT), Column("feasible")]
     rows = [
-        Row([str(workload_of(report)), report.selected_node or "", f"{report.feasible} of {report.cluster.nodes}"])
+        Row([pod_label(report.pod), report.selected_node or "", f"{report.feasible} of {report.cluster.nodes}"])
         for report in reports
     ]
-    return Table(columns, rows, row_noun="workload", is_essential=True)
-
-
-def stuck_document(
-    reports: Sequence[Explanation],
-    problems: Sequence[Problem],
-    cluster: ClusterSummary,
-    lead_lines: Sequence[str],
-    fixes: Sequence[FixReport] | None,
-) -> ReportDocument:
-    """List the stuck workloads of a cluster by cause. Without `fixes`, the `reports` follow and have the steps."""
-    count = len({problem.name for problem in problems})
-    headline = f"{plural(count, 'workload')} {'is' if count == 1 else 'are'} short of "
-    headline += plural(sum(problem.pods for problem in problems), "pod")
-    if all(
-        (shortfall := report.shortfall) and shortfall.blocked_by.stage == "create" and is_surge(shortfall)
-        for report in reports
-    ):
-        headline = f"{plural(count, 'rollout')} {'is' if count == 1 else 'are'} stuck"
-    problems = _rooted(problems, reports)
-    rows = []
-    if fixes is not None:
-        first = named_workload(by_cause(problems)[0][0].title)
-        subject = ["-o", "wide"]
-        if first.kind in _EXPLAINED_KINDS:
-            subject = object_words(first.kind, first.namespace or "default", first.name, cluster)
-        rows = [
-            *step_rows(problems, fixes),
-            *since_rows(reports),
-            ("details", follow_up_command(["explain", *subject], cluster)),
-            *caveat_facts(caveat for caveat in cluster.caveats if caveat.may_change_answer),
-        ]
-    document = ReportDocument(
-        Headline(Tone.NO if any(report.verdict == "no" for report in reports) else Tone.MIXED, headline),
-        lead_lines=lead_lines,
-        blocks=_problem_blocks(problems, rows),
-        is_summary=True,
-        fits_screen=True,
-    )
-    return with_findings(document, cluster.caveats)
+    return Table(columns, rows, row_noun="workload")

@@ -6,59 +6,51 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.causes.filter_wording import kueue_next_step
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.units import format_sum
-from kschedctl.reports.document import RECORDED_LABEL, Block, FactList, Headline, ReportDocument
-from kschedctl.reports.kueue.model import KueueDecision, PreemptedWorkload, QuotaUser, cause_title
-from kschedctl.reports.model import Caveat
+from kschedctl.reports.diagnostic.subject import Subject
+from kschedctl.reports.document import RECORDED_LABEL, Block, FactList
+from kschedctl.reports.kueue.model import KueueDecision, PreemptedWorkload, QuotaUser
 from kschedctl.reports.output_media import SHORT_ROW_LIMITS
 from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
-from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import caveat_facts
 
 
-def with_kueue(
-    document: ReportDocument,
-    decision: KueueDecision | None,
-    caveats: Sequence[Caveat],
-    rows: Sequence[tuple[str, str]] = (),
-) -> ReportDocument:
-    """Put Kueue's decision before the scheduler's. If the workload is held, only `rows` follow it."""
-    if decision is None:
-        return document
+def with_kueue_subject(subject: Subject, decision: KueueDecision | None) -> Subject:
+    """Say that Kueue admits the workload, and at whose expense. If it does not, that is the workload's cause."""
+    if decision is None or not decision.admitted:
+        return subject
     title = f"{decision.workload.kind} {_name(decision.workload)}"
-    verdict = document.verdict
+    if not decision.victims:
+        return replace(subject, evidence=[*subject.evidence, f"Kueue admits {title}."])
+    victims = format_names([_name(victim.workload) for victim in decision.victims])
+    return replace(
+        subject,
+        result=f"{subject.result} after Kueue preempts {plural(len(decision.victims), 'workload')}",
+        warnings=[*subject.warnings, f"To admit {title}, Kueue stops {victims}."],
+        is_qualified=True,
+    )
+
+
+def is_held(decision: KueueDecision | None) -> bool:
+    """Check whether Kueue keeps the pods from the scheduler."""
+    return decision is not None and not decision.admitted
+
+
+def kueue_blocks(decision: KueueDecision | None, *, is_brief: bool = False) -> list[Block]:
+    """Describe the queue, and the quota that the workload gets or lacks."""
+    if decision is None:
+        return []
     queue = f"LocalQueue {decision.local_queue}"
     queue += f", ClusterQueue {decision.cluster_queue}, priority {decision.priority}" if decision.cluster_queue else ""
-    if not decision.admitted:
-        verb = "has not admitted" if decision.recorded else "does not admit"
-        shown_caveats = [caveat for caveat in caveats if caveat.may_change_answer]
-        cause = decision.cause
-        if decision.shortages[1:]:  # a table lists them
-            cause = cause_title(f"ClusterQueue/{decision.cluster_queue}", decision.code or "")
-        return replace(
-            document,
-            verdict=Headline(Tone.NO, f"Kueue {verb} {title}"),
-            lead_lines=[f"Cause: {cause}"],
-            blocks=[*_waiting_blocks(decision, queue), FactList.from_pairs([*rows, *caveat_facts(shown_caveats)])],
-            build_charts=tuple,
-        )
-    blocks: list[Block] = [_victims_table(decision.victims)] if decision.victims else []
-    blocks.append(FactList.from_pairs([("queue", queue), *_admitted_rows(decision)]))
-    if decision.victims:
-        text = f"Kueue preempts {plural(len(decision.victims), 'workload')} to admit {title}"
-        if verdict.tone is Tone.YES:
-            lead_lines = [f"Then: {verdict.text}", *document.lead_lines]
-            document = replace(document, lead_lines=lead_lines)
-            verdict = Headline(Tone.MIXED, text)
-        else:
-            verdict = replace(verdict, text=f"{text}. {verdict.text}", short_text="")
-    elif verdict.tone is Tone.NO:
-        verdict = replace(verdict, text=f"{verdict.text}, although Kueue admits it")
-    return replace(document, verdict=verdict, blocks=[*blocks, *document.blocks])
+    if decision.admitted:
+        tables = [_victims_table(decision.victims)] if decision.victims else []
+        return [*tables, FactList.from_pairs([("queue", queue), *_admitted_rows(decision)])]
+    messages = [("message", decision.cause)]
+    if decision.recorded and decision.recorded not in decision.cause:
+        messages.append((RECORDED_LABEL, decision.recorded))
+    return [*_waiting_blocks(decision, queue), FactList.from_pairs([] if is_brief else messages)]
 
 
 def _name(workload: NamedObject) -> str:
@@ -92,9 +84,6 @@ def _waiting_blocks(decision: KueueDecision, queue: str) -> Iterator[Block]:
         facts.append(("" if index else "in use", f"{resource} in {flavor}: {', '.join(names[:3])}{others}"))
     if decision.pods_that_fit:
         facts.append(("fits now", f"{decision.pods_that_fit} of its {plural(decision.pod_sets[0].requested, 'pod')}"))
-    facts.append(("next step", kueue_next_step(decision.code or "")))
-    if decision.recorded and decision.recorded not in decision.cause:
-        facts.append((RECORDED_LABEL, decision.recorded))
     yield FactList.from_pairs(facts)
 
 

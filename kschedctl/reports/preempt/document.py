@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from functools import partial
-from types import MappingProxyType
 from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.reports.cause.chains import has_own_cause, only_root, root_problem
-from kschedctl.reports.cause.settings import setting_rows
+from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
     Fact,
     FactList,
-    Headline,
     MediaSpecificBlock,
     ReasonsTable,
     ReportDocument,
@@ -27,21 +24,17 @@ from kschedctl.reports.explain.pod_group_document import group_block
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.header import header_line
 from kschedctl.reports.key_figures import preempt_key_figures
-from kschedctl.reports.kueue.document import with_kueue
+from kschedctl.reports.kueue.document import is_held, kueue_blocks
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA, SHORT_ROW_LIMITS
 from kschedctl.reports.preempt import sentences
 from kschedctl.reports.preempt.charts import build_charts
 from kschedctl.reports.preempt.model import EvictedPod, Preemption
-from kschedctl.reports.scale_up.document import with_autoscaler
-from kschedctl.reports.sentences import join_names, schedulable_count_text, together_lines
-from kschedctl.reports.summary import Problem, cause_facts
-from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
-from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import caveat_facts, with_findings
+from kschedctl.reports.preempt.subject import preempt_answer, preempt_subject
+from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
+from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.scheduler.preemption.pick_node import CRITERIA
 
-_TONES: Final = MappingProxyType({"Scheduled": Tone.YES, "Preempts": Tone.MIXED, "Gated": Tone.MIXED})
 _WIDE_WIDTH: Final = 160
 _START_TIME_CRITERION: Final = CRITERIA[-1].name
 
@@ -50,70 +43,6 @@ def documents(reports: Iterable[Preemption], context: DocumentContext) -> Iterat
     """Yield one document per report. A pod group is printed with its first member."""
     printed_groups: list[GroupReport] = []
     return (document(report, context, printed_groups) for report in reports)
-
-
-def summary_document(reports: Sequence[Preemption]) -> Preemption | ReportDocument:
-    """Fit many pods on one screen: name those that preemption does not help, and list the others' victims.
-
-    One member's report stands for a pod group.
-    """
-    if reports[0].group is not None and all(report.group == reports[0].group for report in reports):
-        return next((report for report in reversed(reports) if report.outcome == "Unschedulable"), reports[0])
-    return _unrelated_pods_document(reports)
-
-
-def _unrelated_pods_document(reports: Sequence[Preemption]) -> ReportDocument:
-    preempting = [report for report in reports if report.outcome == "Preempts"]
-    failing = [report for report in reports if report.outcome not in ("Preempts", "Scheduled")]
-    caveats = list(dict.fromkeys(caveat for report in reports for caveat in report.cluster.caveats))
-    fact_rows = caveat_facts(caveat for caveat in caveats if caveat.may_change_answer)
-    if failing:
-        fact_rows.insert(0, ("next step", "For fixes that need no preemption, repeat this command with explain"))
-    document = ReportDocument(
-        _summary_headline(reports, preempting, failing),
-        lead_lines=together_lines([report.pod for report in reports], reports[0].cluster),
-        blocks=[
-            FactList(cause_facts(replace(_problem(report), subject=_short_name(report)) for report in failing)),
-            FactList.from_pairs(fact_rows),
-            *[_preemptions_table(preempting)] * bool(preempting),
-        ],
-        nodes=[NamedNode(report.nominated_node or "") for report in preempting],
-        fits_screen=True,
-    )
-    return with_findings(document, caveats)
-
-
-def _summary_headline(
-    reports: Sequence[Preemption], preempting: Sequence[Preemption], failing: Sequence[Preemption]
-) -> Headline:
-    pod_count = sum(report.pod.count for report in reports)
-    preempting_count = sum(report.pod.count for report in preempting)
-    failing_count = sum(report.pod.count for report in failing)
-    text = schedulable_count_text(pod_count - preempting_count - failing_count, pod_count)
-    if preempting_count:
-        text += f", {preempting_count} more with preemption"
-    return Headline(Tone.NO if failing else Tone.MIXED if preempting else Tone.YES, text)
-
-
-def _preemptions_table(preempting: Sequence[Preemption]) -> Table:
-    rows = []
-    for report in preempting:
-        victims_text = join_names([pod.full_name for pod in report.victims] or ["none"], 2)
-        rows.append(Row([_short_name(report), report.nominated_node or "", victims_text]))
-    columns = [Column("pod", CellKind.NAME), Column("node", CellKind.NAME_CUT), Column("victims")]
-    return Table(columns, rows, row_noun="pod", is_essential=True)
-
-
-def _problem(report: Preemption) -> Problem:
-    if (cause := report.cause) is None:
-        return Problem([report.message or "preemption does not help"])
-    return Problem([*cause.lines(), "preemption does not help"], key=cause.key or cause.summary, kind=cause.code)
-
-
-def _short_name(report: Preemption) -> str:
-    pod = report.pod
-    name = f"{pod.namespace}/{pod.workload.kind}/{pod.workload.name}" if pod.workload else pod.full_name
-    return f"{name} +{len(pod.equal_pods)}" if pod.equal_pods else name
 
 
 def names(reports: Iterable[Preemption]) -> Iterator[str]:
@@ -131,19 +60,30 @@ def document(
     if printed_groups is not None and report.group is not None and not is_group_printed:
         printed_groups.append(report.group)
     report_document = ReportDocument(
-        Headline(_TONES.get(report.outcome, Tone.NO), sentences.verdict(report)),
         header_line=header_line(report, context.now),
         changes=report.cluster.changes,
-        build_charts=lambda: build_charts(report, is_group_printed=is_group_printed),
-        key_figures=preempt_key_figures(report),
+        build_charts=lambda: [] if is_held(report.kueue) else build_charts(report, is_group_printed=is_group_printed),
+        key_figures=[*preempt_key_figures(report), *scale_up_figures(report.cluster)],
         blocks=list(_blocks(report, is_group_printed=is_group_printed)),
         min_width=_WIDE_WIDTH,
-        fits_screen=True,
+        screen_blocks=list(screen_blocks(report)),
         nodes=report.rooms or [NamedNode(node_name) for node_name in _node_names(report)],
     )
-    report_document = with_kueue(report_document, report.kueue, report.cluster.caveats)
-    report_document = with_autoscaler(report_document, report.cluster, name_pods=False)
-    return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
+    return with_diagnostic(report_document, preempt_subject(report), preempt_answer(report), context)
+
+
+def screen_blocks(report: Preemption) -> Iterator[Block]:
+    """Yield the tables of the default view: the victims and the choice of node, or else why no node is a candidate."""
+    yield from kueue_blocks(report.kueue, is_brief=True)
+    if report.victims:
+        yield _victims_table(report)
+        yield _aftermath_facts(report)
+    if report.candidates[1:]:
+        yield _candidates_table(report, show_all=False)
+    elif report.no_candidates:
+        title = "preemption does not help" + (" elsewhere" if report.candidates else "")
+        reasons = [replace(reason, text=sentences.short_obstacle(reason)) for reason in report.no_candidates]
+        yield ReasonsTable.single_group(title, reasons, report.cluster.nodes)
 
 
 def _node_names(report: Preemption) -> set[str]:
@@ -151,12 +91,10 @@ def _node_names(report: Preemption) -> set[str]:
 
 
 def _blocks(report: Preemption, *, is_group_printed: bool) -> Iterator[Block]:
-    root = only_root(report.blocked_workloads)
-    if root is not None:
-        yield FactList(cause_facts([root_problem(root)]))
-    if report.cause is not None and report.group is None and (root is None or has_own_cause(root)):
-        yield FactList(cause_facts([Problem(report.cause.lines(with_detail=False))]))
-    yield FactList.from_pairs(setting_rows(report.blocked_workloads))
+    yield from scale_up_blocks(report.cluster, name_pods=False)
+    yield from kueue_blocks(report.kueue)
+    if is_held(report.kueue):
+        return
     is_in_event = report.group is None and not report.eligible and report.message in (report.event or "")
     message_lines = report.problems or ([report.message] if report.message and not is_in_event else [])
     if message_lines and not is_group_printed:
@@ -185,7 +123,7 @@ def _victims_table(report: Preemption) -> Table:
     table.add(Column("age", CellKind.NAME), lambda victim: sentences.age_text(victim, report))
     if any(map(_victim_remarks, report.victims)):
         table.add(Column("notes", omit_title_in_list=True), lambda victim: "; ".join(_victim_remarks(victim)))
-    return Table(table.columns, table.rows, row_noun="victim", is_essential=True)
+    return Table(table.columns, table.rows, row_noun="victim")
 
 
 def _victim_remarks(victim: EvictedPod) -> list[str]:
@@ -212,7 +150,7 @@ def _candidates_table(report: Preemption, *, show_all: bool) -> Table:
         table.add(Column("started", CellKind.NAME), lambda node: sentences.timestamp_text(node.start_time))
     table.add(Column("verdict", omit_title_in_list=True), lambda node: sentences.candidate_verdict(node, report))
     table.add(Column("victims"), lambda node: ", ".join(node.victims), when=show_all)
-    return Table(table.columns, table.rows, row_noun="node", is_essential=True)
+    return Table(table.columns, table.rows, row_noun="node")
 
 
 def _aftermath_facts(report: Preemption, max_names: int = sentences.MAX_NAMES) -> FactList:

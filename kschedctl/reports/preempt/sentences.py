@@ -7,7 +7,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.objects.phrases import nodes_phrase, plural
+from kschedctl.objects.phrases import as_sentence, nodes_phrase, plural
+from kschedctl.reports.explain.pod_states import pod_title
+from kschedctl.reports.explain.short_reasons import short_text
 from kschedctl.reports.preempt.model import (
     Aftermath,
     BudgetCharge,
@@ -15,6 +17,7 @@ from kschedctl.reports.preempt.model import (
     Displaced,
     EvictedPod,
     FateName,
+    NoCandidates,
     Preemption,
 )
 from kschedctl.reports.sentences import (
@@ -23,10 +26,7 @@ from kschedctl.reports.sentences import (
     format_duration,
     join_names,
     pod_notes,
-    subject_text,
 )
-from kschedctl.reports.suggest.fixes import proof_text
-from kschedctl.reports.verdicts import caveat_facts
 
 MAX_NAMES: Final = 4
 
@@ -42,40 +42,40 @@ def verdict(report: Preemption) -> str:
 
 
 def _outcome_text(report: Preemption) -> str:
-    pod_title = subject_text(report.pod)
+    title = as_sentence(pod_title(report.pod)).removesuffix(".")
     is_plural = bool(report.pod.equal_pods)
     fit_verb = "each fit" if is_plural else "fits"
     match report.outcome:
         case "Scheduled" if report.resize:
-            return f"{pod_title} can be resized on {report.selected_node} without preemption"
+            return f"{title} can be resized on {report.selected_node} without preemption"
         case "Preempts" if report.resize:
-            return f"{pod_title} can be resized after {_preempting_text(report)}"
+            return f"{title} can be resized after {_preempting_text(report)}"
         case "Unschedulable" if report.resize:
             preemption_text = "does not help" if report.eligible else "is not allowed"
-            return f"{pod_title} cannot be resized on {report.pod.running_on}, and preemption {preemption_text}"
+            return f"{title} cannot be resized on {report.pod.running_on}, and preemption {preemption_text}"
         case "Scheduled" if report.group is None:
             kueue_preempts = report.kueue is not None and bool(report.kueue.victims)
-            return f"{pod_title} {fit_verb} on {report.selected_node}" + " without preemption" * (not kueue_preempts)
+            return f"{title} {fit_verb} on {report.selected_node}" + " without preemption" * (not kueue_preempts)
         case "Scheduled" | "Preempts" if report.group is not None:
-            return f"{pod_title} {_group_verdict(report)}"
+            return f"{title} {_group_verdict(report)}"
         case "Preempts":
-            return f"{pod_title} {fit_verb} after {_preempting_text(report)}"
+            return f"{title} {fit_verb} after {_preempting_text(report)}"
         case outcome if outcome in UNEVALUATED_VERDICTS:
-            return f"{pod_title} {UNEVALUATED_VERDICTS[outcome][is_plural]}"
+            return f"{title} {UNEVALUATED_VERDICTS[outcome][is_plural]}"
         case _ if report.cluster.unevaluated:
-            return f"{pod_title} cannot be evaluated: {UNREADABLE_DEPENDENCIES_TEXT}"
+            return f"{title} cannot be evaluated: {UNREADABLE_DEPENDENCIES_TEXT}"
         case _ if report.group is not None and report.group.outcome == "Scheduled":
-            return f"{pod_title} is unschedulable; its group is scheduled without it and does not preempt"
+            return f"{title} is unschedulable; its group is scheduled without it and does not preempt"
         case _ if report.group is not None and report.group.outcome == "WaitingForPreemption":
             victim_count_text = plural(len(report.victims), "pod")
-            return f"{pod_title} has no node yet; its group is preempting {victim_count_text}"
+            return f"{title} has no node yet; its group is preempting {victim_count_text}"
         case _ if report.group is not None:
-            return f"{pod_title} is unschedulable with its group, and preemption does not help"
+            return f"{title} is unschedulable with its group, and preemption does not help"
         case _:
             preemption_text = (
                 "preemption does not help" if report.eligible or not report.message else "preemption is not allowed"
             )
-            return f"{pod_title} {'are' if is_plural else 'is'} unschedulable, and {preemption_text}"
+            return f"{title} {'are' if is_plural else 'is'} unschedulable, and {preemption_text}"
 
 
 def _group_verdict(report: Preemption) -> str:
@@ -205,8 +205,6 @@ def notes(report: Preemption) -> list[tuple[str, str]]:
     """Return the (label, text) pairs printed below the tables."""
     note_rows = [("tie", note_text)] if (note_text := tie_break_text(report)) else []
     aftermath = report.aftermath
-    if aftermath is not None and aftermath.placed_on is None:
-        note_rows.append(("warning", f"{report.pod.full_name} is still unschedulable afterward: {aftermath.message}"))
     if aftermath is not None and aftermath.dropped_nominations:
         lose_verb = "loses" if len(aftermath.dropped_nominations) == 1 else "lose"
         note_rows.append(
@@ -220,10 +218,7 @@ def notes(report: Preemption) -> list[tuple[str, str]]:
         be_verb, pronoun = ("is", "it") if len(victims_keeping_claims) == 1 else ("are", "them")
         note_text = f"{join_names(victims_keeping_claims)} {be_verb} evaluated with the old volumes or devices"
         note_rows.append(("note", f"{note_text}, which may tie {pronoun} to the old node"))
-    if report.fixes or (report.no_candidates and not report.candidates and not report.resize):
-        note_rows.append(("next step", _next_step(report)))
     note_rows += [] if report.resize else pod_notes(report.pod, report.cluster)
-    note_rows += caveat_facts(report.cluster.caveats)
     if report.event and report.outcome not in ("Preempts", "Scheduled"):
         note_rows.append(("event", report.event))
     return note_rows
@@ -273,7 +268,6 @@ def _is_or_are(count: int) -> str:
     return "is" if count == 1 else "are"
 
 
-def _next_step(report: Preemption) -> str:
-    if not report.fixes:
-        return "For fixes that need no preemption, repeat this command with explain"
-    return f"{report.fixes[0].text} ({proof_text(report.fixes[0])}). For other fixes, repeat this command with explain"
+def short_obstacle(reason: NoCandidates) -> str:
+    """Say on one row why some nodes are no candidates."""
+    return short_text(reason.text, reason.cause) if reason.why == "NotHelpful" else reason.text

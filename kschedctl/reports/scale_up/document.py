@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from msgspec.structs import replace
 
 from kschedctl.reports.diagnostic.subject import Subject
@@ -68,18 +66,3 @@ def with_autoscaler(document: ReportDocument, cluster: ClusterSummary, *, name_p
         key_figures=[*document.key_figures, new_nodes_figure],
         blocks=[FactList.from_pairs(scale_up_facts(cluster, name_pods=name_pods)), *document.blocks],
     )
-
-
-def with_autoscaler_by_version(document: ReportDocument, clusters: Mapping[str, ClusterSummary]) -> ReportDocument:
-    """Like `with_autoscaler` for several kube-scheduler versions. Results that differ are listed by version."""
-    first_cluster = next(iter(clusters.values()))
-    if all(cluster.scale_up == first_cluster.scale_up for cluster in clusters.values()):
-        return with_autoscaler(document, first_cluster)
-    from kschedctl.reports.scale_up.sentences import scale_up_facts
-
-    scale_up_rows = [
-        (label and f"{label} in {version}", text)
-        for version, cluster in clusters.items()
-        for label, text in scale_up_facts(cluster)
-    ]
-    return replace(document, blocks=[FactList.from_pairs(scale_up_rows), *document.blocks])

@@ -6,27 +6,30 @@ from collections.abc import Iterable, Iterator, Sequence
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.objects.phrases import plural
-from kschedctl.reports.document import Block, DocumentContext, FactList, Headline, ReportDocument
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.reports.blocked import merged_entries
+from kschedctl.reports.diagnostic.build import with_diagnostic
+from kschedctl.reports.diagnostic.model import NextStep
+from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state
+from kschedctl.reports.document import Block, DocumentContext, FactList, ReportDocument, Section
 from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.pod_states import pod_title
 from kschedctl.reports.explain.sentences import known_bug_text
-from kschedctl.reports.header import cluster_facts
-from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.explain.subject import explain_answer
+from kschedctl.reports.header import already_pending_facts
+from kschedctl.reports.model import Blocked, ClusterSummary
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.placeholders import node_placeholder
-from kschedctl.reports.scale_up.document import with_autoscaler_by_version
-from kschedctl.reports.sentences import subject_text
-from kschedctl.reports.simulate.problems import rejected_problems, stranded_victims, stuck_rollouts
-from kschedctl.reports.simulate.sentences import not_created_rows, pending_group_title
+from kschedctl.reports.scale_up.document import scale_up_blocks, with_new_nodes_subject
+from kschedctl.reports.simulate.model import Simulation
+from kschedctl.reports.simulate.subject import simulation_answer
 from kschedctl.reports.table import CellKind, Column, Row, Table
-from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import with_findings
 from kschedctl.reports.versions.model import ApiChange, ExplanationVersions, SimulationVersions, VersionNode
-from kschedctl.scheduler.framework.fit_error import without_post_filter
 from kschedctl.scheduler.framework.registry import Registry
 from kschedctl.scheduler.plugins.registry import IN_TREE
 
-_MAX_CAUSES: Final = 3
 _OUTCOME_PHRASES: Final = MappingProxyType(
     {
         "Unschedulable": "is unschedulable",
@@ -49,9 +52,8 @@ def documents(reports: Iterable[Report], context: DocumentContext) -> Iterator[R
             document = _explanation_document(report, context.registry or IN_TREE)
         else:
             document = _simulation_document(report)
-        clusters = [version_report.cluster for version_report in report.answers]
-        document = with_autoscaler_by_version(document, dict(zip(report.versions, clusters, strict=True)))
-        yield with_findings(document, report.cluster.caveats)
+        document = replace(document, blocks=[*_scale_up_blocks(report), *document.blocks])
+        yield with_diagnostic(document, _subject(report), _answer(report), context)
 
 
 def names(reports: Iterable[Report]) -> Iterator[str]:
@@ -64,23 +66,26 @@ def names(reports: Iterable[Report]) -> Iterator[str]:
 
 
 def _explanation_document(report: ExplanationVersions, registry: Registry) -> ReportDocument:
-    tone = _tone([explanation.scheduled for explanation in report.answers], is_same=report.same)
+    api_facts = FactList.from_pairs(_api_rows(report.api))
+    tables = list(_node_tables(report, registry))
+    event_rows = [(f"event {version}", text) for version, text in zip(report.versions, report.events, strict=False)]
     return ReportDocument(
-        Headline(tone, _explanation_headline(report)),
         header_line=_header_line(report.versions, report.cluster),
         nodes=[NamedNode(node.name) for node in report.answers[0].nodes],
-        blocks=[*_pod_blocks(report, registry), _notes(report.api, report.cluster)],
+        blocks=[*tables, FactList.from_pairs(event_rows), api_facts],
+        # The Events matter only if nothing else shows the difference.
+        screen_blocks=[*tables, FactList.from_pairs([] if tables or report.api else event_rows), api_facts],
     )
 
 
 def _explanation_headline(report: ExplanationVersions) -> str:
-    pod_title = subject_text(report.pod)
+    title = as_sentence(pod_title(report.pod)).removesuffix(".")
     first_version, second_version = report.versions
     outcome_texts = [_outcome_text(explanation) for explanation in report.answers]
     if outcome_texts[0] == outcome_texts[1]:
         details_clause = "" if report.same else ", but details differ"
-        return f"{pod_title} {outcome_texts[0]} in both {first_version} and {second_version}{details_clause}"
-    return f"{pod_title} {outcome_texts[0]} in {first_version}, but {outcome_texts[1]} in {second_version}"
+        return f"{title} {outcome_texts[0]} in both {first_version} and {second_version}{details_clause}"
+    return f"{title} {outcome_texts[0]} in {first_version}, but {outcome_texts[1]} in {second_version}"
 
 
 def _outcome_text(version_report: Explanation) -> str:
@@ -89,7 +94,7 @@ def _outcome_text(version_report: Explanation) -> str:
     return _OUTCOME_PHRASES[version_report.outcome]
 
 
-def _pod_blocks(report: ExplanationVersions, registry: Registry) -> Iterator[Block]:
+def _node_tables(report: ExplanationVersions, registry: Registry) -> Iterator[Block]:
     nodes_with_verdict_diffs = [node for node in report.nodes if node.verdicts[0] != node.verdicts[1]]
     if nodes_with_verdict_diffs:
         columns = [Column("node", CellKind.NAME_CUT), *map(Column, report.versions)]
@@ -98,9 +103,6 @@ def _pod_blocks(report: ExplanationVersions, registry: Registry) -> Iterator[Blo
     nodes_with_score_diffs = [node for node in report.nodes if node.plugins]
     if nodes_with_score_diffs:
         yield _scores_table(nodes_with_score_diffs, report, registry)
-    event_rows = [(f"event {version}", text) for version, text in zip(report.versions, report.events, strict=False)]
-    fault_rows = [("fault", known_bug_text(answer.fault)) for answer in report.answers if answer.fault is not None]
-    yield FactList.from_pairs([*event_rows, *fault_rows])
 
 
 def _scores_table(nodes: Sequence[VersionNode], report: ExplanationVersions, registry: Registry) -> Table:
@@ -121,9 +123,9 @@ def _scores_table(nodes: Sequence[VersionNode], report: ExplanationVersions, reg
 
 
 def _simulation_document(report: SimulationVersions) -> ReportDocument:
-    fits_by_version = [answer.fits for answer in report.answers]
     only_already_pending = {answer.only_already_pending for answer in report.answers if not answer.fits} == {True}
-    blocks: list[Block] = []
+    pending_rows = already_pending_facts(report.cluster, is_only_cause=only_already_pending)
+    blocks: list[Block] = [FactList.from_pairs([*_api_rows(report.api), *pending_rows])]
     if report.pods:
         columns = [
             Column("workload", CellKind.NAME_CUT, merge_repeats=True),
@@ -140,40 +142,11 @@ def _simulation_document(report: SimulationVersions) -> ReportDocument:
         rows = [Row([pod, *("yes" if flag else "no" for flag in flags)]) for pod, flags in report.evicted.items()]
         blocks.append(Table(columns, rows, row_noun="pod"))
     return ReportDocument(
-        Headline(_tone(fits_by_version, is_same=report.same), _simulation_headline(report)),
         header_line=_header_line(report.versions, report.cluster),
-        blocks=[
-            FactList.from_pairs(_cause_rows(report)),
-            _notes(report.api, report.cluster, only_already_pending=only_already_pending),
-            *blocks,
-        ],
+        blocks=blocks,
+        screen_blocks=blocks,
         nodes=[NamedNode(name) for name in sorted({node for pod in report.pods for node in pod.nodes if node})],
     )
-
-
-def _cause_rows(report: SimulationVersions) -> Iterator[tuple[str, str]]:
-    """Say why pods do not run, and in which versions."""
-    versions_by_cause: dict[tuple[str, str], list[str]] = {}
-    for version, version_report in zip(report.versions, report.answers, strict=True):
-        pending_rows = [
-            ("pending", f"{pending_group_title(group, 0)}: {without_post_filter(group.message)}")
-            for group in version_report.pending
-        ]
-        blocker_rows = [
-            *stuck_rollouts(version_report),
-            *not_created_rows(version_report.not_created),
-            *(
-                ("rejected", f"{problem.subject}: {problem.facts[0]}")
-                for problem in rejected_problems(version_report.refused)
-            ),
-            *stranded_victims(version_report),
-        ]
-        for cause in dict.fromkeys([*blocker_rows, *pending_rows][:_MAX_CAUSES]):
-            versions_by_cause.setdefault(cause, []).append(version)
-    for (label, cause_message), affected_versions in versions_by_cause.items():
-        yield label, f"{cause_message} (in {' and '.join(affected_versions)})"
-    if versions_by_cause:
-        yield "next step", "To see fixes, run the same command with a single --kubernetes-version"
 
 
 def _simulation_headline(report: SimulationVersions) -> str:
@@ -187,21 +160,57 @@ def _simulation_headline(report: SimulationVersions) -> str:
     return f"{first} pods scheduled in {first_version}, {second} in {second_version}; {difference_text}"
 
 
-def _tone(success_per_version: Sequence[bool], *, is_same: bool) -> Tone:
-    if not all(success_per_version):
-        return Tone.NO
-    return Tone.YES if is_same else Tone.MIXED
+def _subject(report: Report) -> Subject:
+    def state(entry: Blocked) -> str:
+        versions = [
+            version
+            for version, answer in zip(report.versions, report.answers, strict=True)
+            if any(other.workload == entry.workload for other in _entries(answer))
+        ]
+        counted = entry if isinstance(report, SimulationVersions) else replace(entry, pods=None)
+        return f"{predicted_state(counted)} in {'both ' if versions[1:] else ''}{' and '.join(versions)}"
+
+    if isinstance(report, ExplanationVersions):
+        subject = Subject(
+            result=_explanation_headline(report),
+            question=f"whether {pod_title(report.pod)} can be scheduled",
+            warnings=[as_sentence(known_bug_text(answer.fault)) for answer in report.answers if answer.fault],
+        )
+    else:
+        subject = Subject(result=_simulation_headline(report), question="whether all pods can be scheduled")
+    subject = replace(subject, state=state, is_qualified=not report.same)
+    if report.verdict == "no":
+        # The headline gives the cause, so the comparison follows it.
+        step = NextStep.untested("Run this again with a single --kubernetes-version, which also tests fixes")
+        subject = replace(subject, warnings=[f"{subject.result}.", *subject.warnings], steps=[step])
+    return with_new_nodes_subject(subject, report.answers[0].cluster) if _scale_up_is_same(report) else subject
+
+
+def _answer(report: Report) -> Answer:
+    return replace(Answer.of(report), blocked=merged_entries(map(_entries, report.answers)))
+
+
+def _entries(answer: Explanation | Simulation) -> Sequence[Blocked]:
+    return explain_answer(answer).blocked if isinstance(answer, Explanation) else simulation_answer(answer).blocked
+
+
+def _scale_up_is_same(report: Report) -> bool:
+    return report.answers[0].cluster.scale_up == report.answers[1].cluster.scale_up
+
+
+def _scale_up_blocks(report: Report) -> list[Block]:
+    if _scale_up_is_same(report):
+        return scale_up_blocks(report.answers[0].cluster)
+    pairs = zip(report.versions, report.answers, strict=True)
+    return [Section(f"Autoscaling in {version}", scale_up_blocks(answer.cluster)) for version, answer in pairs]
 
 
 def _header_line(versions: Sequence[str], cluster: ClusterSummary) -> str:
-    return f"kube-scheduler {' and '.join(versions)}, cluster {', '.join(cluster.source)}"
+    return f"kube-scheduler {' and '.join(versions)}, {', '.join(cluster.source)}"
 
 
-def _notes(
-    api_differences: Sequence[ApiChange], cluster: ClusterSummary, *, only_already_pending: bool = False
-) -> FactList:
-    api_rows = [(f"API of {change.version}", change.text) for change in api_differences]
-    return FactList.from_pairs([*api_rows, *cluster_facts(cluster, is_only_cause=only_already_pending)])
+def _api_rows(api_differences: Sequence[ApiChange]) -> list[tuple[str, str]]:
+    return [(f"API of {change.version}", change.text) for change in api_differences]
 
 
 def _node_or_outcome(outcome: str, node: str | None) -> str:

@@ -1,0 +1,86 @@
+"""Advice for one pending pod that needs the details of its report, such as the pods on the closest nodes."""
+
+from __future__ import annotations
+
+from math import inf
+
+from msgspec.structs import replace
+
+from kschedctl.objects.units import amount_phrase
+from kschedctl.reports.explain.group_cause import with_group_cause
+from kschedctl.reports.explain.model import Explanation, Holder
+from kschedctl.reports.explain.resource_shortage import request_with_decimal_suffix
+from kschedctl.reports.model import Blocked
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
+
+
+def with_pod_advice(report: Explanation) -> Explanation:
+    """Complete `blocked` with what only the report on a single pod knows."""
+    entries = [with_group_cause(_advised(entry, report), report.group) for entry in report.blocked_workloads]
+    return replace(report, blocked_workloads=entries)
+
+
+def _advised(entry: Blocked, report: Explanation) -> Blocked:
+    if entry.stage != "schedule" or report.outcome != "Unschedulable":
+        return entry
+    advice = _specific_advice(report) or ("" if entry.cause.next_step else report.advice)
+    return replace(entry, cause=replace(entry.cause, next_step=advice, commands=[])) if advice else entry
+
+
+def _specific_advice(report: Explanation) -> str:
+    spared_pod = _pod_spared_by_never_policy(report)
+    if spared_pod is not None and spared_pod.priority < 0:  # the convention for overprovisioning
+        return (
+            f"Give {report.pod.full_name} a PriorityClass with preemptionPolicy: PreemptLowerPriority, if "
+            f"{spared_pod.pod} is a placeholder that reserves capacity. It can then evict any lower-priority pod"
+        )
+    if decimal_quantity := next(filter(None, map(request_with_decimal_suffix, report.room)), ""):
+        return f"Correct the request's unit to {decimal_quantity}. If {decimal_quantity}i is right, add a larger node"
+    return _move_step(report)
+
+
+def _sole_shortages(report: Explanation) -> dict[tuple[str, str], int]:
+    """Return what is missing, by node and resource, on the nodes that lack nothing else."""
+    return {
+        (node.name, detail.subject): detail.needs - (detail.free or 0)
+        for node in report.nodes
+        if len(node.all_failures) == 1 and len(node.all_failures[0].details) == 1
+        for detail in node.all_failures[0].details
+        if detail.needs is not None and detail.cause.code == CauseCode.INSUFFICIENT_RESOURCE
+    }
+
+
+def _move_step(report: Explanation) -> str:
+    """Name the smallest pod whose move would free enough of the only resource that its node lacks."""
+    cause = report.cause
+    if cause is None or cause.code != CauseCode.INSUFFICIENT_RESOURCE or cause.decisive or cause.object:
+        return ""
+    has_better_fix = any(
+        fix.risk == "safe" or (fix.placement and fix.placement.evicts) for fix in report.fixes_for_workload
+    )
+    if report.needs_preemption or report.predecessors or has_better_fix:
+        return ""
+    missing = _sole_shortages(report)
+    movable = [
+        holder
+        for holder in report.holders
+        if holder.amount >= missing.get((holder.node, holder.resource), inf)
+        and not (holder.stays or holder.is_sibling or holder.needed_by_affinity or holder.terminating)
+    ]
+    if (holder := min(movable, key=lambda holder: (holder.priority, holder.amount), default=None)) is None:
+        return ""
+    return (
+        f"Free {amount_phrase(holder.resource, missing[holder.node, holder.resource])} on {holder.node}: "
+        f"ask the owner of {holder.pod} to move or stop it"
+        + (". It has no controller, so an eviction would delete it permanently" if holder.owner is None else "")
+    )
+
+
+def _pod_spared_by_never_policy(report: Explanation) -> Holder | None:
+    """Return a lower-priority pod that keeps its resources because of `preemptionPolicy: Never`."""
+    if report.preemption is None or report.preemption.message != REASON_POLICY_NEVER:
+        return None
+    evictable_consumers = (consumer for consumer in report.holders if not (consumer.terminating or consumer.stays))
+    lowest = min(evictable_consumers, key=lambda consumer: consumer.priority, default=None)
+    return lowest if lowest is not None and lowest.priority < (report.pod.priority or 0) else None

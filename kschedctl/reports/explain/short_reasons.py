@@ -1,0 +1,68 @@
+"""Filter reasons that take one row each. The diagnostic above them has the details of the one that matters."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.causes.reasons import ReasonGroup
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.reports.explain.rejection_reasons import eligible_first, natural_key
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+
+_MAX_WIDTH: Final = 54
+_TAINT_TITLES: Final = {
+    "node.kubernetes.io/not-ready": "Node is NotReady",
+    "node.kubernetes.io/unreachable": "Node is unreachable",
+    "node-role.kubernetes.io/control-plane": "Untolerated control-plane taint",
+}
+_TITLES: Final[dict[str, str]] = {
+    CauseCode.INSUFFICIENT_RESOURCE: "Insufficient {key}",
+    CauseCode.UNTOLERATED_TAINT: "Untolerated taint {key}",
+    CauseCode.NODE_SELECTOR: "nodeSelector on {key}",
+    CauseCode.NODE_AFFINITY: "Node affinity on {key}",
+    CauseCode.PROFILE_NODE_AFFINITY: "Node affinity of the scheduler profile",
+    CauseCode.HOST_PORT: "Host port {key} is in use",
+    CauseCode.POD_AFFINITY: "Pod affinity finds no pod in this {domain}",
+    CauseCode.POD_ANTI_AFFINITY: "Pod anti-affinity to a pod in this {domain}",
+    CauseCode.EXISTING_POD_ANTI_AFFINITY: "Anti-affinity of another pod in this {domain}",
+    CauseCode.SPREAD_SKEW: "Topology spread by {domain} exceeds maxSkew",
+    CauseCode.SPREAD_MIN_DOMAINS: "Topology spread by {domain} misses minDomains",
+    CauseCode.SPREAD_LABEL: "No {key} label to spread by",
+    CauseCode.PVC_UNUSABLE: "PVC {name} cannot be used",
+    CauseCode.VOLUME_NOT_FOUND: "The volume of PVC {name} is missing",
+    CauseCode.VOLUME_TOPOLOGY: "Cannot reach the volume of PVC {name}",
+    CauseCode.NO_MATCHING_VOLUME: "No volume for PVC {name}",
+    CauseCode.STORAGE_CAPACITY: "Not enough free storage",
+    CauseCode.VOLUME_IN_USE: "Another pod uses the volume",
+    CauseCode.VOLUME_ATTACH_LIMIT: "Volume attach limit of {key}",
+    CauseCode.CSI_DRIVER_MISSING: "CSI driver {key} is missing",
+    CauseCode.DEVICES: "Cannot allocate the requested devices",
+}
+
+
+def short_reasons(reasons: Sequence[ReasonGroup]) -> list[ReasonGroup]:
+    """Shorten the reasons, and merge those that then read the same."""
+    groups = group_pairs((short_text(reason.text, reason.cause), reason) for reason in eligible_first(reasons))
+    return [replace(same[0], text=text, nodes=_all_nodes(same)) for text, same in groups.items()]
+
+
+def short_text(text: str, cause: Cause) -> str:
+    """Return a reason's text if it fits on a row, or else its title. One without a title stays whole."""
+    if cause.code == CauseCode.UNTOLERATED_TAINT and cause.key in _TAINT_TITLES:
+        return _TAINT_TITLES[cause.key]
+    title = _TITLES.get(cause.code, "")
+    domain = cause.key.rpartition("/")[2].replace("hostname", "node")
+    fields = {"key": cause.key, "name": cause.name, "domain": domain}
+    lacks_field = any(f"{{{field}}}" in title and not value for field, value in fields.items())
+    if len(text) <= _MAX_WIDTH or not title or lacks_field:
+        return text
+    return title.format(**fields).replace("in this node", "on this node")
+
+
+def _all_nodes(reasons: Sequence[ReasonGroup]) -> list[str]:
+    if len(reasons) == 1:
+        return reasons[0].nodes
+    return sorted({node for reason in reasons for node in reason.nodes}, key=natural_key)

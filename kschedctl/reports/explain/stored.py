@@ -1,0 +1,48 @@
+"""Read the cause of a report on one pod. One that an earlier release wrote has its words only under older keys."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import as_sentence
+from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.cause.build import cause_of_reasons
+from kschedctl.reports.explain.group_cause import with_group_cause
+from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.start_cause import volume_wording
+from kschedctl.reports.model import Blocked, BlockedCause
+
+if TYPE_CHECKING:
+    from kschedctl.reports.preempt.model import Preemption
+
+
+def worded_entries(report: Explanation | Preemption) -> list[Blocked]:
+    """Return the blocked workloads of a report whose simulated answer is no."""
+    entries = report.blocked_workloads
+    if any(entry.cause.reason for entry in entries):
+        return entries
+    if not entries:
+        (failure,) = report.failures()
+        cause = BlockedCause(code=failure.code, text=failure.message)
+        entries = [Blocked(workload=named_workload(failure.workloads[0]), stage=failure.stage, cause=cause)]
+    first, *others = entries
+    return [with_group_cause(replace(first, cause=_from_older_keys(first, report)), report.group), *others]
+
+
+def _from_older_keys(entry: Blocked, report: Explanation | Preemption) -> BlockedCause:
+    root_cause = report.cause
+    if isinstance(report, Explanation):
+        if report.not_started and (words := volume_wording(report.not_started)):
+            return replace(entry.cause, reason=words.reason, evidence=list(words.evidence), next_step=words.advice)
+        if (shortfall := report.shortfall) is not None:
+            evidence = [as_sentence(shortfall.remark)] if shortfall.remark else []
+            next_step = shortfall.blocked_by.advice(shortfall.quota_increases)
+            return replace(entry.cause, evidence=evidence, next_step=next_step)
+        if root_cause is None and not report.feasible:
+            root_cause = cause_of_reasons(report.reasons)
+    if root_cause is None or entry.stage != "schedule":
+        return replace(entry.cause, next_step=report.blocked_by.advice()) if report.blocked_by else entry.cause
+    reason, *facts = root_cause.lines(with_detail=False)
+    return replace(entry.cause, reason=reason, evidence=list(map(as_sentence, facts)), next_step=root_cause.next_step)

@@ -1,0 +1,122 @@
+"""What one `explain` report contributes to its diagnostic."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.objects.phrases import as_sentence, lower_first, plural
+from kschedctl.reports.diagnostic.subject import Answer, Subject, short_name
+from kschedctl.reports.explain import sentences
+from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.not_started import not_started_subject
+from kschedctl.reports.explain.pod_group_sentences import group_headline
+from kschedctl.reports.explain.pod_states import pod_state, pod_title, ready_text, stuck_rollout_state
+from kschedctl.reports.explain.shortfalls import shortfall_subject
+from kschedctl.reports.kueue.document import with_kueue_subject
+from kschedctl.reports.model import Blocked
+from kschedctl.reports.scale_up.document import with_new_nodes_subject
+from kschedctl.reports.sentences import unevaluated_failures
+from kschedctl.reports.suggest.fixes import FixReport
+
+_MAX_FIXES: Final = 3
+_EVICTING_FIX_KINDS: Final = (FixKind.MOVE, FixKind.EVICT, FixKind.SCALE_DOWN, FixKind.AUTOSCALE)
+"""Kinds of fix that do not avoid an eviction. kube-scheduler preempts without waiting for an autoscaler."""
+
+
+def explain_subject(report: Explanation) -> Subject:
+    """Return the question and the result of a report."""
+    if report.shortfall is not None:
+        subject = shortfall_subject(report.shortfall)
+    elif report.not_started is not None:
+        subject = not_started_subject(report, report.not_started)
+    else:
+        subject = Subject(
+            result=sentences.verdict(report),
+            question=f"whether {pod_title(report.pod)} can be scheduled",
+            state=partial(_state, report),
+            evidence=list(
+                map(as_sentence, _placement_facts(report) if report.scheduled else _rejection_facts(report))
+            ),
+            warnings=list(map(as_sentence, _warnings(report))),
+            failures=unevaluated_failures(report, report.advice),
+        )
+    if report.verdict == "no" and report.scheduled:
+        subject = replace(subject, evidence=())  # they would read as a pass
+    return with_new_nodes_subject(with_kueue_subject(subject, report.kueue), report.cluster)
+
+
+def explain_answer(report: Explanation) -> Answer:
+    """Return the causes, fixes and findings of a report."""
+    answer = Answer.of(report, _shown_fixes(report))
+    if report.shortfall is not None and not report.shortfall.certain:
+        return replace(answer, simulated="undecided")
+    if answer.simulated != "no":
+        return answer
+    from kschedctl.reports.explain.stored import worded_entries  # only a failure needs it
+
+    entries = worded_entries(report)
+    # Equivalent pods share a report even if their workloads differ.
+    sharing = [
+        replace(entry, workload=status.workload, pods=status.lacking)
+        for entry in entries[:1]
+        for status in report.pod.statuses
+        if report.pod.statuses[0].lacking
+    ]
+    return replace(answer, blocked=sharing or entries)
+
+
+def _shown_fixes(report: Explanation) -> list[FixReport]:
+    if report.fixes_for_question:
+        return report.fixes_for_question
+    fixes = report.fixes_for_workload or report.fixes
+    if report.needs_preemption:
+        fixes = [
+            fix.reworded(f"To avoid the eviction, {lower_first(fix.steps[0].text)}") if len(fix.steps) == 1 else fix
+            for fix in fixes
+            if fix.placement and not fix.placement.preempts and set(fix.kinds).isdisjoint(_EVICTING_FIX_KINDS)
+        ]
+    return fixes[:_MAX_FIXES]
+
+
+def _state(report: Explanation, entry: Blocked) -> str:
+    if entry.stage == "schedule" and report.preemption is not None and report.needs_preemption:
+        verb = "each fit" if report.pod.equal_pods else "fits"
+        return f"{pod_title(report.pod)} {verb} only by preempting {sentences.victims_phrase(report.preemption)}"
+    old_pods = report.predecessors
+    if old_pods and not old_pods.terminating and report.pod.exists and report.pod.statuses:
+        return stuck_rollout_state(short_name(entry.workload))
+    return pod_state(report.pod, report.cluster, entry)
+
+
+def _placement_facts(report: Explanation) -> Iterator[str]:
+    pod = report.pod
+    if report.group is not None:
+        yield group_headline(report.group)
+    if pod.running_on:
+        yield f"It runs on {pod.running_on} now, and was evaluated as if it were recreated"
+    yield from filter(None, map(ready_text, pod.statuses[:1]))
+    if report.queue is not None:
+        yield report.queue.text
+    yield sentences.selection_text(report)
+
+
+def _rejection_facts(report: Explanation) -> Iterator[str]:
+    if (preemption := report.preemption) is not None and not report.needs_preemption and report.group is None:
+        yield from sentences.preemption_obstacles(preemption)
+
+
+def _warnings(report: Explanation) -> Iterator[str]:
+    workload = report.pod.workload
+    is_partial_pass = report.scheduled and report.verdict != "no" and report.group is None
+    if is_partial_pass and workload and not workload.from_cluster and (workload.pods or 0) > 1:
+        replicas = plural(workload.pods or 0, "pod")
+        yield f"Only one of its {replicas} was evaluated; kschedctl simulate schedules them all"
+    if report.fault is not None:
+        yield sentences.known_bug_text(report.fault)
+    if report.preemption is not None and report.needs_preemption:
+        yield from sentences.eviction_warnings(report.preemption)

@@ -1,0 +1,84 @@
+"""One screen for the preemptions of several pods."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.reports.diagnostic.build import with_diagnostic
+from kschedctl.reports.diagnostic.subject import Subject
+from kschedctl.reports.document import Block, DocumentContext, ReportDocument
+from kschedctl.reports.explain.merged import merged_diagnosis
+from kschedctl.reports.explain.pod_states import pod_label
+from kschedctl.reports.header import header_line
+from kschedctl.reports.kueue.document import with_kueue_subject
+from kschedctl.reports.node_names import NamedNode
+from kschedctl.reports.preempt.document import document
+from kschedctl.reports.preempt.model import Preemption
+from kschedctl.reports.preempt.sentences import victims_outcome_text, walk_victims
+from kschedctl.reports.preempt.subject import preempt_answer, preempt_subject
+from kschedctl.reports.sentences import join_names, schedulable_count_text, together_block
+from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.table import CellKind, Column, Row, Table
+
+
+def preemption_summary(
+    reports: Sequence[Preemption], context: DocumentContext, find_fixes: Callable[[], Sequence[FixReport]]
+) -> ReportDocument:
+    """Name the pods that preemption does not help, and list the others' victims. A member stands for its pod group."""
+    first = reports[0]
+    if first.group is not None and all(report.group == first.group for report in reports):
+        return document(
+            next((report for report in reversed(reports) if report.outcome == "Unschedulable"), first), context
+        )
+    worst_first = sorted(reports, key=lambda report: (report.verdict != "no", report.simulated_answer() == "yes"))
+    subject, answer = merged_diagnosis([(preempt_subject(report), preempt_answer(report)) for report in worst_first])
+    preempting = [report for report in reports if report.outcome == "Preempts"]
+    blocks = list[Block]([_preemptions_table(preempting)] if preempting else [])
+    if worst_first[0].verdict != "no" and answer.simulated == "yes":
+        subject = Subject(
+            result=_total_text(reports), question="whether the pods can be scheduled", is_qualified=bool(preempting)
+        )
+        decisions = (report.kueue for report in reports if report.kueue and report.kueue.victims)
+        subject = with_kueue_subject(subject, next(decisions, None))
+        blocks.append(together_block([report.pod for report in reports], first.cluster))
+    else:
+        subject = replace(subject, warnings=[*subject.warnings, f"{_total_text(reports)}."])
+        answer = replace(answer, fixes=find_fixes())
+    summary = ReportDocument(
+        header_line=header_line(first, context.now),
+        changes=first.cluster.changes,
+        blocks=blocks,
+        screen_blocks=blocks,
+        nodes=[NamedNode(report.nominated_node or "") for report in preempting],
+    )
+    subject = replace(subject, warnings=[*subject.warnings, *_losses(preempting)])
+    return with_diagnostic(summary, subject, answer, context)
+
+
+def _total_text(reports: Sequence[Preemption]) -> str:
+    def pod_count(outcome: str) -> int:
+        return sum(report.pod.count for report in reports if report.outcome == outcome and report.verdict != "no")
+
+    text = schedulable_count_text(pod_count("Scheduled"), sum(report.pod.count for report in reports))
+    return f"{text}, {pod_count('Preempts')} more with preemption" if pod_count("Preempts") else text
+
+
+def _losses(preempting: Sequence[Preemption]) -> Iterator[str]:
+    victims = [
+        victim for report in preempting if report.aftermath for victim in walk_victims(report.aftermath.victims)
+    ]
+    if lost := {victim.full_name: victim for victim in victims if victim.fate == "Gone"}:
+        yield f"{victims_outcome_text(list(lost.values()), 2)}."
+    if protected := list(dict.fromkeys(victim.full_name for victim in victims if victim.breaks_budget)):
+        yield f"Evicting {join_names(protected, 2)} violates a PDB."
+
+
+def _preemptions_table(preempting: Sequence[Preemption]) -> Table:
+    rows = []
+    for report in preempting:
+        victims_text = join_names([pod.full_name for pod in report.victims] or ["none"], 2)
+        rows.append(Row([pod_label(report.pod), report.nominated_node or "", victims_text]))
+    columns = [Column("pod", CellKind.NAME), Column("node", CellKind.NAME_CUT), Column("victims")]
+    return Table(columns, rows, row_noun="pod")

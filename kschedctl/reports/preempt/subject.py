@@ -1,0 +1,62 @@
+"""What one `preempt` report contributes to its diagnostic."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import as_sentence
+from kschedctl.reports.diagnostic.subject import Answer, Subject
+from kschedctl.reports.explain.pod_states import pod_state, pod_title
+from kschedctl.reports.kueue.document import with_kueue_subject
+from kschedctl.reports.model import Blocked
+from kschedctl.reports.preempt import sentences
+from kschedctl.reports.preempt.model import Preemption
+from kschedctl.reports.scale_up.document import with_new_nodes_subject
+from kschedctl.reports.sentences import unevaluated_failures
+from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
+
+
+def preempt_subject(report: Preemption) -> Subject:
+    """Return the question and the result of a report."""
+    subject = Subject(
+        result=sentences.verdict(report),
+        question=f"whether {pod_title(report.pod)} can be scheduled",
+        state=partial(_state, report),
+        evidence=[as_sentence(text) for text in filter(None, [sentences.tie_break_text(report)])],
+        warnings=list(map(as_sentence, _warnings(report))),
+        is_qualified=report.outcome == "Preempts",
+        failures=unevaluated_failures(report),
+    )
+    return with_new_nodes_subject(with_kueue_subject(subject, report.kueue), report.cluster)
+
+
+def preempt_answer(report: Preemption) -> Answer:
+    """Return the causes, fixes and findings of a report."""
+    answer = Answer.of(report)
+    if answer.simulated != "no":
+        return answer
+    from kschedctl.reports.explain.stored import worded_entries  # only a failure needs it
+
+    return replace(answer, blocked=worded_entries(report))
+
+
+def _state(report: Preemption, entry: Blocked) -> str:
+    if report.resize and report.outcome == "Unschedulable":
+        return sentences.verdict(report)
+    state = pod_state(report.pod, report.cluster, entry)
+    has_tried = entry.stage == "schedule" and report.outcome == "Unschedulable" and report.eligible
+    return f"{state} even with preemption" if has_tried and report.group is None else state
+
+
+def _warnings(report: Preemption) -> Iterator[str]:
+    if report.message == REASON_POLICY_NEVER:
+        yield "It evicts no other pod, because it has preemptionPolicy: Never"
+    elif report.outcome == "Unschedulable" and report.group is not None and report.group.outcome == "Scheduled":
+        yield "Its group is scheduled without it, and so does not preempt"
+    elif report.outcome == "Unschedulable" and report.message and not (report.eligible or report.group):
+        yield f'kube-scheduler does not preempt for it, and reports "{report.message.rstrip(".")}"'
+    if (aftermath := report.aftermath) is not None and aftermath.placed_on is None:
+        yield f"{report.pod.full_name} is still unschedulable afterward: {aftermath.message}"
