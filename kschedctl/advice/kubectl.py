@@ -92,7 +92,8 @@ def after_backup(target: Reference, command: str, *get_flags: str) -> str:
 
 def recreate(target: Reference, operations: Sequence[Operation]) -> str:
     """Delete an immutable object and create a patched copy."""
-    manifest_command = f'{patch_file("-", operations)} < "$saved"' if operations else 'cat "$saved"'
+    flags = shlex.join(["-o", "yaml", "--type=json", "-p", compact_json(operations)])
+    manifest_command = f'kubectl patch --local -f "$saved" {flags}' if operations else 'cat "$saved"'
     return after_backup(target, f"{manifest_command} | kubectl replace --force -f -")
 
 

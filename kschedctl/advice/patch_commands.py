@@ -29,7 +29,7 @@ def patch_command(target: Reference, document: Any, operations: Sequence[Operati
     except (LookupError, TypeError):  # it was written for the object as other changes leave it
         return kubectl.patch(target, operations)
     commands = _fragment_commands(target, document, patched, fragment) if fragment else iter(())
-    return next(commands, None) or _untaint(target, document, patched) or kubectl.patch(target, operations)
+    return _taint(target, document, patched) or next(commands, None) or kubectl.patch(target, operations)
 
 
 def _fragment_commands(target: Reference, document: Any, patched: Any, fragment: Any) -> Iterator[str]:
@@ -135,13 +135,22 @@ def _has_other_containers(spec: Any) -> bool:
     return len(spec["containers"]) > 1 or bool(spec.get("initContainers"))
 
 
-def _untaint(target: Reference, document: Any, patched: Any) -> str | None:
-    """Name the taints that a patch removes, because their indexes do not outlast a snapshot."""
+def _taint(target: Reference, document: Any, patched: Any) -> str | None:
+    """Name the taints that a patch changes, because their indexes do not outlast a snapshot."""
     if target.kind != "Node":
         return None
-    taints = document["spec"].get("taints", [])
-    removed = [taint for taint in taints if taint not in patched["spec"].get("taints", [])]
-    kept = [taint for taint in taints if taint not in removed]
-    if not removed or patched != document | {"spec": document["spec"] | {"taints": kept}}:
+    without_taints = {"spec": {"taints": None}}
+    if merge_patch(document, without_taints) != merge_patch(patched, without_taints):
         return None
-    return kubectl.kubectl("taint", target, *(f"{taint['key']}:{taint.get('effect', '')}-" for taint in removed))
+    old, new = (
+        {(taint["key"], taint.get("effect", "")): taint.get("value") for taint in node["spec"].get("taints", ())}
+        for node in (document, patched)
+    )
+    removals = [f"{key}:{effect}-" for key, effect in old if (key, effect) not in new]
+    additions = [
+        f"{key}={value}:{effect}" if value else f"{key}:{effect}"
+        for (key, effect), value in new.items()
+        if ((key, effect), value) not in old.items()
+    ]
+    flags = ["--overwrite"] if additions else []
+    return kubectl.kubectl("taint", target, *additions, *removals, *flags) if old != new else None

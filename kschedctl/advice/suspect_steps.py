@@ -182,6 +182,8 @@ def _note(step: ChangeStep) -> str:
     field = step.evidence[0]
     if field.owner.kind == "PersistentVolume" and any(map(is_recreated_by, step.changes)):
         return "an existing PV must be recreated, so first set its reclaim policy to Retain"
+    if step.kind is FixKind.RESERVATION:
+        return step.kind.consequence
     is_typo = step.kind is FixKind.TYPO or is_similar(field.now, field.before)
     if field.owner.kind == "Node" and field.path and step.kind != FixKind.SETTING:
         doubt = "" if is_typo else "First find out why it changed. "

@@ -264,7 +264,8 @@ def _consequences(fix: Fix, target: PatchTarget, changes: Sequence[Change]) -> l
 def deletion_clause(changes: Sequence[Change]) -> str:
     """Name the pending pods that must be deleted after a patch, if there are any."""
     count = sum(map(_is_pod_deletion, changes)) if any(isinstance(change, JsonPatch) for change in changes) else 0
-    return f"then delete its {plural(count, 'pending pod')}, which would keep the old spec" if count else ""
+    pods = "pending pod" if count == 1 else plural(count, "pending pod")
+    return f"Then delete its {pods}, which would keep the old spec." if count else ""
 
 
 def _displacements(fix: Fix) -> Iterator[str]:

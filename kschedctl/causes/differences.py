@@ -260,6 +260,14 @@ def _unmounts(difference: _Difference, written: Any) -> Iterator[Operation]:
                     yield remove_op(*spec, group, index, field, position)
 
 
+def _toleration_keys(tolerations: Any) -> list[str]:
+    """Return `key=value` for one toleration or a list of them, or nothing if one has no key."""
+    entries = tolerations if isinstance(tolerations, list) else [tolerations]
+    if not all(entry.get("key") for entry in entries):
+        return []
+    return ["=".join(filter(None, [entry["key"], entry.get("value")])) for entry in entries]
+
+
 def _undo_text(group: Sequence[_Difference]) -> str:
     path, old, new = max(group, key=lambda difference: difference.old is not None)
     label = " and ".join(
@@ -276,6 +284,8 @@ def _undo_text(group: Sequence[_Difference]) -> str:
         return f"Remove {entry} from {label}" if isinstance(path[-1], int) else f"Remove {label}"
     if new is not None:
         return f"Set {label} back to {value_text(old)}"
+    if "tolerations" in path[-2:] and (keys := _toleration_keys(old)):
+        return f"Restore the toleration of {format_names(keys, 3)}"
     if renamed := next((difference for difference in group if difference.old is None), None):
         return f"Change the key {renamed.path[-1]} in {field_label(path[:-1])} back to {path[-1]}"
     return f"Restore {value_text(old)} in {label}" if path[-1] == "-" else f"Restore {label}: {value_text(old)}"

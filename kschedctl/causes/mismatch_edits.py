@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from operator import attrgetter
 from typing import Any, Final
 
+import msgspec
 from msgspec import UNSET, Struct, convert
 from msgspec.structs import replace
 
@@ -194,6 +195,8 @@ class MismatchEdits(Struct, frozen=True):
         operations: tuple[Operation, ...] = (add_with_parents(document, mismatch.required, *tokens),)
         if mismatch.required is None:
             text = f"Remove {now} from {label}"
+            if tokens[-2:-1] == ("taints",):
+                text = f"Remove taint {msgspec.convert(value_at(document, mismatch.has.path), Taint)}"
             operations = (remove_op(*tokens),)
         elif tokens[-2:-1] == ("requirements",):
             text = f"Allow {mismatch.key}={mismatch.required['values'][-1]}"

@@ -113,7 +113,7 @@ def _text_edit(difference: _Difference, manifest: ManifestLayout) -> TextEdit:
     is_secret = not _FREE_TEXT_FIELDS.isdisjoint(difference.parent)
     removed = []
     for key, value in difference.old.items():
-        removed += _removed_lines(key, ... if is_secret else value, syntax, layout)
+        removed += _removed_lines(key, _keys_only(value) if is_secret else value, syntax, layout)
     entries = [_added_lines(key, value, syntax, layout) for key, value in difference.new.items()]
     if syntax is not Syntax.BLOCK:  # an addition goes before the entries that exist
         for lines in entries[:-1] if removed else entries:
@@ -147,8 +147,15 @@ def _fits(lines: list[str]) -> bool:
 
 def _without_free_text(value: Any) -> Any:
     if isinstance(value, dict):
-        return {key: ... if key in _FREE_TEXT_FIELDS else _without_free_text(child) for key, child in value.items()}
+        return {
+            key: _keys_only(child) if key in _FREE_TEXT_FIELDS else _without_free_text(child)
+            for key, child in value.items()
+        }
     return list(map(_without_free_text, value)) if isinstance(value, list) else value
+
+
+def _keys_only(value: Any) -> Any:
+    return dict.fromkeys(value, ...) if isinstance(value, dict) else ...
 
 
 def _entry_lines(

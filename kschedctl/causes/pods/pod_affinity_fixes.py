@@ -57,7 +57,7 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[Steps]]:
             term_fixes: list[Steps] = [(make_preferred,)]
             if affinity_field == "podAffinity" and (namespaces := _namespaces_with_matches(context, term)):
                 patch = PodPatch((add_op([*term.namespaces, *namespaces], *term_path, "namespaces"),))
-                fix_text = f"Add {format_names(namespaces)} to the namespaces of the {rule_text}"
+                fix_text = f"Add namespace {format_names(namespaces)} to the {rule_text}"
                 term_fixes.append(
                     (ChangeStep(FixKind.TYPO, fix_text, (patch,), consequence="The pod then follows the pods there."),)
                 )

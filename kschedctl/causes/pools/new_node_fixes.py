@@ -131,6 +131,11 @@ def add_nodes_text(source_node: Node, new_node_count: int, *, continues: bool = 
     return f"{add}{nodes_text} to pool {pool}{size}"
 
 
+def zone_phrase(zone: str) -> str:
+    """Name a zone, with that word if a name such as `a` or `2` would not be understood alone."""
+    return zone if "-" in zone else f"zone {zone}"
+
+
 def _size_text(node: Node) -> str:
     amounts = node.status.capacity or node.status.allocatable
     if "cpu" not in amounts or "memory" not in amounts:
@@ -154,6 +159,7 @@ def _add_nodes_step(
         labels_text = " and ".join(f"{label_key}={label_value}" for label_key, label_value in changed_labels.items())
         location = labels.get(ZONE) if ZONE in changed_labels or not changed_labels else labels_text
         if location:
+            location = zone_phrase(location) if location == labels.get(ZONE) else location
             locations.append(location if node_count == new_node_count else f"{location} ({node_count})")
     fix_text = add_nodes_text(templates[0][1], new_node_count)
     if is_zonal and locations:

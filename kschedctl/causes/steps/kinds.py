@@ -86,9 +86,9 @@ class FixKind(StrEnum):
         Risk.SAFE,
         "That needs no action. Pass --autoscale to count those nodes.",
     )
-    REVERT = ("revert", 0.6, Risk.TRADE_OFF, "That undoes the change.")
+    REVERT = ("revert", 0.6, Risk.TRADE_OFF, "")
     SETTING = ("setting", 1.2, Risk.TRADE_OFF, "First find out why it is set.")
-    TYPO = ("typo", 0.8, Risk.TRADE_OFF, "The old value looks like a typo.")
+    TYPO = ("typo", 0.8, Risk.TRADE_OFF, "The old value looks like a mistake.")
     UNCORDON = (
         "uncordon",
         1,

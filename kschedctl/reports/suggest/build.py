@@ -13,7 +13,7 @@ from kschedctl.advice.fix import Fix, FixScope, joined_instructions
 from kschedctl.advice.kubectl import for_all_nodes
 from kschedctl.advice.workload_changes import merged_changes
 from kschedctl.causes.owners import deployment_source
-from kschedctl.causes.pools.new_node_fixes import add_nodes_text
+from kschedctl.causes.pools.new_node_fixes import add_nodes_text, zone_phrase
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, Trait
 from kschedctl.causes.steps.step import ChangeStep, highest_risk
@@ -37,6 +37,7 @@ from kschedctl.reports.suggest.fixes import (
 from kschedctl.whatif.changes.autoscaler_changes import SetPoolLimit
 from kschedctl.whatif.changes.change_entries import change_entry
 from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Scale
+from kschedctl.whatif.changes.immutable_patches import is_recreated_by
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.workloads import WorkloadKey
@@ -233,7 +234,11 @@ def _step_report(
         text=_instruction(first) if scope == "workload" else _with_places(steps),
         subject="" if steps[1:] else first.subject,
         risk=str(highest_risk(steps)),
-        consequence=join_sentences(first.effect, _source_sentence(steps, definitions, bool(cluster_commands))),
+        consequence=join_sentences(
+            first.effect,
+            _recreation_sentence(first, definitions),
+            _source_sentence(steps, definitions, bool(cluster_commands)),
+        ),
         commands=_commands(first, changes),
         edits=edits,
         further_commands=cluster_commands if edits else [],
@@ -249,6 +254,16 @@ def _commands(step: ChangeStep, changes: Sequence[FixChange]) -> list[str]:
     commands = for_all_nodes([command for change in changes for command in change.commands])
     deleted = {reference_key(change.reference).kind for change in step.changes if isinstance(change, Delete)}
     return [" && ".join(commands)] if commands and (deleted - {"Pod"} or step.kind is FixKind.PDB) else commands
+
+
+def _recreation_sentence(step: ChangeStep, definitions: Definitions) -> str:
+    """Warn that a command deletes an object. The steps for volumes say so themselves."""
+    if step.kind in (FixKind.CLAIM, FixKind.STORAGE_CLASS, FixKind.NEW_CLAIM, FixKind.DATA_LOSS):
+        return ""
+    for change in filter(is_recreated_by, step.changes):
+        if (target := change_target(change)) and definitions.file_of(target) is None and definitions.commands(change):
+            return f"The command saves and recreates the {target.kind}, which is immutable."
+    return ""
 
 
 def _source_sentence(steps: Sequence[ChangeStep], definitions: Definitions, has_commands: bool) -> str:
@@ -295,9 +310,9 @@ def _new_nodes(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterato
     for name in sorted(counts, key=lambda name: NODE_POOL in nodes[name].metadata.labels):
         count_by_zone = counts[name]
         zones = sorted(filter(None, count_by_zone)) if names_zones else []
-        zone_text = f" in {zones[0]}" if len(zones) == 1 else ""
+        zone_text = f" in {zone_phrase(zones[0])}" if len(zones) == 1 else ""
         if zones[1:]:
-            zone_text = f", {' and '.join(f'{count_by_zone[zone]} in {zone}' for zone in zones)}"
+            zone_text = f": {', '.join(f'{count_by_zone[zone]} in {zone}' for zone in zones)}"
         phrases.append(add_nodes_text(nodes[name], count_by_zone.total(), continues=bool(phrases)) + zone_text)
     if phrases:
         riskiest = max(steps, key=lambda step: highest_risk([step]))

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
+
+from msgspec.structs import replace
 
 from kschedctl.causes.steps.kinds import Trait, has_trait
 from kschedctl.objects.phrases import as_sentence, format_names
@@ -18,14 +20,7 @@ _PIPES: Final = ("/dev/", "/proc/")
 
 def step_of_fix(fix: FixReport, cluster: ClusterSummary | None) -> NextStep:
     """Return the instructions of a fix with the commands and edits that were tested."""
-    actions: list[Action] = []
-    for step in fix.steps:
-        stated = {sentence for action in actions for sentence in action.price}
-        price = [sentence for sentence in _price(step) if sentence not in stated]
-        commands = [
-            with_context(command, cluster) for command in (step.further_commands if step.edits else step.commands)
-        ]
-        actions.append(Action(step.text, price, commands, list(map(_shown_edit, step.edits))))
+    actions = [_action(step, cluster) for step in fix.steps]
     return NextStep(actions or [Action(fix.text)], proof_label(fix), list(proof_limits(fix)))
 
 
@@ -52,13 +47,40 @@ def _assumes_repair(fix: FixReport) -> bool:
     return any(has_trait(kind, Trait.ASSUMED) for kind in fix.kinds)
 
 
+def _action(step: RemedyChange, cluster: ClusterSummary | None) -> Action:
+    commands = [with_context(command, cluster) for command in (step.further_commands if step.edits else step.commands)]
+    return Action(step.text, list(_price(step)), commands, list(map(_shown_edit, _joined_edits(step.edits))))
+
+
 def _price(step: RemedyChange) -> Iterator[str]:
     if step.consequence:
         yield as_sentence(step.consequence)
+    if step.further_commands:
+        yield "Apply the edited manifest before you run the command."
     if any(edit.template for edit in step.edits):
         yield "Make the edit in the Helm chart or its values."
     if any(edit.is_shared for edit in step.edits):
         yield "A YAML anchor shares this value, so copy it before you edit it."
+
+
+def _joined_edits(edits: Sequence[ManifestEdit]) -> list[ManifestEdit]:
+    """Show the new values of neighboring fields under one location."""
+    joined: list[ManifestEdit] = []
+    for edit in edits:
+        if joined and _continues(joined[-1], edit):
+            first = joined.pop()
+            edit = replace(
+                first, last_line=edit.last_line, removed=first.removed + edit.removed, added=first.added + edit.added
+            )
+        joined.append(edit)
+    return joined
+
+
+def _continues(first: ManifestEdit, second: ManifestEdit) -> bool:
+    if (first.object, first.parent) != (second.object, second.parent) or first.last_line is None:
+        return False
+    are_line_for_line = all(len(edit.removed) == len(edit.added) for edit in (first, second))
+    return are_line_for_line and second.line in (first.last_line, first.last_line + 1)
 
 
 def _shown_edit(edit: ManifestEdit) -> ShownEdit:
@@ -75,5 +97,7 @@ def _shown_edit(edit: ManifestEdit) -> ShownEdit:
     if needs_path and not edit.template:
         location += f", {edit.object.kind} {edit.object.name}"
     if edit.parent and (needs_path or not edit.removed):
-        location += f", under {edit.parent.removeprefix('spec.template.spec.')}"
+        # The full names of the two affinity lists would fill half a row.
+        parent = edit.parent.removeprefix("spec.template.spec.").replace("DuringSchedulingIgnoredDuringExecution", "*")
+        location += f", under {parent}"
     return ShownEdit(location, edit.removed, edit.added)
