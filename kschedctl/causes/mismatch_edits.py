@@ -32,6 +32,7 @@ from kschedctl.objects.json_patch import (
 )
 from kschedctl.objects.mismatch import Distance, Mismatch
 from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
@@ -130,7 +131,8 @@ class MismatchEdits(Struct, frozen=True):
         same_size = self._alike(owner, f"/status/capacity/{resource}")
         owners = [key for key in self._alike(owner, path) if key in same_size]
         yield Suspect(
-            f"Lower kubeReserved and systemReserved on {nodes_text([key.name for key in owners])}, so that {value} "
+            f"Lower kubeReserved and systemReserved on {format_names([key.name for key in owners], 1)}, "
+            f"so that {value} "
             f"of {node.status.capacity[resource]} {resource} is allocatable",
             tuple(SuspectField(key, path, now=value_text(self._value(mismatch.has))) for key in owners),
             changes=tuple(JsonPatch(f"Node/{key.name}", (add_op(value, *pointer_tokens(path)),)) for key in owners),

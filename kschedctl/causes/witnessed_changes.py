@@ -16,7 +16,7 @@ from kschedctl.objects.json_patch import add_op, add_with_parents, apply_patch, 
 from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import format_names, nodes_phrase, plural
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE
 from kschedctl.whatif.changes.changes import LabelNodes, TaintNodes
@@ -112,7 +112,7 @@ def _shape(node: Node, key: str) -> object:
 
 def _label_suspect(key: str, value: str, hosts: Sequence[Node], others: Sequence[Node]) -> Suspect:
     names = sorted(node.name for node in hosts)
-    text = f"Restore label {key}={value} on {nodes_text(names)}, where pods that select it still run"
+    text = f"Restore label {key}={value} on {nodes_text(names)}"
     if others:
         other_names = format_names([node.name for node in others], 2)
         text += f", and set it on {plural(len(others), 'similar node')} ({other_names})"
@@ -147,8 +147,8 @@ def _restore_taint(taint: Taint, field: str, value: str, nodes: Iterable[Node]) 
 
 
 def nodes_text(names: Sequence[str]) -> str:
-    """Name one node, or count several."""
-    return f"node {names[0]}" if len(names) == 1 else f"{len(names)} nodes ({format_names(names, 2)})"
+    """Name one node or a few short ones, and otherwise count them. The command names them all."""
+    return f"node {names[0]}" if len(names) == 1 else nodes_phrase(names)
 
 
 def object_suspects(

@@ -48,7 +48,7 @@ class WorkloadKey(NamedTuple):
     @property
     def in_words(self) -> str:
         """Its name in a sentence, such as `Deployment shop/web`."""
-        return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
+        return f"{self.kind} {self.full_name}"
 
 
 class Expansion(Struct, frozen=True):

@@ -47,24 +47,21 @@ def make_edits(edits: list[PrintedEdit]) -> None:
     for edit in sorted(edits, key=lambda edit: -edit.first_line):
         lines = Path(edit.file).read_text().splitlines()
         start = edit.first_line - 1
-        old_text = "\n".join(lines[start : edit.last_line])
+        if lines[start].lstrip().startswith("- ") and not "".join(edit.removed).startswith("- "):
+            # The first field of a list entry gets a line of its own.
+            lines[start : start + 1] = [f"{_indentation(lines[start])}-", lines[start].replace("-", " ", 1)]
+            start += bool(edit.removed)
+        end = start + 1 + edit.last_line - edit.first_line
+        old_text = "\n".join(lines[start:end])
         if not edit.removed:
-            _insert(lines, start, edit.added)
+            lines[end:end] = [_indentation(lines[end]) + new for new in edit.added]
         elif len(edit.removed) == len(edit.added) and all(old in old_text for old in edit.removed):
             for old, new in zip(edit.removed, edit.added, strict=True):
                 old_text = old_text.replace(old, new, 1)
-            lines[start : edit.last_line] = old_text.splitlines()
+            lines[start:end] = old_text.splitlines()
         else:
-            lines[start : edit.last_line] = [_indentation(old_text) + new for new in edit.added]
+            lines[start:end] = [_indentation(old_text) + new for new in edit.added]
         Path(edit.file).write_text("\n".join(lines) + "\n")
-
-
-def _insert(lines, parent_index, added):
-    if lines[parent_index].lstrip().startswith("- "):  # the parent's first field shares its line
-        indentation = _indentation(lines[parent_index]) + "  "
-    else:
-        indentation = _indentation(lines[parent_index + 1])
-    lines[parent_index + 1 : parent_index + 1] = [indentation + new for new in added]
 
 
 def _indentation(line):

@@ -24,8 +24,10 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
-from kschedctl.objects.units import format_quantity
+from kschedctl.objects.units import format_quantity, format_resource_amount
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, UNREACHABLE_TAINT, ZONE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.scheduler.cache.arrays import Ints, Mask
@@ -140,7 +142,8 @@ def _size_text(node: Node) -> str:
     amounts = node.status.capacity or node.status.allocatable
     if "cpu" not in amounts or "memory" not in amounts:
         return ""
-    return f" ({format_quantity('cpu', amounts['cpu'])} cpu, {format_quantity('memory', amounts['memory'])})"
+    memory = format_resource_amount("memory", to_resource_units("memory", parse_quantity(amounts["memory"])))
+    return f" ({format_quantity('cpu', amounts['cpu'])} cpu, {memory})"
 
 
 def _add_nodes_step(

@@ -18,6 +18,7 @@ from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, ap
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import is_pod_level_resource, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, parse_quantity
+from kschedctl.objects.units import amount_phrase
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.daemon_set import pinned_node
@@ -93,7 +94,7 @@ def lower_request_step(context: FixContext, resource_name: str, max_request: int
         f"Lower the {resource_name} request to {new_requests_text}",
         (PodPatch(operations),),
         cost_factor=round(0.5 + 1.5 * (1 - max_request / request), 2),
-        consequence=f"That is {percent}% less than {quantity_text(resource_name, old_amount)}, so check actual usage.",
+        consequence=f"That is {percent}% less than {amount_phrase(resource_name, old_amount)}, so check actual usage.",
         dedup_key=resource_name,
         risk=_risk_of_cut(context, resource_name, old_amount, new_amount),
     )
@@ -212,7 +213,7 @@ def _request_must_equal_limit(resource_name: str) -> bool:
 def quantity_text(resource_name: str, amount: int) -> str:
     """Format an exact quantity, such as `3100m` or `1536Mi`."""
     if resource_name == "cpu" and amount:
-        return f"{amount}m"
+        return f"{amount}m" if amount % 1000 else str(amount // 1000)
     if resource_name in ("memory", "ephemeral-storage") or resource_name.startswith(_HUGEPAGES_PREFIXES):
         for unit_bytes, suffix in _UNITS:
             if amount and amount % unit_bytes == 0:

@@ -312,7 +312,7 @@ def _new_nodes(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterato
         zones = sorted(filter(None, count_by_zone)) if names_zones else []
         zone_text = f" in {zone_phrase(zones[0])}" if len(zones) == 1 else ""
         if zones[1:]:
-            zone_text = f": {', '.join(f'{count_by_zone[zone]} in {zone}' for zone in zones)}"
+            zone_text = f": {', '.join(f'{count_by_zone[zone]} in {zone_phrase(zone)}' for zone in zones)}"
         phrases.append(add_nodes_text(nodes[name], count_by_zone.total(), continues=bool(phrases)) + zone_text)
     if phrases:
         riskiest = max(steps, key=lambda step: highest_risk([step]))

@@ -28,6 +28,8 @@ def proof_label(fix: FixReport) -> str:
     """Say in a few words how far a fix is tested."""
     if fix.proof == "assumed" or fix.may_be_refused or _assumes_repair(fix):
         return "partly tested"
+    if fix.proof == "partial" and fix.removes_cause and not fix.remaining:
+        return "tested for this cause"
     return "tested for one pod" if fix.proof == "one-pod" else "tested"
 
 
@@ -37,8 +39,8 @@ def proof_limits(fix: FixReport) -> Iterator[str]:
         yield "An admission policy or webhook may refuse the change."
     if fix.remaining and fix.scope != "workload":
         yield f"That does not help {format_names(list(map(without_kind, fix.remaining)), 2)}."
-    elif fix.proof == "partial" and not fix.remaining:
-        yield "Other problems remain." if fix.removes_cause else "That solves only a part of the problem."
+    elif fix.proof == "partial" and not (fix.remaining or fix.removes_cause):
+        yield "That solves only a part of the problem."
     if fix.depends_on_order or fix.proof == "some-orders":
         yield "Depending on timing, it may not be enough."
 

@@ -1,0 +1,104 @@
+"""A step for a live object has the plainest command with the tested effect."""
+
+import pytest
+
+from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.kubectl import for_all_nodes
+from kschedctl.objects.json_patch import add_op, remove_op
+from kschedctl.reports.follow_up import with_context
+from kschedctl.reports.model import ClusterSummary
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.changes import Delete
+from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.workloads.manifest_set import ManifestSet
+from tests.support import karpenter
+from tests.support import manifests as m
+from tests.support.cases import Case, annotated, parsed, web
+from tests.support.check_clusters import app
+
+POD = ("spec", "template", "spec")
+CPU = (*POD, "containers", 0, "resources", "requests", "cpu")
+NODE = m.node("a1", tainted=True)
+SPREAD = m.zone_spread("web")["topologySpreadConstraints"]
+
+
+def command_for(manifest, operation):
+    (obj,) = parsed(manifest)
+    reference = "/".join(filter(None, [obj.metadata.namespace, obj.kind, obj.name]))
+    (command,) = Definitions(ManifestSet(), Store([obj])).commands(JsonPatch(reference, [operation]))
+    return command
+
+
+@pytest.mark.parametrize(
+    ("manifest", "operation", "ending"),
+    [
+        (web(), add_op(3, "spec", "replicas"), "scale deployment web -n shop --replicas=3"),
+        (web(), add_op("1", *CPU), "set resources deployment web -n shop --requests=cpu=1"),
+        (web(initContainers=[{"name": "init", "image": "a"}]), add_op("1", *CPU), "-c main --requests=cpu=1"),
+        (web(), remove_op(*CPU), """[{"name":"main","resources":{"requests":{"cpu":null}}}]}}}}'"""),
+        (web(nodeSelector={"a": "b"}), add_op({"c": "d"}, *POD, "nodeSelector"), """{"c":"d","a":null}}}}}'"""),
+        (NODE, remove_op("metadata", "labels", "pool"), "label node a1 pool-"),
+        (NODE, remove_op("spec", "taints", 0), "taint node a1 dedicated:NoSchedule-"),
+        (NODE, add_op("x", "spec", "taints", 0, "value"), "taint node a1 dedicated=x:NoSchedule --overwrite"),
+        (
+            karpenter.pool(limits={"cpu": "8"}),
+            add_op("9", "spec", "limits", "cpu"),
+            """--type=merge -p '{"spec":{"limits":{"cpu":"9"}}}'""",
+        ),
+    ],
+)
+def test_plainest_command_is_chosen(manifest, operation, ending):
+    assert command_for(manifest, operation).endswith(ending)
+
+
+@pytest.mark.parametrize(
+    ("manifest", "operation"),
+    [
+        (web(tolerations=[m.POOL_TAINT]), add_op({"key": "a"}, *POD, "tolerations", "-")),
+        (web(topologySpreadConstraints=SPREAD), add_op("rack", *POD, "topologySpreadConstraints", 0, "topologyKey")),
+        (web(topologySpreadConstraints=SPREAD * 2), add_op(2, *POD, "topologySpreadConstraints", 1, "maxSkew")),
+        (web(), add_op("b", *POD, "nodeSelector", "a")),
+    ],
+)
+def test_json_patch_stays_if_a_merge_would_differ(manifest, operation):
+    assert "--type=json" in command_for(manifest, operation)
+
+
+def test_pdb_selector_keeps_its_other_labels():
+    """A strategic patch replaces this one mapping as a whole."""
+    assert "--type=merge" in command_for(m.pdb("web"), add_op("b", "spec", "selector", "matchLabels", "a"))
+
+
+@pytest.mark.parametrize("node", ["", "a1"])
+def test_deletion_selects_unscheduled_pods_only_if_the_pod_is_one(node):
+    cluster = Store(parsed(m.pod("web", m.pod_spec(1, nodeName=node))))
+    (command,) = Definitions(ManifestSet(), cluster).commands(Delete("shop/Pod/web"))
+    assert ("spec.nodeName=" in command) is (not node)
+    assert command.startswith("saved=")
+
+
+def test_equal_changes_of_nodes_are_one_command():
+    commands = [f"kubectl label nodes {words}" for words in ("a x=1", "b x=1", "c x=2")]
+    assert for_all_nodes(commands) == ["kubectl label nodes a b x=1", commands[2]]
+
+
+def test_context_reaches_every_kubectl_and_no_argument():
+    cluster = ClusterSummary(source=[], taken_at=None, nodes=0, pods=0, pending=0, caveats=[], live_context="my prod")
+    command = "kubectl{0} get x && printf %s 'a | kubectl b' | kubectl{0} create -f -"
+    assert with_context(command.format(""), cluster) == command.format(" --context 'my prod'")
+
+
+@pytest.mark.usefixtures("in_tmp_path")
+def test_step_names_the_helm_release_of_any_patched_object():
+    quota = annotated(m.quota({"pods": "1"}), {"meta.helm.sh/release-name": "tenants"})
+    (step,) = Case("gate", [m.node("a1"), quota], [web(2)]).run().report["fixes"][0]["steps"]
+    assert "Helm release tenants" in step["consequence"]
+
+
+@pytest.mark.usefixtures("in_tmp_path")
+@pytest.mark.parametrize("command", ["explain", "gate"])
+def test_new_node_comes_before_an_outage(command):
+    cluster = [m.node("a1", cpu=4000), *app("web", "a1")]
+    fixes = Case(command, cluster, [web(1, **m.one_per_node("web"))]).run().report["fixes"]
+    kinds = [fix["kinds"] for fix in fixes]
+    assert kinds.index(["new-node"]) < kinds.index(["rollout"])
