@@ -131,6 +131,7 @@ class NoScaleUpReason(Struct, frozen=True):
         requirement: The key of the NodePool's requirement that the remedy changes, if known.
         is_too_small: Whether the pod suits the pool's labels and taints, but fits on none of its node types.
         shortages: If so, each resource of which a new node has too little, with the most that is free on one.
+        template_labels: The labels of an empty group, if only they keep the pod off its nodes.
     """
 
     autoscaler: AutoscalerName
@@ -146,6 +147,7 @@ class NoScaleUpReason(Struct, frozen=True):
     unusable_node: UnusableNode | None = None
     outage: AutoscalerOutage | None = None
     shortages: tuple[tuple[str, int], ...] = ()
+    template_labels: tuple[tuple[str, str], ...] = ()
 
     def __str__(self) -> str:
         return f"{pool_title(self.autoscaler, self.pool)}: {self.message}"

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from kschedctl.causes.reasons import ReasonGroup
     from kschedctl.causes.steps.step import ChangeStep
 
-DELETE_POD_STEP: Final = "After changing the template, delete the pending pod: its StatefulSet does not replace it"
+DELETE_POD_STEP: Final = "Then delete the pending pod, because its StatefulSet does not replace it"
 _RESTORED_FIELDS: Final = ("/metadata/labels/", "/status/allocatable/")
 
 
@@ -30,10 +30,13 @@ class Remark(Struct, frozen=True):
 
     Attributes:
         code: The kind of fact.
-        text: The fact as a clause.
+        text: The fact as a sentence, without its capital letter and full stop.
         hint: Advice that follows from it and cannot be simulated. It replaces the cause's.
         settings: The fields of further objects that are in the way.
         candidates: Advice that can be simulated. It is given only if it passes its trial.
+        commands: The shell commands for `hint`.
+        reason: The words for the headline, if this fact is the real cause and the filter only its symptom.
+        covers_symptom: Whether `reason` says all that the filter would.
     """
 
     code: str
@@ -41,6 +44,9 @@ class Remark(Struct, frozen=True):
     hint: str = ""
     settings: tuple[Setting, ...] = ()
     candidates: tuple[ChangeStep, ...] = ()
+    commands: tuple[str, ...] = ()
+    reason: str = ""
+    covers_symptom: bool = False
 
 
 class BlockCause(Struct, frozen=True, kw_only=True):
@@ -96,16 +102,12 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         return [as_sentence(fact.text) for fact in self.facts()[1:]]
 
     def hint_commands(self) -> list[str]:
-        """Return the shell commands that go with `advice`."""
+        """Return the shell commands that go with `hint`."""
         return []
 
     def details(self) -> Iterator[Remark]:
         """Yield the further facts that its fields hold."""
         return iter(())
-
-    def node_detail(self) -> str:
-        """Return what the nodes' reasons add to the facts, for a report that does not list those."""
-        return ""
 
     def summary(self) -> str:
         """Return `text` without what differs between workloads with the same cause."""
@@ -130,8 +132,13 @@ class BlockCause(Struct, frozen=True, kw_only=True):
 
     def facts(self) -> list[Remark]:
         """Return all that there is to say, the main fact first."""
-        facts = (Remark(self.code, self.text()), *self.details(), *self.remarks)
+        facts = (Remark(self.code, self.text()), *self.supporting_facts())
         return list({fact.text: fact for fact in facts if fact.text}.values())
+
+    def supporting_facts(self) -> Iterator[Remark]:
+        """Yield the facts that follow the reason, the most important first."""
+        yield from self.details()
+        yield from (replace(remark, text=remark.text or remark.reason) for remark in self.remarks)
 
     def facts_after(self, condition: str) -> Iterator[Remark]:
         """Yield the facts as those of another cause, under which this one holds on a condition."""
@@ -148,12 +155,24 @@ class BlockCause(Struct, frozen=True, kw_only=True):
     def advice(self) -> str:
         """Return the hint, or that of the last remark that has one. No hint changes what running pods prove right."""
         hint = next((remark.hint for remark in reversed(self.remarks) if remark.hint), "") or self.hint()
-        has = self.mismatches[0].has if self.mismatches and self.is_comparison else None
-        if has and has.source and has.object and has.path.startswith(_RESTORED_FIELDS):
-            kind, name = split_pointer(has.path)[1:3]
-            field = f"label {name}" if kind == "labels" else f"allocatable {name}"
-            return f"Restore the {field} that {has.object.kind} {has.object.name} had when its pods were scheduled"
+        if restoration := self._restoration():
+            return restoration
         return f"{hint}. {DELETE_POD_STEP}" if hint and self.needs_pod_deletion else hint
+
+    def advice_commands(self) -> list[str]:
+        """Return the shell commands that go with `advice`."""
+        if self._restoration():
+            return []
+        remark = next((remark for remark in reversed(self.remarks) if remark.hint), None)
+        return list(remark.commands) if remark else self.hint_commands()
+
+    def _restoration(self) -> str:
+        has = self.mismatches[0].has if self.mismatches and self.is_comparison else None
+        if not (has and has.source and has.object and has.path.startswith(_RESTORED_FIELDS)):
+            return ""
+        kind, name = split_pointer(has.path)[1:3]
+        field = f"label {name}" if kind == "labels" else f"allocatable {name}"
+        return f"Restore the {field} that {has.object.kind} {has.object.name} had when its pods were scheduled"
 
     def with_remarks(self, *remarks: Remark) -> Self:
         """Return a copy with further facts."""

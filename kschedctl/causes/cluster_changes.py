@@ -17,10 +17,13 @@ from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
 from kschedctl.objects.selectors import lenient_node_terms, matches_any_term
 from kschedctl.objects.units import format_request
 from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, UNREACHABLE_TAINT, ZONE
+from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set import should_run_on
+from kschedctl.workloads.replica_bounds import scale_target_key
+from kschedctl.workloads.utilization import replicas_for_requests
 
 _ZONE_KEYS = (ZONE, BETA_ZONE)
 
@@ -33,21 +36,23 @@ class LostZone(ComparisonCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        pin = f"{self.origin.requirement} pins the pod to"
-        subject = pin if self.is_decisive else "all nodes that the pod selects are in"
-        return f"{subject} {self.zones}, which has no node left"
+        if self.origin.bound_claim:
+            return f"the volume of PVC {self.origin.bound_claim} is in {self.zones}, which has no node left"
+        if self.is_decisive:
+            return f"{self.origin.demand or self.origin.requirement}, and that zone has no node left"
+        return f"all nodes that match {self.origin.requirement} were in the lost {self.zones}"
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         if self.origin.bound_claim:
             return (
-                "The volume cannot move, so nodes in other zones do not help. Replicate the data: run a replica with "
-                "its own volume in another zone, or use regional storage. Deleting the PVC can delete its data"
+                "Run a replica with its own volume in another zone, or use regional storage. The volume cannot move, "
+                "and deleting its PVC can delete the data"
             )
         if self.is_decisive:
             requirement = self.origin.requirement
-            return f"Remove {requirement} or allow more zones. A preferred node affinity keeps the preference"
-        return "Spread the nodes that the pod selects across zones, or let it select others"
+            return f"Replace {requirement} with a preferred node affinity, or allow more zones"
+        return f"Add a node that matches {self.origin.requirement} in another zone"
 
 
 def lost_zone(attempt: FailedAttempt) -> LostZone | None:
@@ -83,7 +88,7 @@ def zone_share(attempt: FailedAttempt) -> Iterator[Remark]:
     zones, lost_count, total = _lost_share(attempt)
     if 0 < lost_count < total:
         were = "was" if lost_count == 1 else "were"
-        yield Remark("LostZone", f"{lost_count} of its {total} eligible nodes {were} in the lost {zones}")
+        yield Remark("LostZone", f"{lost_count} of the {total} nodes it can use {were} in the lost {zones}")
 
 
 def growth(attempt: FailedAttempt) -> Iterator[Remark]:
@@ -94,17 +99,40 @@ def growth(attempt: FailedAttempt) -> Iterator[Remark]:
     if (versions := _versions(attempt.owner_of(attempt.decision.pod), attempt.cluster)) is None:
         return
     resource = attempt.main.cause.key
-    increases = []
-    requests = [_request(version, resource) for version in versions]
-    counts = [_replicas(version) for version in versions]
-    if requests[0] < requests[1]:
-        new_text, old_text = format_request(resource, requests[1], requests[0])
-        increases.append(f"the {resource} request from {old_text} to {new_text}")
-    if counts[0] < counts[1]:
-        increases.append(f"replicas from {counts[0]} to {counts[1]}")
-    if increases:
-        yield Remark("Growth", f"this change raises {' and '.join(increases)}")
-        yield from _outlook(versions[1], attempt) if _is_updated(*versions) else ()
+    old_request, new_request = (_request(version, resource) for version in versions)
+    old_count, new_count = map(_replicas, versions)
+    if old_request < new_request:
+        new_text, old_text = format_request(resource, new_request, old_request)
+        yield Remark("Growth", f"this change raises the {resource} request from {old_text} to {new_text}")
+    if old_count < new_count:
+        text = _scaling_text(versions[0], versions[1], attempt)
+        is_about_count = (
+            not (attempt.main.too_large or attempt.origin.demand) and old_count > 0 and old_request >= new_request
+        )
+        yield (
+            Remark("Growth", "", reason=f"{text}, and the nodes run out of {resource}")
+            if is_about_count
+            else Remark("Growth", text)
+        )
+    if (old_request < new_request or old_count < new_count) and _is_updated(*versions) and not attempt.main.too_large:
+        yield from _outlook(versions[1], attempt)
+
+
+def _scaling_text(old: Deployment | StatefulSet, new: Deployment | StatefulSet, attempt: FailedAttempt) -> str:
+    """Say how the replicas rise. An HPA is named if the new count is one that it would choose."""
+    count = _replicas(new)
+    span = f"from {_replicas(old)} to {count}"
+    for autoscaler in attempt.cluster.objects.all(HorizontalPodAutoscaler).values():
+        if scale_target_key(autoscaler) != attempt.workload:
+            continue
+        demand = replicas_for_requests(autoscaler, [old.spec.template.spec] * _replicas(old), attempt.spec)
+        if min(demand.replicas, autoscaler.spec.max_replicas) == count:
+            resource = "cpu" if _request(new, "cpu") != _request(old, "cpu") else "memory"
+            return f"the new {resource} request makes its HPA scale {span} pods"
+        if count in (autoscaler.spec.min_replicas, autoscaler.spec.max_replicas):
+            bound = "maxReplicas" if count == autoscaler.spec.max_replicas else "minReplicas"
+            return f"it grows {span} pods, the {bound} of its HPA"
+    return f"its replicas rise {span}"
 
 
 def _outlook(workload: Deployment | StatefulSet, attempt: FailedAttempt) -> Iterator[Remark]:
@@ -129,9 +157,9 @@ def _outlook(workload: Deployment | StatefulSet, attempt: FailedAttempt) -> Iter
     pods = plural(total, "new pod") + f" of {len(replicas)} workloads" * (len(replicas) > 1)
     if slots < total:
         fitting = f"at most {slots}" if slots else "none"
-        yield Remark("LastingShortage", f"the shortage outlasts the rollout: {fitting} of the {pods} fit")
+        yield Remark("LastingShortage", f"even without the old pods, {fitting} of the {pods} would fit")
     else:
-        text = f"{resource} is short only during the rollout: without old pods, there is enough for {pods}"
+        text = f"once the old pods are gone, there is enough {resource} for {pods}"
         yield Remark("SurgeShortage", text)
 
 
@@ -223,5 +251,8 @@ def _remaining_replicas(attempt: FailedAttempt) -> Iterator[Remark]:
     running = sum(bool(cluster.present.mask[row] and _is_up(cluster.nodes.objects[row])) for row in rows)
     total = _replicas(workload)
     is_minority = owner.kind == "StatefulSet" and 0 < running <= total / 2
-    text = f"{owner.name} keeps {count_of_total(running, total, 'replica')}" + ", not a majority" * is_minority
+    text = (
+        f"{owner.kind} {owner.name} keeps {count_of_total(running, total, 'replica')}"
+        + ", which is not a majority" * is_minority
+    )
     yield Remark("RemainingReplicas", text)

@@ -10,12 +10,14 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes import registry
 from kschedctl.causes.base import BlockCause
 from kschedctl.causes.comparisons.closest import compare_with_closest
-from kschedctl.causes.facts import FailedAttempt, Origin, Origins, PodFacts
+from kschedctl.causes.comparisons.wording import with_compared_values
+from kschedctl.causes.facts import FailedAttempt, Origins, PodFacts
 from kschedctl.causes.nodes.node_selection import with_mislabeled_nodes
+from kschedctl.causes.observations import node_scope, observed_clause
 from kschedctl.causes.omissions import InputOmission, input_omission
+from kschedctl.causes.reasons import Narrowing, narrow
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.reasons import narrow
-from kschedctl.causes.rejection import filter_rejection, led_by_node
+from kschedctl.causes.rejection import MAX_OBSTACLES, filter_rejection, led_by_node
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.scheduler.cache.object_store import ObjectStore
@@ -34,7 +36,7 @@ def diagnose(facts: PodFacts) -> BlockCause:
     cause = cause or led_by_node(facts.symptom, comparison.node)
     for refine in registry.REFINERS:
         cause = refine(cause, facts)
-    return replace(cause, mismatches=comparison.mismatches)
+    return with_compared_values(replace(cause, mismatches=comparison.mismatches), facts)
 
 
 def compared_symptom(facts: PodFacts) -> BlockCause:
@@ -50,16 +52,29 @@ def find_symptom(decision: Decision, reasons: Sequence[ReasonGroup], origins: Or
     attempt = FailedAttempt(decision, reasons, origins, *narrowing.obstacles[0], narrowing.nodes)
     if omission := input_omission(attempt):  # unlike the other detectors, it applies to DaemonSet pods too
         return omission
+    origins = _with_observations(attempt, narrowing)
+    attempt = replace(attempt, origins=origins)
     for detect in () if origins.daemon_set else registry.ATTEMPT_DETECTORS:
         if cause := detect(attempt):
             return cause
-    origin = origins.by_cause.get(attempt.main.cause, Origin())
+    origin = attempt.origin
     for refine in registry.ORIGIN_REFINERS:
         origin = refine(origin, attempt)
     for remark_on in registry.REMARKERS:
         attempt = replace(attempt, remarks=(*attempt.remarks, *remark_on(attempt)))
     origins = replace(origins, by_cause=origins.by_cause | {attempt.main.cause: origin})
     return with_mislabeled_nodes(filter_rejection(reasons, origins, attempt.remarks))
+
+
+def _with_observations(attempt: FailedAttempt, narrowing: Narrowing) -> Origins:
+    origins = replace(attempt.origins, scope=node_scope(attempt, narrowing))
+    observed = {
+        reason.cause: observed_clause(
+            replace(attempt, main=reason, nodes=nodes), origins.named_nodes(nodes, narrowing)
+        )
+        for reason, nodes in reversed(narrowing.obstacles[:MAX_OBSTACLES])
+    }
+    return replace(origins, observed=observed)
 
 
 def trace_origins(reasons: Iterable[ReasonGroup], pod: AdmittedPod, objects: ObjectStore) -> Origins:
@@ -71,6 +86,7 @@ def trace_origins(reasons: Iterable[ReasonGroup], pod: AdmittedPod, objects: Obj
         {cause: origin for cause, origin in traces if origin is not None},
         NamedObject(kind="DaemonSet", namespace=pod.namespace, name=controller.name) if controller else None,
         _outlives_template(pod, objects),
+        has_controller=pod.metadata.controller is not None,
     )
 
 

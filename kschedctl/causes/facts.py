@@ -11,7 +11,8 @@ from msgspec import Struct
 from kschedctl.autoscaling.results import NoScaleUpReason
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.inherited import written_spec
-from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES, main_reason
+from kschedctl.causes.naming import USABLE, NamedNodes
+from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES, Narrowing, main_reason
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import pointer
@@ -52,6 +53,10 @@ class Origin(Struct, frozen=True):
         zones: The zones that a requirement on the zone could select instead.
         path: `field` as a JSON Pointer, if it has list indexes or keys with dots.
         is_removable: Whether the hint only removes that field.
+        demand: The requirement as a clause, such as `its nodeSelector asks for pool=gpu`.
+        scope: What the nodes that meet it have in common, such as `with pool=gpu`.
+        commands: The shell commands for `hint`.
+        is_drained: Whether it is a cordon that the question itself sets.
     """
 
     requirement: str = ""
@@ -70,6 +75,10 @@ class Origin(Struct, frozen=True):
     zones: tuple[str, ...] = ()
     path: str = ""
     is_removable: bool = False
+    demand: str = ""
+    scope: str = ""
+    commands: tuple[str, ...] = ()
+    is_drained: bool = False
 
     @property
     def pointer(self) -> str:
@@ -84,11 +93,23 @@ class Origins(Struct, frozen=True):
         by_cause: The origin of each reason that has one.
         daemon_set: The DaemonSet that pins the pod to a node, if any.
         outlives_template: Whether the pod exists, and its StatefulSet would not replace it after a template change.
+        has_controller: Whether the pod stands for the pods of a workload.
+        scope: What sets apart the nodes where it belongs, such as `in pool gpu`, if that is known.
+        observed: The clauses of the first obstacles with the values on both sides.
     """
 
     by_cause: dict[Cause, Origin] = {}
     daemon_set: NamedObject | None = None
     outlives_template: bool = False
+    has_controller: bool = False
+    scope: str = ""
+    observed: dict[Cause, str] = {}
+
+    def named_nodes(self, nodes: Sequence[str], narrowing: Narrowing) -> NamedNodes:
+        """Name some of the nodes where the pod belongs."""
+        if len(nodes) < len(narrowing.nodes) or self.daemon_set:
+            return NamedNodes(nodes)
+        return NamedNodes(nodes, "" if len(nodes) == len(narrowing.all_nodes) else self.scope or USABLE)
 
 
 class FailedAttempt(Struct, frozen=True):
@@ -116,6 +137,21 @@ class FailedAttempt(Struct, frozen=True):
     def cluster(self) -> ClusterState:
         """The cluster at the time of the attempt."""
         return self.decision.cluster
+
+    @property
+    def spec(self) -> PodSpec:
+        """The pod's spec after admission."""
+        return self.decision.pod.pod.spec
+
+    @property
+    def workload(self) -> WorkloadKey:
+        """The top of the pod's chain of owners."""
+        return self.owner_of(self.decision.pod)
+
+    @property
+    def origin(self) -> Origin:
+        """Where the main reason comes from."""
+        return self.origins.by_cause.get(self.main.cause, Origin())
 
     @property
     def is_shortage(self) -> bool:

@@ -1,13 +1,15 @@
-"""For each kind of rejection: the cause as a clause, and the step that applies if no fix is verified."""
+"""For each kind of rejection: the clause that its reason alone supports, and the step if no fix passes its test."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from kschedctl.causes.naming import NamedNodes, domain_noun, title
 from kschedctl.causes.reasons import STATUS_TAINTS
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.objects.phrases import format_names, lower_first
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.units import format_request
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
@@ -38,8 +40,8 @@ _KUEUE_STEPS: Final = {
 }
 
 _NODE_DOWN_STEP: Final = (
-    "The volume is on that node, so other nodes do not help: accept that the pod is down until the node is back, "
-    "or copy or replicate its data first and then give the pod a new PVC"
+    "Plan for the pod to be down until the node of its volume is back. "
+    "To run it elsewhere, first copy its data to a new PVC"
 )
 LOCAL_VOLUME_STEPS: Final[Mapping[str, str]] = {
     CauseCode.CORDONED: _NODE_DOWN_STEP,
@@ -49,123 +51,120 @@ LOCAL_VOLUME_STEPS: Final[Mapping[str, str]] = {
 }
 """The steps for a pod whose volume ties it to one host."""
 
-_SELECTION: Final = ("no node matches {requirement}", "Correct {requirement}, or add nodes that match it")
-_ANTI_AFFINITY_STEP: Final = "Each conflicting pod needs its own {unit}: add {domain}, or run fewer of those pods"
+_SELECTION: Final = ("no node matches {requirement}", "Add a node that matches {requirement}, or correct that rule")
+_ANTI_AFFINITY_STEP: Final = "Add a {unit} for each pending pod, or run fewer of the conflicting pods"
+_UNTOLERATED: Final = "it does not tolerate the taint {key} on {nodes}"
 WORDING: Final[Mapping[str, tuple[str, str]]] = {
     CauseCode.INSUFFICIENT_RESOURCE: (
-        "not enough free {key} on {any}",
-        "Free {missing} {key} on the closest eligible node, or add a node with {needs} free",
+        "there is not enough free {key} on {nodes}",
+        "Add a node like {first} with at least {needs} {key} free",
     ),
     "TooLarge": (
         "the {key} request is too large for {nodes}, even when empty",
-        "Lower the {request} to what it needs ({ceiling}). If it needs {needs}, add a larger node type",
+        "Add a node with more than {needs} {key}. If the pod needs less, lower the {request}{ceiling}",
     ),
-    "NotOffered": ("there is no {key} on {any}", "Add a node that offers {key} and that the pod can use"),
-    CauseCode.TOO_MANY_PODS: ("the pod limit is reached on {nodes}", "Move one pod off {first}, or add a node"),
-    CauseCode.CORDONED: ("a cordon rules out {nodes}", "Add a node like {first}, or uncordon it when that is safe"),
+    "NotOffered": ("there is no {key} on {nodes}", "Add a node that offers {key} and that the pod can use"),
+    CauseCode.TOO_MANY_PODS: ("{nodes_are} at the pod limit", "Add a node like {first}, or move one pod off it"),
+    CauseCode.CORDONED: ("{nodes_are} cordoned", "Add a node like {first}, or uncordon it when that is safe"),
     "OutOfService": (
-        "taint {key} marks {nodes} as out of service",
-        "Replace {first}, or wait until it is back in service. Do not tolerate this taint",
+        "{nodes_are} out of service, with taint {key}",
+        "Repair or replace {first}. Do not tolerate this taint",
     ),
     "ControlPlane": (
-        "{lower_text} rules out {nodes}",
-        "Add a worker node that the pod can use. Remove the taint only if the control plane is meant to run "
-        "workloads, as in a single-node cluster",
+        _UNTOLERATED,
+        "Add a worker node that the pod can use. Remove the taint only if the control plane is meant to run workloads",
     ),
     CauseCode.UNTOLERATED_TAINT: (
-        "{lower_text} rules out {nodes}",
-        "Give the pod nodes without taint {key}. Tolerate it only if those nodes are meant for this workload",
+        _UNTOLERATED,
+        "Add a node without taint {key}. Tolerate it only if those nodes are meant for this workload",
     ),
-    CauseCode.NODE_NAME: ("spec.nodeName rules out {nodes}", "Correct or remove spec.nodeName"),
+    CauseCode.NODE_NAME: ("its spec.nodeName rules out {nodes}", "Correct or remove spec.nodeName"),
     CauseCode.NODE_SELECTOR: _SELECTION,
     CauseCode.NODE_AFFINITY: _SELECTION,
-    "Zone": (_SELECTION[0], "Change {requirement} to allow a zone that has nodes{zones}"),
+    "Zone": (_SELECTION[0], "Change {requirement} to allow {zones}"),
     CauseCode.VOLUME_TOPOLOGY: (
         "no node can reach {requirement}",
-        "The volume cannot move: the pod is down until a node can reach it again. To run elsewhere, replicate or "
-        "restore its data to a new PVC",
+        "Add a node that can reach the volume. To run the pod elsewhere, restore its data to a new PVC",
     ),
     CauseCode.PROFILE_NODE_AFFINITY: (
-        "the addedAffinity of the pod's scheduler profile rules out {nodes}",
+        "the addedAffinity of its scheduler profile rules out {nodes}",
         "Let the pod select nodes that the profile allows, or set another schedulerName",
     ),
     CauseCode.NODE_FEATURE: (
-        "kubelet feature {key} is missing on {nodes}",
-        "Upgrade or configure a node's kubelet to support {key}",
+        "it needs the kubelet feature {key}, which is missing on {nodes}",
+        "Upgrade or configure the kubelet of {first} to support {key}",
     ),
     CauseCode.HOST_PORT: (
-        "host port {key} is taken{holder} on {nodes}",
-        "Each pod with that port needs its own node: use another port, or remove hostPort if a Service is enough",
+        "its host port {key} is taken{holder} on {nodes}",
+        "Use another host port than {key}, or remove hostPort if a Service is enough",
     ),
     "BalancerPort": (
-        "another LoadBalancer Service holds host port {key} on {nodes}",
-        "{balancer} holds port {key} on every node. Choose another port, or share this one through an Ingress",
+        "{balancer} already uses host port {key} for another LoadBalancer Service on {nodes}",
+        "Give the Service another port than {key}, or share that port through an Ingress",
     ),
     CauseCode.POD_AFFINITY: (
-        "pod affinity needs a matching pod {together}, which rules out {nodes}",
-        "Start a matching pod on a node that this pod can use, or correct the affinity's labelSelector and namespaces",
+        "its pod affinity needs a matching pod {together}, which rules out {nodes}",
+        "Start a matching pod on a node that this pod can use, or correct the affinity's labelSelector",
     ),
-    CauseCode.POD_ANTI_AFFINITY: ("anti-affinity to a pod {together} rules out {nodes}", _ANTI_AFFINITY_STEP),
+    CauseCode.POD_ANTI_AFFINITY: ("its anti-affinity to a pod {together} rules out {nodes}", _ANTI_AFFINITY_STEP),
     CauseCode.EXISTING_POD_ANTI_AFFINITY: (
-        "the anti-affinity of running pods rules out {nodes}",
+        "the anti-affinity of running pods keeps it off {nodes}",
         _ANTI_AFFINITY_STEP,
     ),
     CauseCode.SPREAD_SKEW: (
-        "one more pod on {any} would spread the replicas too unevenly across {domain} (maxSkew)",
-        "Give the {unit} with the fewest replicas a node that takes one",
+        "one more pod would exceed the maxSkew of its spread over {unit}s",
+        "Add capacity for one pod to the {unit} with the fewest replicas",
     ),
     CauseCode.SPREAD_MIN_DOMAINS: (
-        "the spread constraint's minDomains requires more {domain} than exist, so the existing ones take no more "
-        "replicas",
-        "Add a {unit} with nodes that the pod can use",
+        "the minDomains of its spread constraint asks for more {unit}s than exist",
+        "Add a {unit} that the pod can use",
     ),
     CauseCode.SPREAD_LABEL: (
-        "label {key}, the topologyKey of a spread constraint, is missing on {nodes}",
-        "Correct topologyKey {key}, or give the nodes that label",
+        "its spread constraint has topologyKey {key}, but that label is missing on {nodes}",
+        "Give the nodes the label {key}, or correct the topologyKey",
     ),
     CauseCode.PVC_UNUSABLE: (
         "{claim} is not ready for use",
-        "Check the status of {claim} and of its PV. Keep both: a new PVC gets an empty volume",
+        "Read the status and Events of {claim}. Do not delete it, because a new PVC gets an empty volume",
     ),
     CauseCode.VOLUME_NOT_FOUND: (
         "the PersistentVolume of {claim} is missing",
         "Restore that PV. Only if its data is not needed, recreate {claim}",
     ),
     CauseCode.NO_MATCHING_VOLUME: (
-        "no PersistentVolume is available for {claim} on {any}",
+        "no PersistentVolume for {claim} is available on {nodes}",
         "Create a PersistentVolume that matches {claim}",
     ),
     CauseCode.STORAGE_CAPACITY: (
-        "not enough storage capacity for {claim} on {any}",
-        "Add storage capacity for its StorageClass, or request a smaller volume",
+        "there is not enough storage capacity for {claim} on {nodes}",
+        "Add storage capacity for the StorageClass of {claim}, or request a smaller volume",
     ),
     CauseCode.VOLUME_IN_USE: (
-        "another pod uses the pod's volume",
-        "Wait until the other pod releases the volume, or give each pod its own PVC",
+        "another pod uses {claim}, which only one pod can mount",
+        "Give each pod its own PVC, or wait until the other pod releases the volume",
     ),
     CauseCode.VOLUME_ATTACH_LIMIT: (
-        "the pod's volumes exceed the attach limit on {nodes}",
-        "Add nodes, or use an instance type that allows more attached volumes",
+        "its volumes would exceed the attach limit on {nodes}",
+        "Add a node like {first}, or use an instance type that attaches more volumes",
     ),
     "TooManyVolumes": (
-        "the pod has more volumes than {any} can attach, even when empty",
-        "Use fewer volumes in each pod, or an instance type that attaches more. Further nodes like these do not help",
+        "it has more volumes than {nodes} can attach, even when empty",
+        "Use an instance type that attaches more volumes, or give each pod fewer",
     ),
     CauseCode.CSI_DRIVER_MISSING: (
-        "CSI driver {key} is not installed on {any}",
-        "Run the node plugin of CSI driver {key} on those nodes",
+        "its volume needs CSI driver {key}, which is missing on {nodes}",
+        "Run the node plugin of CSI driver {key} on {first}",
     ),
     CauseCode.DEVICES: (
-        "the devices that the pod claims are not available on {any}",
+        "the devices that it claims are unavailable on {nodes}",
         "Add a node with matching devices, or correct the ResourceClaim's class and selectors",
     ),
     "DevicesInUse": (
-        "the devices that the pod claims are taken{holder} on {nodes}",
-        "Release the devices that are held{holder}, or add a node with such devices",
+        "the devices that it claims are in use{holder}",
+        "Add a node with such devices, or release those in use{holder}",
     ),
-    CauseCode.RESIZE: ("the pod's resize does not fit on {any}", ""),
+    CauseCode.RESIZE: ("its new size does not fit on {nodes}", ""),
 }
-_UNITS: Final = {HOSTNAME: "node", ZONE: "zone"}
 
 
 def wording_of(reason: ReasonGroup) -> tuple[str, str]:
@@ -189,27 +188,27 @@ def wording_of(reason: ReasonGroup) -> tuple[str, str]:
     return WORDING.get(code, ("{text}", ""))
 
 
-def placeholders(reason: ReasonGroup) -> dict[str, str]:
+def placeholders(reason: ReasonGroup, nodes: NamedNodes) -> dict[str, str]:
     """Return the values of a reason for the templates."""
     cause = reason.cause
     needs = reason.needs or 0
     free = max(reason.closest_free or 0, 0)
-    unit = _UNITS.get(cause.key, f"{cause.key} domain")
+    unit = domain_noun(cause.key)
+    holder = NamedObject(kind=cause.kind, namespace=cause.namespace, name=cause.name)
     amounts = format_request(cause.key, needs, free, reason.max_allocatable or 0, needs - free)
     return {
         **dict(zip(("needs", "free", "largest", "missing"), amounts, strict=True)),
         "key": cause.key,
         "request": f"{cause.key} request",
-        "ceiling": f"the pod fits beside the running pods with at most {amounts[1]}"
-        if free
-        else "none is free, so other pods must also move",
+        "ceiling": f" to at most {amounts[1]}" if free else "",
         "text": reason.text,
-        "lower_text": lower_first(reason.text),
         "unit": unit,
-        "domain": f"{unit}s",
+        "nodes": str(nodes),
+        "nodes_are": nodes.are,
+        "first": nodes.names[0],
         "together": f"{'on' if cause.key == HOSTNAME else 'in'} the same {unit}",
-        "claim": f"PVC {cause.name}" if cause.kind == "PersistentVolumeClaim" else "the pod's PVC",
-        "holder": f" by {cause.kind} {cause.namespace}/{cause.name}" if cause.name else "",
+        "claim": f"PVC {cause.name}" if cause.kind == "PersistentVolumeClaim" else "its volume",
+        "holder": f" by {title(holder)}" if cause.name else "",
         "balancer": _balancer(reason),
     }
 
@@ -219,16 +218,26 @@ def request_placeholders(reason: ReasonGroup, setters: Sequence[tuple[str, str]]
     key = reason.cause.key
     needs = (reason.needs or 0) - overhead
     free = (reason.closest_free or 0) - overhead
-    amounts = format_request(key, needs, max(free, 0), needs - free, overhead)
-    values = {"request": f"{key} request of {' '.join(setters[0])}", "needs": amounts[0]}
-    ceiling = f"the pod fits beside the running pods with at most {amounts[1]}"
+    amounts = format_request(key, max(free, 0), needs - free)
+    request = f"{key} request of {' '.join(setters[0])}"
+    ceiling = f" to at most {amounts[0]}"
     if setters[1:]:
-        names = format_names([name for _, name in setters], 4)
-        values["request"] = f"pod's {key} request, the sum of containers {names},"
-        ceiling = f"it fits with {amounts[2]} less in total"
-    elif overhead:
-        ceiling += f", plus {amounts[3]} of overhead"
-    return values | {"ceiling": ceiling if free > 0 else "none is free, so other pods must also move"}
+        request = f"{key} requests of containers {format_names([name for _, name in setters], 4)}"
+        ceiling = f" by {amounts[1]} in total"
+    return {"request": request, "ceiling": ceiling if free > 0 else ""}
+
+
+def shortage_clause(reason: ReasonGroup, nodes: NamedNodes, demand: str) -> str:
+    """Compare a request with the best of some nodes. The amount follows the `demand`, such as `each pod requests`."""
+    values = placeholders(reason, nodes)
+    if not reason.too_large:
+        has_any = (reason.closest_free or 0) > 0
+        supply = nodes.have_at_most(f"{values['free']} free") if has_any else nodes.lack("any free")
+    elif reason.max_allocatable:
+        supply = nodes.have_at_most(f"{values['largest']} allocatable")
+    else:
+        supply = nodes.lack("any")
+    return f"{demand} {values['needs']} {reason.cause.key}, but {supply}"
 
 
 def _balancer(reason: ReasonGroup) -> str:

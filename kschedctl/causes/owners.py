@@ -65,7 +65,7 @@ class SettingOwners:
             if setting.object is None and pod and (in_resource := self._in_custom_resource(setting, workload, pod)):
                 traced.append(in_resource)
             elif owned := in_workload(setting, workload):
-                if pod and setting.object is None and owned.object and self._document(owned.object) is None:
+                if pod and setting.object is None and owned.object and self.document(owned.object) is None:
                     owned = _with_value_in(pod, setting.path, owned)
                 traced.append(self.described(owned))
         return list(dict.fromkeys(traced))
@@ -83,7 +83,7 @@ class SettingOwners:
         owner = setting.object
         if owner is None:
             return setting
-        document = self._document(owner)
+        document = self.document(owner)
         if document is not None and setting.value is None and setting.path:
             setting = replace(setting, value=_value_text(owner.kind, document, setting.path))
         return self._located(setting)
@@ -104,7 +104,8 @@ class SettingOwners:
             indexes.setdefault((owner.kind, obj.namespace, owner.name) if owner else key_of(obj), index)
         return indexes
 
-    def _document(self, owner: NamedObject) -> Any:
+    def document(self, owner: NamedObject) -> Any:
+        """Return an object as JSON-like data, or None if it does not exist."""
         if owner not in self._documents:
             obj = self._find(owner)
             self._documents[owner] = None if obj is None else to_document(obj)

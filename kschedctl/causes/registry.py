@@ -73,6 +73,7 @@ REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
     cluster_changes.zone_share,
     cluster_changes.growth,
     shortages.largest_consumer,
+    other_pods.too_few_nodes,
     other_pods.repelling_workloads,
     other_pods.port_daemon_set,
     other_pods.matches_in_other_namespaces,

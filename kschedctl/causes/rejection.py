@@ -10,16 +10,23 @@ from msgspec.structs import asdict, replace
 
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import Origin, Origins
-from kschedctl.causes.filter_wording import LOCAL_VOLUME_STEPS, placeholders, request_placeholders, wording_of
+from kschedctl.causes.filter_wording import (
+    LOCAL_VOLUME_STEPS,
+    WORDING,
+    placeholders,
+    request_placeholders,
+    shortage_clause,
+    wording_of,
+)
+from kschedctl.causes.naming import NamedNodes, alternatives, kubectl_command
 from kschedctl.causes.reasons import SELECTING_CAUSES, SHORTAGES, STATUS_TAINTS, Narrowing, narrow
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.json_patch import pointer
-from kschedctl.objects.phrases import format_names, nodes_phrase
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _REQUIREMENTS: Final[dict[str, str]] = {
     CauseCode.VOLUME_TOPOLOGY: "the pod's volume",
@@ -27,14 +34,19 @@ _REQUIREMENTS: Final[dict[str, str]] = {
     CauseCode.NODE_AFFINITY: "the node affinity",
     CauseCode.POD_AFFINITY: "the pod affinity",
 }
-_COMPLETE_CLAUSES: Final = (
+_SELF_EXPLAINING: Final = (
     *SELECTING_CAUSES,
     CauseCode.INSUFFICIENT_RESOURCE,
     CauseCode.CORDONED,
     CauseCode.HOST_PORT,
     CauseCode.UNTOLERATED_TAINT,
-    "",
+    CauseCode.SPREAD_LABEL,
+    CauseCode.EXISTING_POD_ANTI_AFFINITY,
+    CauseCode.CSI_DRIVER_MISSING,
+    CauseCode.NODE_FEATURE,
 )
+"""The causes to whose clause the plugin's own text adds nothing."""
+_ABOUT_CLOSED_NODES: Final = ("CordonedNodes", "IdleNodes", "LostZone")
 _TEMPLATE_CAUSES: Final = (
     CauseCode.NODE_NAME,
     CauseCode.NODE_SELECTOR,
@@ -46,8 +58,7 @@ _TEMPLATE_CAUSES: Final = (
     CauseCode.SPREAD_MIN_DOMAINS,
     CauseCode.SPREAD_LABEL,
 )
-_MAX_ZONES: Final = 6
-_MAX_OBSTACLES: Final = 3
+MAX_OBSTACLES: Final = 3
 _UNTRACED: Final = Origins()
 
 
@@ -91,99 +102,157 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         is_default_selector = self.owner is not None and self.owner.kind == "Namespace"
         return not (self.recurs or self.origin.is_removable or is_default_selector)
 
-    def node_detail(self) -> str:
-        """See `BlockCause.node_detail`."""
-        is_complete = self.origin.clause or self.main.cause.code in _COMPLETE_CLAUSES
-        return "" if is_complete else self.main.eligible_text or self.main.text
+    @cached_property
+    def nodes(self) -> NamedNodes:
+        """The nodes of the first obstacle."""
+        return self.origins.named_nodes(self.narrowing.obstacles[0][1], self.narrowing)
+
+    @cached_property
+    def lead(self) -> Remark | None:
+        """The fact that is the real cause, if the filter is only its symptom. A later one rests on more evidence."""
+        remarks = (*self.origin.remarks, *self.surroundings, *self.remarks)
+        return next((remark for remark in reversed(remarks) if remark.reason), None)
 
     @cached_property
     def _values(self) -> dict[str, str]:
         origin = self.origin
-        values = placeholders(self.main) | {"requirement": origin.requirement}
-        values["first"] = self.narrowing.obstacles[0][1][0]
-        values["zones"] = f" ({format_names(origin.zones, _MAX_ZONES)})" if origin.zones else ""
+        values = placeholders(self.main, self.nodes) | {"requirement": origin.requirement}
+        values["zones"] = f"zone {alternatives(origin.zones)}" if origin.zones else "a zone that has nodes"
         if self.main.too_large and origin.setters:
             values |= request_placeholders(self.main, origin.setters, origin.overhead)
         return values
 
     def text(self) -> str:
         """See `BlockCause.text`."""
+        return self.lead.reason if self.lead else self.symptom_text()
+
+    def symptom_text(self) -> str:
+        """Word the first obstacle."""
         return self._clause(*self.narrowing.obstacles[0])
+
+    def supporting_facts(self) -> Iterator[Remark]:
+        """See `BlockCause.supporting_facts`. What explains the reason precedes what merely surrounds it."""
+        if self.lead:
+            if not self.lead.covers_symptom:
+                yield Remark(self.main.cause.code, self.symptom_text())
+            yield self.lead
+        is_refined = any(remark is self.lead for remark in self.remarks)
+        for remark in (*self.remarks, *self.details()) if is_refined else (*self.details(), *self.remarks):
+            is_said = remark is self.lead or (remark.covers_symptom and self.lead and self.lead.covers_symptom)
+            yield remark if remark.text or is_said else replace(remark, text=remark.reason)
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         obstacles = self.narrowing.obstacles
-        yield from (
-            Remark(obstacle.cause.code, self._clause(obstacle, nodes))
-            for obstacle, nodes in obstacles[1:_MAX_OBSTACLES]
-        )
-        if obstacles[_MAX_OBSTACLES:]:
-            yield Remark("OtherReasons", "other nodes fail for other reasons")
-        yield from self._limit_remarks()
+        if not (self.origin.clause or self.main.cause.code in _SELF_EXPLAINING or self._is_observed(self.main)):
+            yield Remark("Detail", self.main.eligible_text or self.main.text)
         yield from self.origin.remarks
+        for obstacle, nodes in obstacles[1:MAX_OBSTACLES]:
+            yield Remark(obstacle.cause.code, self._clause(obstacle, nodes))
+        yield from self._selection_remarks()
         yield from self.surroundings
+        yield from self._further_shortages()
+        yield from self._closed_node_remarks()
+        if obstacles[MAX_OBSTACLES:]:
+            yield Remark("OtherReasons", "other nodes fail for other reasons")
 
-    def _limit_remarks(self) -> Iterator[Remark]:
-        """Say which nodes the pod's requirements allow, and then which of them taints and cordons leave."""
-        all_nodes, nodes, limits, _ = self.narrowing
-        if not self.limit_origins:
+    def _is_observed(self, reason: ReasonGroup) -> bool:
+        return bool(self.origins.observed.get(reason.cause)) and wording_of(reason) is not WORDING["BalancerPort"]
+
+    @cached_property
+    def _pin(self) -> Origin | None:
+        """The requirement that turns a node out of service into an outage, such as a local volume."""
+        cause = self.main.cause
+        if cause.code != CauseCode.CORDONED:
+            return None
+        return next((origin for origin in self.limit_origins if origin.demand), None)
+
+    def _selection_remarks(self) -> Iterator[Remark]:
+        """Say what keeps the pod off other nodes, unless the reason does."""
+        for origin in self.limit_origins:
+            is_in_scope = origin.scope and self.nodes.is_group and self.origins.scope.endswith(origin.scope)
+            if origin is self._pin or (is_in_scope and origin.owner is None):
+                continue
+            if any(
+                origin.requirement in remark.text or remark.code == "MislabeledNodes" for remark in self.surroundings
+            ):
+                continue
+            demand = origin.demand and f"{origin.demand}, which"
+            yield Remark("Selection", f"{demand or origin.requirement} rules out other nodes")
+
+    def _closed_node_remarks(self) -> Iterator[Remark]:
+        """Name the taints and cordons on nodes that the pod selects."""
+        limits = self.narrowing.limits
+        if self.origins.daemon_set or any(remark.code in _ABOUT_CLOSED_NODES for remark in self.surroundings):
             return
-        rejected = {node for reason in limits if _origin_of(reason, self.origins).requirement for node in reason.nodes}
-        allowed = nodes_phrase([node for node in all_nodes if node not in rejected])
-        yield Remark("Selection", f"{self.limit_text} allow{'' if self.limit_origins[1:] else 's'} only {allowed}")
-        if others := [_limit_name(reason.cause) for reason in limits if not rejected.issuperset(reason.nodes)]:
-            leave = "leave" if others[1:] else "leaves"
-            yield Remark("Selection", f"of those, {format_names(others, 2)} {leave} only {nodes_phrase(nodes)}")
+        named = {node for reason in limits if _origin_of(reason, self.origins).requirement for node in reason.nodes}
+        counts_nodes = any(remark.code == "TooFewNodes" for remark in self.surroundings)
+        for reason in limits if self.limit_origins or counts_nodes else ():
+            if nodes := [node for node in reason.nodes if node not in named]:
+                named.update(nodes)
+                values = placeholders(reason, NamedNodes(nodes))
+                if reason.cause.code != CauseCode.CORDONED or not self.origins.scope.startswith("left"):
+                    yield Remark("Selection", wording_of(reason)[0].format_map(values))
 
-    def _clause(self, reason: ReasonGroup, nodes: Sequence[str]) -> str:
+    def _further_shortages(self) -> Iterator[Remark]:
+        """Name the other resources that all of the same nodes lack, since freeing one would not do."""
+        for reason in self.reasons if self.main.cause.code == CauseCode.INSUFFICIENT_RESOURCE else ():
+            is_further = reason.cause.code == self.main.cause.code and reason.cause != self.main.cause
+            if is_further and set(reason.nodes).issuperset(self.nodes.names):
+                yield Remark(reason.cause.code, shortage_clause(reason, self.nodes, "it also requests"))
+
+    def _clause(self, reason: ReasonGroup, names: Sequence[str]) -> str:
         origin = _origin_of(reason, self.origins)
-        template = wording_of(reason)[0]
-        values = placeholders(reason) | {"requirement": origin.requirement} | self._node_phrases(nodes)
+        nodes = self.origins.named_nodes(names, self.narrowing)
+        if reason.cause.code == CauseCode.CORDONED:
+            return self._cordon_clause(nodes)
+        if origin.clause:
+            return origin.clause
+        if self._is_observed(reason):
+            return self.origins.observed[reason.cause]
         if reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
-            shortages = (other_reason for other_reason in self.reasons if other_reason.cause.code == reason.cause.code)
-            resources = sorted(shortage.cause.key for shortage in shortages if set(shortage.nodes).issuperset(nodes))
-            if reason.too_large:
-                template += " (requests {needs}, {largest} allocatable)" * bool(reason.max_allocatable)
-            elif resources[1:]:
-                values["key"] = " and ".join(resources)
-            else:
-                template += " (requests {needs}, at most {free} free)"
-        return origin.clause or template.format_map(values)
+            subject = "each pod" if self.origins.has_controller else "it"
+            return shortage_clause(reason, nodes, origin.demand or f"{subject} requests")
+        if origin.demand:
+            return f"{origin.demand}, which no node matches"
+        return wording_of(reason)[0].format_map(placeholders(reason, nodes) | {"requirement": origin.requirement})
 
-    def _node_phrases(self, nodes: Sequence[str]) -> dict[str, str]:
-        """Name the nodes for a positive and for a negative statement."""
-        count = len(nodes)
-        total = len(self.narrowing.all_nodes)
-        scope = "eligible" if self.limit_origins else "otherwise eligible"
-        if count == total > 1:
-            return {"nodes": "every node", "any": "any node"}
-        if count != len(self.narrowing.nodes) or count == total or self.origins.daemon_set:
-            return {"nodes": nodes_phrase(nodes), "any": nodes_phrase(nodes).replace(" and ", " or ")}
-        if count == 1:
-            return dict.fromkeys(("nodes", "any"), f"{nodes[0]}, the only {scope} node")
-        return {"nodes": f"the {count} {scope} nodes", "any": f"any of the {count} {scope} nodes"}
+    def _cordon_clause(self, nodes: NamedNodes) -> str:
+        state = "being drained" if self.origin.is_drained else "cordoned"
+        if self._pin and self._pin.is_on_one_host:
+            return f"{self._pin.demand}, which is {state}"
+        if self._pin:
+            subject = (
+                f"all {len(nodes.names)} such nodes are"
+                if nodes.names[1:]
+                else f"the only such node, {nodes.names[0]}, is"
+            )
+            return f"{self._pin.demand}, and {subject} {state}"
+        if nodes.names[1:]:
+            return f"{nodes.are} {state}"
+        return f"the only node it can use, {nodes.names[0]}, is {state}"
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
         if self.origin.is_static_binding:
             return "no existing PV matches a PVC"
-        generic = {"any": "any eligible node", "nodes": "every eligible node", "holder": "", "claim": "a PVC"}
-        if self.origins.daemon_set is not None:
-            generic |= dict.fromkeys(("any", "nodes"), "the node of a DaemonSet pod")
+        nodes = "the DaemonSet's nodes" if self.origins.daemon_set else "the usable nodes"
+        generic = {"nodes": nodes, "nodes_are": f"{nodes} are", "holder": "", "claim": "a PVC"}
         summary = wording_of(self.main)[0].format_map(self._values | generic)
         code = self.main.cause.code
         if any(limit.cause.code == CauseCode.VOLUME_TOPOLOGY for limit in self.narrowing.limits):
-            summary += " that can reach the pod's volume"
+            summary += ", and its volume rules out others"
         elif code == CauseCode.CORDONED and self.limit_origins:  # each selector needs its own change
-            summary += f" of {self.limit_text}"
+            summary += f", and {self.limit_text} rules out others"
         owner = self.origin.owner if code in SHORTAGES else None
-        return f"{summary}; {owner.kind} {owner.name} sets the request" if owner else summary
+        return f"{summary}, and {owner.kind} {owner.name} sets the request" if owner else summary
 
     def key(self) -> str:
         """See `BlockCause.key`. Two pools that are both full are two causes."""
         nodes = self.narrowing.nodes
         is_local = self.main.cause.code in SHORTAGES and not (self.main.too_large or self.origins.daemon_set)
-        return f"{self.summary()} on {len(nodes)} from {min(nodes)}" if is_local else self.summary()
+        key = f"{self.summary()} on {len(nodes)} from {min(nodes)}" if is_local else self.summary()
+        return f"{key}, {self.lead.code}" if self.lead and self.lead.covers_symptom else key
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -202,11 +271,24 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             )
         return self._local_volume_hint() or self.traced_hint or wording_of(self.main)[1].format_map(self._values)
 
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`."""
+        hint = self.hint()
+        cause = self.main.cause
+        sources: list[Remark | Origin] = [*self.surroundings, self.origin]
+        if source := next((source for source in sources if source.hint and source.hint == hint), None):
+            return list(source.commands)
+        if cause.code == CauseCode.PVC_UNUSABLE and cause.name:
+            return [kubectl_command("describe", "pvc", cause.name, namespace=cause.namespace)]
+        if wording_of(self.main) is WORDING["OutOfService"]:
+            return [kubectl_command("describe", "node", self.nodes.names[0])]
+        return []
+
     def _local_volume_hint(self) -> str:
         cause = self.main.cause
         if self.main.too_large or not any(origin.is_on_one_host for origin in (self.origin, *self.limit_origins)):
             return ""
-        is_own_cordon = cause.code == CauseCode.CORDONED and not self.origin.clause
+        is_own_cordon = cause.code == CauseCode.CORDONED and not self.origin.is_drained
         if self.traced_hint and (is_own_cordon or cause.code == CauseCode.VOLUME_TOPOLOGY):
             return ""
         code = CauseCode.CORDONED if cause.key.startswith(STATUS_TAINTS) else cause.code
@@ -241,14 +323,14 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`. Preemption comes last, because nothing shows that its victims fit elsewhere."""
-        values = placeholders(self.main)
+        values = self._values
         name = self.daemon_set.name
         if self.main.too_large:
-            return f"Lower the {values['key']} request of DaemonSet {name}, or keep it off nodes this small"
+            return f"Lower the {values['key']} request of DaemonSet {name} below {values['largest']}, or keep it off nodes this small"
         if self.code not in SHORTAGES:
             return super().hint()
         need = "a pod slot" if self.code == CauseCode.TOO_MANY_PODS else f"{values['missing']} {values['key']}"
-        step = f"Free {need} on that node: shrink or move the workload that fills it"
+        step = f"Free {need} on {values['first']} by shrinking or moving the workload that fills it"
         return f"{step}. A higher PriorityClass would preempt pods there, which may fit nowhere else"
 
 
@@ -269,12 +351,20 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
         """The volume that its StorageClass placed where the pod cannot run. The next one may be misplaced too."""
         return None if self.is_split else next((origin for origin in self._origins if origin.immediate_class), None)
 
-    def text(self) -> str:
-        """See `BlockCause.text`."""
+    def symptom_text(self) -> str:
+        """See `FilterRejection.symptom_text`."""
+        has_volume = any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in self.narrowing.limits)
+        first, *others = (origin.demand for origin in self._origins)
+        return f"{first}, but {' and '.join(others)}" if has_volume and first and all(others) else self._conflict
+
+    @property
+    def _conflict(self) -> str:
         return f"no node satisfies both {self.origin.requirement} and {self.limit_text}"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
+        if any(origin.bound_claim for origin in self._origins):
+            yield Remark("Contradiction", "no node satisfies both, and a bound volume cannot move")
         yield from (remark for origin in self._origins for remark in origin.remarks)
         yield from self.surroundings
         if self.is_split:
@@ -282,26 +372,30 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
-        return "no node can reach all volumes of the pod" if self.is_split else self.text()
+        return "no node can reach all volumes of the pod" if self.is_split else self._conflict
 
     def hint(self) -> str:
         """See `BlockCause.hint`. Editing the PV of a bound volume would not move the disk."""
         others = " and ".join(origin.requirement for origin in self._origins if not origin.bound_claim)
         if volume := self.misplaced:
             return (
-                f"If the volume holds no data that you need, recreate StorageClass {volume.immediate_class} with "
-                f"WaitForFirstConsumer, and then PVC {volume.bound_claim} and its pod. Otherwise, make {others} allow "
-                "a node that can reach the volume"
+                f"Change {others} to allow a node {volume.scope}. If the data is not needed, instead recreate "
+                f"StorageClass {volume.immediate_class} with WaitForFirstConsumer, then PVC {volume.bound_claim} "
+                "and its pod"
             )
         if not (claims := sorted({origin.bound_claim for origin in self._origins if origin.bound_claim})):
-            return self.traced_hint or f"Change {self.origin.requirement} to agree with {self.limit_text}"
-        recreate = (
-            f"back up the data, which deleting a PVC can destroy, and recreate PVC {' and '.join(claims)} with a "
-            "StorageClass that has volumeBindingMode: WaitForFirstConsumer"
-        )
+            hint = self.traced_hint or next(
+                (origin.hint for origin in self.limit_origins if origin.is_on_one_host), ""
+            )
+            return hint or f"Change {self.origin.requirement} to agree with {self.limit_text}"
+        names = " and ".join(claims)
         if others:
-            return f"A bound volume cannot move. Make {others} allow a node that can reach it, or {recreate}"
-        return f"A bound volume cannot move, so {recreate}"
+            scope = next(origin.scope for origin in self._origins if origin.bound_claim)
+            return f"Change {others} to allow a node {scope}. Or copy the data of PVC {names} to storage that the pod's nodes can reach"
+        return (
+            f"Back up the data, which deleting a PVC can destroy, and recreate PVC {names} with a StorageClass that "
+            "has volumeBindingMode: WaitForFirstConsumer"
+        )
 
 
 def filter_rejection(
@@ -378,12 +472,6 @@ def _on_own_node(reasons: Sequence[ReasonGroup]) -> Sequence[ReasonGroup]:
 def _origin_of(reason: ReasonGroup, origins: Origins) -> Origin:
     origin = origins.by_cause.get(reason.cause, Origin())
     return replace(origin, requirement=origin.requirement or _REQUIREMENTS.get(reason.cause.code, ""))
-
-
-def _limit_name(cause: Cause) -> str:
-    if cause.code == CauseCode.UNTOLERATED_TAINT:
-        return f"taint {cause.key}"
-    return "a cordon" if cause.code == CauseCode.CORDONED else "spec.nodeName"
 
 
 def _changes_template(reason: ReasonGroup, origin: Origin) -> bool:

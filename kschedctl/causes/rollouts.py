@@ -6,19 +6,23 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.naming import domain_noun, kubectl_command, listed
 from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
 from kschedctl.causes.steps.edits import ObjectPatch, PodEviction, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.json_patch import add_op
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod
 from kschedctl.workloads import Workload, WorkloadKey, replica_count
@@ -52,14 +56,12 @@ class OldRevision(BlockCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return f"{self.pod.name} is from an old revision of StatefulSet {self.stateful_set}"
+        return f"pod {self.pod.name} is from an old revision, and StatefulSet {self.stateful_set} does not replace it"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
-        yield Remark(
-            "NotReplaced", "the current template fits, but the controller does not replace a pod that is not ready"
-        )
         yield from islice(self.symptom.facts_after("with the old spec"), 1)
+        yield Remark("NotReplaced", "the current template fits, but the controller waits for the old pod to be ready")
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
@@ -68,6 +70,10 @@ class OldRevision(BlockCause, frozen=True, kw_only=True):
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         return f"Delete pod {self.pod.namespace}/{self.pod.name}" + " after applying the template" * self.is_outdated
+
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`."""
+        return [kubectl_command("delete", "pod", self.pod.name, namespace=self.pod.namespace)]
 
     def candidates(self) -> Iterator[ChangeStep]:
         """See `BlockCause.candidates`."""
@@ -130,11 +136,10 @@ def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
     are_terminating = all(record.pod.is_terminating for record in pods)
     if facts.is_settled and (are_terminating or max_unavailable):
         return cause  # the rollout has removed what it may
-    noun, verb = ("predecessors", "are") if pods[1:] else ("predecessor", "is")
+    subject = f"old pods {listed(names, 2)} are" if pods[1:] else f"old pod {names[0]} is"
     old_pods = OldPods(
         "OldPods",
-        f"this {'new' if max_surge == 0 else 'surge'} pod is blocked by its own {noun}: it fits on {node} once "
-        f"{format_names(names, 2)} {verb} gone",
+        f"the {'new' if max_surge == 0 else 'surge'} pod fits on {node} once {subject} gone",
         settings=(Setting(path="/spec/strategy"),),
         workload=key,
         pods=names,
@@ -144,19 +149,61 @@ def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
         max_surge=max_surge,
         max_unavailable=max_unavailable,
     )
-    return cause.with_remarks(old_pods, _strategy_remark(old_pods))
+    strategy = _strategy_remark(old_pods, workload)
+    if _outlasts_rollout(cause):
+        return cause.with_remarks(old_pods, replace(strategy, text="", hint=""))
+    return cause.with_remarks(_with_reason(strategy, old_pods, facts), old_pods)
 
 
-def _strategy_remark(old: OldPods) -> Remark:
-    """Say what the workload's update strategy does about its old pods."""
-    title = f"{old.workload.kind} {old.workload.name}"
+def _outlasts_rollout(cause: BlockCause) -> bool:
+    """Return whether some replica would lack a node even without the old pods."""
+    return any(remark.code in ("LastingShortage", "TooFewNodes") for remark in cause.details())
+
+
+def _with_reason(remark: Remark, old: OldPods, facts: PodFacts) -> Remark:
+    """Say in the headline what the old pods take from the new one."""
+    cause = facts.main.cause
     if old.are_terminating:
-        subject = "predecessors are" if old.pods[1:] else "predecessor is"
-        return Remark("Terminating", f"the {subject} already terminating, so waiting is enough", "Wait")
+        return replace(remark, reason="it waits for an old pod of the rollout to finish terminating")
+    if cause.code in (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY):
+        noun = domain_noun(cause.key)
+        reason = f"its anti-affinity allows one pod per {noun}, and its old pods leave no {noun} for a new one"
+        return replace(remark, reason=reason, covers_symptom=True)
+    if cause.code == CauseCode.HOST_PORT:
+        reason = f"its old pods still use host port {cause.key}, which the new pod needs"
+        return replace(remark, reason=reason, covers_symptom=True)
+    if cause.code == CauseCode.INSUFFICIENT_RESOURCE:
+        return replace(remark, reason=f"there is not enough {cause.key} to start a new pod while the old pods run")
+    if cause.code == CauseCode.SPREAD_SKEW:
+        return replace(
+            remark, reason="its spread constraint also counts the old pods, which leaves no node for a new one"
+        )
+    if cause.code == CauseCode.VOLUME_IN_USE:
+        return replace(
+            remark, reason="its old pod still uses a volume that only one pod can mount", covers_symptom=True
+        )
+    return replace(remark, reason="a new pod fits only after an old pod is gone")
+
+
+def _no_removal_text(workload: Workload | None) -> str:
+    strategy = workload.spec.strategy if isinstance(workload, Deployment) else None
+    written = strategy.rolling_update.max_unavailable if strategy and strategy.rolling_update else None
+    value = "0" if written in (0, "0%") else f"{written or '25%'} and rounds down to 0"
+    return f"the rollout removes no old pod until a new one is ready, because maxUnavailable is {value}"
+
+
+def _strategy_remark(old: OldPods, workload: Workload | None) -> Remark:
+    """Say what the workload's update strategy does about its old pods."""
+    target = f"{old.workload.kind.lower()}/{old.workload.name}"
+    watch = (kubectl_command("rollout", "status", target, namespace=old.workload.namespace),)
+    if old.are_terminating:
+        return Remark("Terminating", "", "Wait for the old pod to terminate", commands=watch)
     if old.max_unavailable:
-        text = f"{title} may remove {old.max_unavailable} of {old.replicas} replicas first, so this may be temporary"
-        return Remark("Strategy", text, "To check the whole rollout, run simulate on the same input")
-    text = "maxUnavailable resolves to 0, so no ready old pod is removed" if old.max_unavailable == 0 else ""
+        text = (
+            f"the rollout may remove {old.max_unavailable} of {old.replicas} replicas first, so this may be temporary"
+        )
+        return Remark("Strategy", text, "Watch whether the rollout continues", commands=watch)
+    text = _no_removal_text(workload) if old.max_unavailable == 0 else ""
     if old.workload.kind == "Deployment" and len(old.pods) == 1:
         return Remark("Strategy", text)  # the search tries that strategy for every stuck Deployment
     step = ChangeStep(

@@ -132,6 +132,7 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
         """Return why a class gets no node. Unlike upstream, name a limit only if the pods would otherwise fit."""
         filter_reasons = self.filter_reasons(pod_class)
         remedy = ""
+        labels: tuple[tuple[str, str], ...] = ()
         if self.skip_reason is not None and not filter_reasons:
             return self.skip_reason
         message = ", ".join(filter_reasons)
@@ -142,6 +143,7 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
         elif self._lacks_only_labels(pod_class):
             message = "its template lacks the labels that the pod selects, although the pod tolerates its taints"
             remedy = _DECLARE_LABELS.format(self.group.name)
+            labels = tuple(self.best_fit.template.node.metadata.labels.items())
         elif self._lacks_only_storage(pod_class):
             message = f"it is empty, and its template declares no {EPHEMERAL_STORAGE}"
             remedy = _DECLARE_STORAGE.format(self.group.name)
@@ -153,7 +155,7 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
         # NodeResourcesFit runs after the filters for taints and labels.
         is_too_small = not remedy and any(reason.startswith("Insufficient") for reason in filter_reasons)
         shortages = min((fit.shortages(pod_class) for fit in self.known_fits), key=len) if is_too_small else ()
-        return replace(reason, remedy=remedy, is_too_small=is_too_small, shortages=shortages)
+        return replace(reason, remedy=remedy, is_too_small=is_too_small, shortages=shortages, template_labels=labels)
 
 
 def no_scale_up_reason(group: str, code: NoScaleUpCode, message: str, *limits: PoolLimit) -> NoScaleUpReason:

@@ -254,7 +254,9 @@ class _Search:
         if own_pool and session.autoscaling.enabled and session.cluster.objects.find(NodePool, own_pool) is None:
             mismatch = Mismatch(best.mismatches[0].needs, missing_object(NodePool, own_pool))
             return _Candidate([mismatch], (), is_eligible=True, is_reserved=False)
-        candidates = filter(None, (self._compare_pool(reason, best, own_node) for reason in self._facts.pool_reasons))
+        # A pool gets as far as its limits only if it suits the pod, so it wins a tie.
+        reasons = sorted(self._facts.pool_reasons, key=lambda reason: not reason.limits)
+        candidates = filter(None, (self._compare_pool(reason, best, own_node) for reason in reasons))
         for pool in sorted(candidates, key=lambda pool: (not pool.is_eligible, self._distance(pool))):
             if pool.is_eligible and all(map(_needs_other_node, best.lasting)):
                 return pool

@@ -8,13 +8,14 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin
+from kschedctl.causes.naming import NamedNodes, kubectl_command
 from kschedctl.causes.pools.lost_groups import retired_pools
 from kschedctl.causes.reasons import only_rejected_by
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import format_names, nodes_phrase
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.selectors import lenient_selector
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import ZONE
@@ -40,14 +41,13 @@ class DrainDeadlock(BlockCause, frozen=True, kw_only=True):
     def text(self) -> str:
         """See `BlockCause.text`."""
         by = f" by {self.controller.name}" if self.controller else ""
-        are = "are" if self.nodes[1:] else "is"
-        return f"deadlock: {nodes_phrase(self.nodes)} {are} cordoned{by}, and no drain can finish"
+        return f"it needs {NamedNodes(self.nodes)}, cordoned{by} for a drain that itself waits for pending pods"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         pdbs = f"PDBs {format_names(self.pdbs, 2)} allow" if self.pdbs[1:] else f"PDB {self.pdbs[0]} allows"
-        yield Remark("WaitingPdb", f"{pdbs} no eviction there until pending pods start, which need an uncordoned node")
-        yield Remark("Deadlock", "waiting for the drain does not help")
+        yield Remark("WaitingPdb", f"{pdbs} no eviction there until the pending pods start")
+        yield Remark("Deadlock", "this is a deadlock, so waiting does not help")
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -59,6 +59,10 @@ class DrainDeadlock(BlockCause, frozen=True, kw_only=True):
             later = "Then drain them one at a time"
         stop = f"Pause the {self.controller.kind}, delete its Jobs" if self.controller else "Stop the drain"
         return f"{stop} and uncordon {format_names(self.nodes, 3)}. {later}"
+
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`."""
+        return [kubectl_command("uncordon", *self.nodes)]
 
 
 def stuck_drain(attempt: FailedAttempt) -> DrainDeadlock | None:
@@ -151,11 +155,10 @@ def with_cordon_purpose(origin: Origin, attempt: FailedAttempt) -> Origin:
     first = attempt.nodes[0]
     if attempt.is_drained:
         fewer = "Drain fewer nodes at once, or add" if attempt.nodes[1:] else "Before draining, add"
-        clause = "every node that the pod can use is being drained or cordoned"
-        return replace(origin, clause=clause, hint=f"{fewer} a node like {first}")
+        return replace(origin, is_drained=True, hint=f"{fewer} a node like {first}")
     if attempt.main.cause.code == CauseCode.CORDONED and _has_local_volume(attempt):
         hint = f"Uncordon {first} once work on it is finished. The volume is there, so other nodes do not help"
-        return replace(origin, hint=hint)
+        return replace(origin, hint=hint, commands=(kubectl_command("uncordon", first),))
     return origin
 
 
@@ -179,6 +182,7 @@ def retired_pool(attempt: FailedAttempt) -> Iterator[Remark]:
     if codes == {CauseCode.VOLUME_TOPOLOGY}:
         yield Remark(
             "RetiredPool",
-            f"all of pool {pool} is cordoned, and {successor} has no node in {zone}",
+            "",
             f"Add a node to pool {successor} in {zone}",
+            reason=f"pool {pool} is cordoned, and pool {successor} has no node in {zone}, where its volume is",
         )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator, Sequence
 from itertools import islice
@@ -9,6 +10,7 @@ from typing import Final, NamedTuple
 
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, PodFacts
+from kschedctl.causes.naming import kubectl_command, listed
 from kschedctl.causes.pods.awaited_pods import lasting_workloads
 from kschedctl.causes.pools.scale_up import NODE_CHANGES
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
@@ -17,8 +19,9 @@ from kschedctl.causes.rejection import filter_rejection
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.volumes.claims import bound_volume_affinity
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
+from kschedctl.objects.json_patch import add_with_parents, to_document
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names, lower_first, nodes_phrase
+from kschedctl.objects.phrases import lower_first, nodes_phrase
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.objects.similar_names import closest_name
@@ -40,7 +43,8 @@ class _Need(NamedTuple):
 class _Fault(NamedTuple):
     """Why a DaemonSet does not serve some nodes. `agent` is the last one of the chain.
 
-    `node` is one that it should serve, if the fault is that its pod there is blocked.
+    `node` is one that it should serve, if the fault is that its pod there is blocked. `state` is the fault as a
+    short predicate, and `commands` go with the `hint`.
     """
 
     facts: tuple[str, ...]
@@ -49,6 +53,8 @@ class _Fault(NamedTuple):
     field: str = ""
     is_certain: bool = False
     node: str = ""
+    state: str = "does not run there"
+    commands: tuple[str, ...] = ()
 
 
 class AgentFault(BlockCause, frozen=True, kw_only=True):
@@ -63,17 +69,16 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return self.need
+        link = "because" if self.is_decisive else "and"
+        return f"{self.need}, {link} DaemonSet {self.provider.partition('/')[2]} {self.fault.state}"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
-        first, *others = self.fault.facts
-        yield Remark("NodeAgent", f"DaemonSet {self.provider} should take care of that, but {first}")
-        yield from (Remark("NodeAgent", other) for other in others)
+        return (Remark("NodeAgent", fact) for fact in self.fault.facts)
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
-        return f"{self.need}: DaemonSet {self.fault.agent.full_name} has no ready pod on the pod's nodes"
+        return f"{self.need}, and DaemonSet {self.fault.agent.full_name} has no ready pod on the pod's nodes"
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -82,6 +87,10 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
         if self.fault.field:
             return f"Add a node that has it. If an existing node should have it, {lower_first(self.fault.hint)}"
         return f"{self.fault.hint}. Add a node only if the existing ones lack the hardware"
+
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`."""
+        return list(self.fault.commands)
 
 
 def missing_agent(facts: PodFacts) -> AgentFault | None:
@@ -97,8 +106,8 @@ def unready_nodes(attempt: FailedAttempt) -> AgentFault | None:
             continue
         nodes = list(map(attempt.node, only_rejected_by(reason, attempt.reasons)))
         if nodes and (cause := _agent_fault(attempt.cluster, attempt.decision.pod.pod.spec, reason, nodes)):
-            others = filter_rejection(attempt.reasons, attempt.origins).facts_after("without them")
-            return cause.with_remarks(Remark("IdleNodes", "the pod would fit there"), *others)
+            others = filter_rejection(attempt.reasons, attempt.origins).facts_after("on the other nodes")
+            return cause.with_remarks(Remark("IdleNodes", f"the pod would otherwise fit on {_names(nodes)}"), *others)
     return None
 
 
@@ -143,21 +152,21 @@ def _needs(cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Seq
     code = reason.cause.code
     key = reason.cause.key
     if code == CauseCode.INSUFFICIENT_RESOURCE and "/" in key and reason.max_allocatable == 0:
-        yield _Need(f"there is no {key} on any eligible node", _device_plugins(cluster, key))
+        yield _Need(f"its nodes offer no {key}", _device_plugins(cluster, key))
     elif code == CauseCode.UNTOLERATED_TAINT and key.endswith(_STARTUP_TAINT_SUFFIX):
-        yield _Need(f"startup taint {key} has not been removed", _agents(cluster, _maker(key)))
+        yield _Need(f"nodes keep the startup taint {key}", _agents(cluster, _maker(key)))
     elif code == CauseCode.CSI_DRIVER_MISSING:
-        yield _Need(f"CSI driver {key} is not registered", csi_agents(cluster, key))
+        yield _Need(f"its nodes lack CSI driver {key}", csi_agents(cluster, key))
     elif code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY):
         for label in _missing_labels(spec, nodes):
-            yield _Need(f"no eligible node has label {label}", _labelers(cluster, label))
+            yield _Need(f"its nodes lack label {label}", _labelers(cluster, label))
     elif code == CauseCode.VOLUME_TOPOLOGY:
         required = bound_volume_affinity(reason.cause, cluster.objects)
         for term in required.node_selector_terms if required else ():
             for label in (
                 expression.key for expression in term.match_expressions if _is_missing(expression.key, nodes)
             ):
-                text = f"no eligible node has label {label}, which the pod's volume needs"
+                text = f"its nodes lack its volume's label {label}"
                 yield _Need(text, csi_agents(cluster, label))
 
 
@@ -178,25 +187,38 @@ def _fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Node], *, fo
         if toleration.key == taint.key and toleration.value not in ("", taint.value)
     ]
     tainted = _names([node for node in selected if taint in node.spec.taints])
+    text = f"DaemonSet {agent.full_name} does not tolerate the taint {taint} on {tainted}"
+    text += f", only the value {values[0]}" if values else ""
+    toleration = {"key": taint.key, "operator": "Exists", "effect": taint.effect}
     return _Fault(
-        (f"it does not tolerate taint {taint} of {tainted}" + (f" (only the value {values[0]})" if values else ""),),
+        (text,),
         f"Let DaemonSet {agent.full_name} tolerate {taint.key} with operator: Exists and effect: {taint.effect}",
         agent,
         "spec.template.spec.tolerations",
+        commands=(_patch_command(agent, toleration, "tolerations", "-"),),
     )
+
+
+def _patch_command(agent: DaemonSet, value: object, *path: str) -> str:
+    """Set a field of an agent's pod spec. That cannot be tested, since what its pods do to a node is not simulated."""
+    operation = add_with_parents(to_document(agent), value, "spec", "template", "spec", *path)
+    patch = json.dumps([operation], separators=(",", ":"))
+    return kubectl_command("patch", "daemonset", agent.name, "--type=json", "-p", patch, namespace=agent.namespace)
 
 
 def _selector_fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Node], *, follow: bool) -> _Fault:
     """Follow a label that the agent selects to the DaemonSet that sets it."""
     spec = agent.spec.template.spec
     labels = _missing_labels(spec, nodes)
-    text = f"its {'node affinity' if spec.affinity else 'nodeSelector'} does not match {_names(nodes)}"
+    rule = f"the {'node affinity' if spec.affinity else 'nodeSelector'} of DaemonSet {agent.full_name}"
+    text = f"{rule} does not match {_names(nodes)}"
     for label in labels if follow else ():
         for labeler in _labelers(cluster, label):
             if fault := _fault(cluster, labeler, nodes, follow=False):
-                source = f"label {label} comes from DaemonSet {labeler.full_name}, and {fault.facts[0]}"
-                return fault._replace(facts=(text, source))
-    text += f" (no label {format_names(labels, 2)})" if labels else ""
+                source = f"{rule} needs label {label}, which DaemonSet {labeler.name} sets"
+                return fault._replace(facts=(source, *fault.facts), state="does not run there")
+    if labels:
+        text = f"{rule} needs label {listed(labels, 2)}, which is missing on {_names(nodes)}"
     hint = f"Give the nodes the label that DaemonSet {agent.full_name} selects, or correct its selector"
     if spec.affinity and not labels:  # the nodes have another value, such as the name of their pool
         hint = f"Extend the node affinity of DaemonSet {agent.full_name} to those nodes"
@@ -204,7 +226,9 @@ def _selector_fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Nod
         if similar := closest_name(value, {node.metadata.labels.get(key, "") for node in nodes}):
             # Other pods select the value that the nodes have.
             hint = f"Change the nodeSelector of DaemonSet {agent.full_name} from {key}={value} to {key}={similar}"
-            return _Fault((text,), hint, agent, "spec.template.spec.nodeSelector", is_certain=True)
+            text = f"{rule} asks for {key}={value}, but the nodes have {similar}"
+            commands = (_patch_command(agent, similar, "nodeSelector", key),)
+            return _Fault((text,), hint, agent, "spec.template.spec.nodeSelector", is_certain=True, commands=commands)
     facts = (text, *islice(_possible_labelers(cluster, agent, nodes), int(follow and bool(labels))))
     return _Fault(facts, hint, agent, f"spec.template.spec.{'affinity' if spec.affinity else 'nodeSelector'}")
 
@@ -215,7 +239,7 @@ def _possible_labelers(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[
             other_spec = daemon_pod_spec(other)
             skipped = {node.name for node in cluster.nodes.objects if not should_run_on(other_spec, node)}
             if skipped == {node.name for node in nodes} and (fault := _fault(cluster, other, nodes, follow=False)):
-                yield f"DaemonSet {other.full_name} may set it, and skips only these nodes: {fault.facts[0]}"
+                yield f"{fault.facts[0]}, and may be what sets that label"
 
 
 def _pod_fault(cluster: ClusterState, agent: DaemonSet, node_names: set[str]) -> _Fault | None:
@@ -228,40 +252,49 @@ def _pod_fault(cluster: ClusterState, agent: DaemonSet, node_names: set[str]) ->
         node = pod.spec.node_name or pinned_node(pod)
         if (owner.kind, owner.name) == ("DaemonSet", agent.name) and node in node_names:
             are_new.append(not (pod.metadata.creation_timestamp or pod.status.phase))
-            if problem := _pod_problem(pod, is_bound=cluster.pods.node[record.id] >= 0):
-                return _Fault((f"its pod {pod.name} for {node} is {problem[0]}",), problem[1], agent, node=node)
+            if state := _pod_state(pod, is_bound=cluster.pods.node[record.id] >= 0):
+                return _Fault(
+                    (f"the DaemonSet's pod {pod.full_name} for {node} is {state}",),
+                    f"Find out why pod {pod.name} is {state}",
+                    agent,
+                    node=node,
+                    state=f"is {state}",
+                    commands=(inspection_command(pod, state),),
+                )
     # Only the status shows that pods are missing from the cluster, and not just from the input.
     was_short = agent.status.current_number_scheduled < agent.status.desired_number_scheduled
     if are_new and all(are_new):
         hint = "Apply the change, and check again once that DaemonSet's pods are ready"
-        return _Fault(("its pods are new, and their effect is not simulated",), hint, agent, is_certain=was_short)
-    hint = f"Get the DaemonSet's pods created (explain daemonset/{agent.name} -n {agent.namespace} on this input)"
-    fault = _Fault(("it has no pod there",), hint, agent, is_certain=True, node=min(node_names))
+        text = f"kschedctl does not simulate what the pods of DaemonSet {agent.full_name} do to a node"
+        return _Fault((text,), hint, agent, is_certain=was_short, state="has yet to start there")
+    fault = _Fault(
+        (f"DaemonSet {agent.full_name} should have a pod on {min(node_names)}",),
+        f"Find out why DaemonSet {agent.full_name} creates no pod",
+        agent,
+        is_certain=True,
+        node=min(node_names),
+        state="has no pod there",
+        commands=(kubectl_command("describe", "daemonset", agent.name, namespace=agent.namespace),),
+    )
     return fault if was_short and not are_new else None
 
 
-def _pod_problem(pod: Pod, *, is_bound: bool) -> tuple[str, str] | None:
-    """Return the state of a pod that does not work, and what to do about it."""
-    target = f"{pod.name} -n {pod.namespace}"
+def _pod_state(pod: Pod, *, is_bound: bool) -> str:
+    """Return the state of a pod that does not work, or else an empty string."""
     if not (is_bound or pod.spec.node_name):
-        return "pending", f"Get that pod scheduled (explain pod/{target} on this input)"
+        return "pending"
     statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
-    state = next((status.waiting_reason for status in statuses if status.waiting_reason), "")
-    if not (
-        state or any((condition.type, condition.status) == ("Ready", "False") for condition in pod.status.conditions)
-    ):
-        return None
-    return "not ready" + f" ({state})" * bool(state), f"Repair that pod ({inspection_command(pod, state)})"
+    if reason := next((status.waiting_reason for status in statuses if status.waiting_reason), ""):
+        return f"in {reason}"
+    is_unready = any((condition.type, condition.status) == ("Ready", "False") for condition in pod.status.conditions)
+    return "not ready" if is_unready else ""
 
 
 def inspection_command(pod: Pod, state: str) -> str:
     """Return the command that shows why a bound pod is in some waiting state."""
-    target = f"{pod.name} -n {pod.namespace}"
-    return (
-        f"kubectl logs {target} --previous --all-containers"
-        if state == "CrashLoopBackOff"
-        else f"kubectl describe pod {target}"
-    )
+    if state.endswith("CrashLoopBackOff"):
+        return kubectl_command("logs", pod.name, "-n", pod.namespace, "--previous", "--all-containers")
+    return kubectl_command("describe", "pod", pod.name, namespace=pod.namespace)
 
 
 def csi_agents(cluster: ClusterState, driver: str) -> list[DaemonSet]:
@@ -341,5 +374,4 @@ def _selected(agent: DaemonSet, nodes: Sequence[Node]) -> list[Node]:
 
 
 def _names(nodes: Sequence[Node]) -> str:
-    phrase = nodes_phrase([node.name for node in nodes])
-    return f"the pod's {phrase}" if phrase == f"{len(nodes)} nodes" else phrase
+    return nodes_phrase([node.name for node in nodes])

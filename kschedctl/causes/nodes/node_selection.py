@@ -14,14 +14,17 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import ComparisonCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable
+from kschedctl.causes.naming import NamedNodes, kubectl_command, requirement_text
 from kschedctl.causes.reasons import SELECTING_CAUSES, STATUS_TAINTS, only_rejected_by
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import patch_step
 from kschedctl.objects.core import Namespace, RuntimeClass
+from kschedctl.objects.json_patch import add_with_parents, to_document
 from kschedctl.objects.meta import NodeSelector
 from kschedctl.objects.node import Taint
-from kschedctl.objects.phrases import format_names, nodes_phrase, plural
+from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.similar_names import closest_name
@@ -37,6 +40,8 @@ from kschedctl.workloads.replacement_pods import controller_template_spec
 _PINNED_HINT: Final = "Unless the pod needs that node's data or hardware, select a label that several nodes have"
 _RESERVING_TAINTS: Final = (*STATUS_TAINTS, "node-role.", "CriticalAddonsOnly")
 """Nodes with these taints are no spare capacity, however empty."""
+_NETWORK_FAULT: Final = "NetworkPluginNotReady"
+"""The reason that the kubelet passes on from the container runtime in its Ready condition."""
 _MAX_QUOTE_LENGTH: Final = 200
 _NODE_CHECKS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY, CauseCode.UNTOLERATED_TAINT)
 _HIDE_MISLABELING: Final = frozenset(
@@ -46,17 +51,26 @@ _HIDE_MISLABELING: Final = frozenset(
 
 def selector_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
     """Yield the RuntimeClass, platform or template that sets a nodeSelector."""
-    selector = f"nodeSelector {cause.key}={(pod.spec.node_selector or {}).get(cause.key, '')}"
+    label = f"{cause.key}={(pod.spec.node_selector or {}).get(cause.key, '')}"
+    selector = f"nodeSelector {label}"
     runtime_class = objects.find(RuntimeClass, pod.spec.runtime_class_name or "")
     if runtime_class and runtime_class.scheduling and cause.key in runtime_class.scheduling.node_selector:
         name = f"RuntimeClass {runtime_class.name}"
         hint = f"Add nodes that run {name} and have its label, or use another runtimeClassName"
-        yield Origin(f"{selector} of {name}", named(runtime_class), "scheduling.nodeSelector", hint)
-    yield from _default_selector(cause.key, selector, pod, objects)
-    yield Origin(selector, hint=_PINNED_HINT if cause.key == HOSTNAME else "")
+        yield Origin(
+            f"{selector} of {name}",
+            named(runtime_class),
+            "scheduling.nodeSelector",
+            hint,
+            demand=f"its {name} selects {label}",
+            scope=f"with {label}",
+        )
+    yield from _default_selector(cause.key, label, pod, objects)
+    hint = _PINNED_HINT if cause.key == HOSTNAME else ""
+    yield Origin(selector, hint=hint, demand=f"its nodeSelector asks for {label}", scope=f"with {label}")
 
 
-def _default_selector(key: str, requirement: str, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
+def _default_selector(key: str, label: str, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
     """Yield the platform's default node selector, if neither the template nor the namespace asks for the label."""
     platform = platform_with_default_label(key, (pod.spec.node_selector or {}).get(key, ""), objects)
     if platform is None or pod.source is None:
@@ -66,14 +80,23 @@ def _default_selector(key: str, requirement: str, pod: AdmittedPod, objects: Obj
     annotation = platform.selector_annotation
     if key in (written.node_selector or {}) or (namespace and annotation in namespace.metadata.annotations):
         return
+    owner = NamedObject(kind="Namespace", name=pod.namespace)
+    instruction = f'Annotate namespace {pod.namespace} with {annotation}=""'
+    effect = "turns the default selector off for all its new pods"
+    remark = Remark("DefaultSelector", f"the selector {label} comes from {platform.default_selector_setting}")
+    if namespace:
+        operation = add_with_parents(to_document(namespace), "", "metadata", "annotations", annotation)
+        remark = replace(remark, candidates=(patch_step(FixKind.SETTING, instruction, owner, operation, effect),))
+    if pod.metadata.creation_timestamp:
+        instruction += ", and delete the pending pods"
     yield Origin(
-        requirement,
-        NamedObject(kind="Namespace", name=pod.namespace),
+        f"nodeSelector {label}",
+        owner,
         "metadata.annotations",
-        f'Annotate namespace {pod.namespace} with {annotation}=""'
-        + ", and delete the pending pods" * bool(pod.metadata.creation_timestamp)
-        + ". That turns the default selector off for all its new pods",
-        (Remark("DefaultSelector", f"that selector comes from {platform.default_selector_setting}"),),
+        f"{instruction}. That {effect}",
+        (remark,),
+        demand=f"the cluster's default node selector adds {label}",
+        commands=(kubectl_command("annotate", "namespace", pod.namespace, f"{annotation}="),),
     )
 
 
@@ -81,8 +104,13 @@ def affinity_origin(cause: Cause, pod: AdmittedPod, _: ObjectStore) -> Iterator[
     """Yield the node affinity's requirements on the key that fails."""
     if pod.spec.affinity and pod.spec.affinity.node_affinity:
         required = pod.spec.affinity.node_affinity.required
-        affinity = f"node affinity {terms_text(required, cause.key)}".strip()
-        yield Origin(affinity, hint=_PINNED_HINT if cause.key == HOSTNAME else "")
+        terms = terms_text(required, cause.key)
+        yield Origin(
+            f"node affinity {terms}".strip(),
+            hint=_PINNED_HINT if cause.key == HOSTNAME else "",
+            demand=f"its node affinity asks for {terms}" if terms else "",
+            scope=f"{'in' if cause.key == ZONE else 'with'} {terms}" if terms else "",
+        )
 
 
 def taint_origin(cause: Cause, pod: AdmittedPod, _: ObjectStore) -> Iterator[Origin]:
@@ -98,19 +126,13 @@ def terms_text(selector: NodeSelector | None, key: str = "") -> str:
     """Describe a node selector, or only its requirements on `key`."""
     terms = [
         " and ".join(
-            _requirement_text(requirement.key, requirement.operator, requirement.values)
+            requirement_text(requirement.key, requirement.operator, requirement.values)
             for requirement in (*term.match_expressions, *term.match_fields)
             if key in ("", requirement.key)
         )
         for term in (selector.node_selector_terms if selector else ())
     ]
     return " or ".join(list(dict.fromkeys(filter(None, terms)))[:3])
-
-
-def _requirement_text(key: str, operator: str, values: Sequence[str]) -> str:
-    if operator == "In" and len(values) == 1:
-        return f"zone {values[0]}" if key.endswith("/zone") else f"{key}={values[0]}"
-    return f"{key} {operator} [{format_names(values, 3)}]" if values else f"{key} {operator}"
 
 
 class WrongEffect(ComparisonCause, frozen=True, kw_only=True):
@@ -125,15 +147,15 @@ class WrongEffect(ComparisonCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return f"the toleration for {self.taint.key} has effect {self.effect}, but the taint is {self.taint}"
+        return f"its toleration for {self.taint.key} has effect {self.effect}, but the taint has {self.taint.effect}"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
-        yield Remark("IdleNodes", f"only that keeps the pod off {nodes_phrase(self.nodes)}")
+        yield Remark("IdleNodes", f"only the taint {self.taint} keeps it off {NamedNodes(self.nodes)}")
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        return f"Tolerate {self.taint.key} with effect {self.taint.effect}, or omit the effect of the toleration"
+        return f"Set the effect of the toleration for {self.taint.key} to {self.taint.effect}"
 
 
 def wrong_effect(attempt: FailedAttempt) -> WrongEffect | None:
@@ -171,11 +193,23 @@ def shared_fault(attempt: FailedAttempt) -> Iterator[Remark]:
     faults = shared_faults(attempt.cluster.nodes.objects) if attempt.main.cause.key == NOT_READY_TAINT else {}
     if all(node in faults for node in nodes):
         message = shorten(faults[nodes[0]], _MAX_QUOTE_LENGTH, placeholder="...")
-        yield Remark(
+        subject = NamedNodes(nodes, attempt.origins.scope)
+        remark = Remark(
             "SharedFault",
             f'{"their kubelets report" if nodes[1:] else "its kubelet reports"} "{message}"',
-            f"Repair that fault (kubectl describe node {nodes[0]}). A new node would be NotReady too",
+            "Repair that fault, which would make a new node NotReady too",
+            commands=(kubectl_command("describe", "node", nodes[0]),),
         )
+        if _NETWORK_FAULT in faults[nodes[0]]:
+            quote = shorten(faults[nodes[0]].rpartition(": ")[2], _MAX_QUOTE_LENGTH, placeholder="...")
+            remark = Remark(
+                "SharedFault",
+                f'{subject.are} NotReady with {_NETWORK_FAULT}, "{quote}"',
+                "Install or repair the cluster's network plugin (CNI). A new node would be NotReady too",
+                reason=subject.lack("a working network plugin"),
+                covers_symptom=True,
+            )
+        yield remark
 
 
 def near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
@@ -200,9 +234,9 @@ def _near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
             yield _cordoned(fitting, idle)
         elif idle:
             check = f"taint {reason.cause.key}" if code == CauseCode.UNTOLERATED_TAINT else check
-            yield Remark("IdleNodes", f"only {check} keeps the pod off {_count_text(idle, 'empty node')}")
+            yield Remark("IdleNodes", f"without {check}, it would fit on {_empty_nodes_text(idle)}")
         elif code in SELECTING_CAUSES and main.cause.code not in SELECTING_CAUSES:
-            text = f"only {check} keeps the pod off {plural(len(fitting), 'node')} with enough free capacity"
+            text = f"without {check}, it would fit on {plural(len(fitting), 'other node')}"
             hint = f"Change {check} to allow nodes that stay, before draining" * attempt.is_drained
             used.append((len(fitting), Remark("OtherPool", text, hint)))
     if used and (attempt.is_drained or (attempt.is_shortage and not attempt.remarks)):
@@ -228,15 +262,16 @@ def _is_idle(node: str, attempt: FailedAttempt) -> bool:
     return all(source and not source.spec.node_name and attempt.is_drained for source in sources)
 
 
-def _count_text(nodes: Sequence[str], noun: str) -> str:
-    return f"{plural(len(nodes), noun)} ({'such as ' * (len(nodes) > 1)}{nodes[0]})"
+def _empty_nodes_text(nodes: Sequence[str]) -> str:
+    return f"{len(nodes)} empty nodes such as {nodes[0]}" if nodes[1:] else f"the empty node {nodes[0]}"
 
 
 def _cordoned(nodes: Sequence[str], idle: Sequence[str]) -> Remark:
     return Remark(
         "CordonedNodes",
-        f"only a cordon keeps the pod off {_count_text(idle, 'empty node') if idle else nodes_phrase(nodes)}",
+        f"only a cordon keeps it off {_empty_nodes_text(idle) if idle else NamedNodes(nodes)}",
         f"Uncordon {nodes_phrase(idle)}, unless work on them is unfinished" if idle else "",
+        commands=(kubectl_command("uncordon", *idle),) if idle else (),
     )
 
 
@@ -250,12 +285,13 @@ def _mislabeled(
     near_labels = {node: _near_label(key, value, attempt.node(node).metadata.labels) for node in candidates}
     if label := next(filter(None, near_labels.values()), ""):
         nodes = [node for node in candidates if near_labels[node] == label]
-        noun = "empty node" if set(idle).issuperset(nodes) else "node"
+        subject = NamedNodes(nodes)
         yield Remark(
             "MislabeledNodes",
-            f"{_count_text(nodes, noun)} would fit it, but the label there is {label}, not {key}={value}",
-            f"Set {key}={value} on the {plural(len(nodes), noun)} and in the node pool's labels, "
-            f"or change the nodeSelector to {label}",
+            f"it would otherwise fit on {_empty_nodes_text(nodes)}" if set(idle).issuperset(nodes) else "",
+            f"Set {key}={value} on {subject} and in the node pool's labels, or change the nodeSelector to {label}",
+            reason=f"{attempt.origins.by_cause[reason.cause].demand}, but {subject.have} {label}",
+            covers_symptom=reason is attempt.main,
         )
 
 

@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.naming import titles
 from kschedctl.causes.reasons import only_rejected_by
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import PodSpec
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.object_store import ObjectStore
@@ -55,9 +55,16 @@ def with_awaited_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
         return cause
     running = [key for key in awaited if not is_scaled_to_zero(facts.ownership.workload(key))]
     keys = tuple(running or awaited)
-    names = format_names(list(map(str, keys)), 2)
-    text = f"the affinity selects the missing pods of {names}"
-    remark = AwaitedPods("AwaitedPods", text, f"Get the pods of {names} running first", workloads=keys)
+    names = titles(keys)
+    reason = f"its pod affinity waits for the missing pods of {names}"
+    remark = AwaitedPods(
+        "AwaitedPods",
+        "",
+        f"Get the pods of {names} running first",
+        reason=reason,
+        covers_symptom=not bound,
+        workloads=keys,
+    )
     # Only a weaker rule breaks a cycle, or does without a workload that is retired.
     may_weaken = not running or any(map(_has_pod_affinity, awaited.values()))
     rules_out = cause.rules_out if may_weaken else cause.rules_out | _WEAKER_AFFINITY

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.naming import kubectl_command, listed, title
 from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
 from kschedctl.objects.apps import Job
-from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
 from kschedctl.products.gang_kinds import GANG_KINDS
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -25,7 +25,6 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
         resource: The resource.
         job: The pod's job.
         amounts: What each waiting job holds on the pod's nodes.
-        holders: Their pods there.
     """
 
     code: str = "Deadlock"
@@ -34,7 +33,6 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
     resource: str
     job: WorkloadKey
     amounts: Mapping[WorkloadKey, int]
-    holders: list[str]
 
     @property
     def is_certain(self) -> bool:
@@ -48,18 +46,21 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        total = f"{format_resource_amount(self.resource, sum(self.amounts.values()))} {self.resource}"
-        if not self.is_certain:
-            names = format_names(sorted(job.name for job in self.amounts), 3)
-            return f"possible deadlock: Jobs {names} hold {total}, and each lacks pods that need more"
-        return (
-            f"deadlock: {plural(len(self.holders), 'running pod')} ({format_names(self.holders, 2)}) hold {total} and "
-            f"wait for their own pending pods, which need that {self.resource}"
-        )
+        jobs = f"{len(self.amounts)} partly started {'jobs' if self.is_certain else 'Jobs'}"
+        state = "are in a deadlock" if self.is_certain else "may be in a deadlock"
+        return f"{jobs} {state}, each using {self.resource} that the others' pending pods need"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
-        condition = "none can finish, so" if self.is_certain else "if a Job needs all its pods at once,"
+        total = f"{format_resource_amount(self.resource, sum(self.amounts.values()))} {self.resource}"
+        yield Remark(
+            "Holders", f"the running pods of {listed(sorted(job.name for job in self.amounts))} request {total}"
+        )
+        condition = (
+            "none can finish without its pending pods, so"
+            if self.is_certain
+            else "if a Job needs all its pods at once,"
+        )
         yield Remark("Deadlock", f"{condition} waiting frees nothing")
 
     def summary(self) -> str:
@@ -71,13 +72,21 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
         """See `BlockCause.hint`."""
         if self.is_certain:
             return (
-                f"Delete some of the {len(self.amounts)} jobs and resubmit them later. Then limit how many run at "
-                "once, or use a queue that admits whole jobs"
+                f"Delete {title(self.rival)}, which loses its progress, and resubmit it later. Then limit how many "
+                "jobs run at once, or use a queue that admits whole jobs"
             )
         return (
-            f"If they make no progress, suspend {self.rival} until {self.job.name} has finished (stops its pods and "
-            f"frees {format_resource_amount(self.resource, self.amounts[self.rival])} {self.resource})"
+            f"If they make no progress, suspend {title(self.rival)} until {self.job.name} has finished. That stops its "
+            f"pods and frees {format_resource_amount(self.resource, self.amounts[self.rival])} {self.resource}"
         )
+
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`."""
+        kind, namespace, name = self.rival
+        if self.is_certain:
+            return [kubectl_command("delete", kind.lower(), name, namespace=namespace)]
+        suspend = kubectl_command("patch", "job", name, "-p", '{"spec":{"suspend":true}}', namespace=namespace)
+        return [suspend] if kind == "Job" else []
 
 
 def job_deadlock(facts: PodFacts) -> JobDeadlock | None:
@@ -99,7 +108,7 @@ def job_deadlock(facts: PodFacts) -> JobDeadlock | None:
     amounts = Counter[WorkloadKey]()
     for holder in holders:
         amounts[jobs[holder.id]] += holder.pod_class.requests.get(resource, 0)
-    cause = JobDeadlock(resource=resource, job=own_job, amounts=amounts, holders=[record.name for record in holders])
+    cause = JobDeadlock(resource=resource, job=own_job, amounts=amounts)
     return cause if len(amounts) > 1 and (cause.is_certain or amounts[cause.rival]) else None
 
 
@@ -178,15 +187,13 @@ class WholeJob(BlockCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        needs, available, _, *amounts = self._amounts()
-        roles = ", ".join(f"{role} {amount}" for role, amount in zip(self.by_role, amounts, strict=True))
-        return (
-            f"{self.job.kind} {self.job.name} needs {needs} {self.resource} at once ({roles}), "
-            f"but only {available} are available to it"
-        )
+        needs, available, *_ = self._amounts()
+        return f"the whole {self.job.kind} needs {needs} {self.resource} at once, but its nodes can give it only {available}"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
+        roles = [f"{amount} for {role}" for role, amount in zip(self.by_role, self._amounts()[3:], strict=True)]
+        yield Remark("Roles", f"it requests {listed(roles, len(roles))}")
         yield Remark("Deadlock", "its running pods wait for this one, so they free nothing")
 
     def summary(self) -> str:
@@ -196,7 +203,7 @@ class WholeJob(BlockCause, frozen=True, kw_only=True):
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         needs, available, missing, *_ = self._amounts()
-        return f"Lower the job's total by {missing}, from {needs} to {available} {self.resource}"
+        return f"Add nodes with {missing} more {self.resource}, or lower the job's total from {needs} to {available}"
 
 
 def whole_job(facts: PodFacts) -> WholeJob | None:

@@ -3,31 +3,31 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
 
 import numpy as np
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import ComparisonCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
+from kschedctl.causes.naming import alternatives, domain_noun, listed, titles
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.reasons import narrow
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.phrases import format_names, lower_first, plural
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import host_ports
 from kschedctl.objects.selectors import SelectorError, parse_label_selector
-from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, ZONE
+from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.scheduler.cache.affinity_terms import AffinityTerm
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.plugins.explanations.formatting import term_text
 from kschedctl.scheduler.plugins.explanations.spread import domain_name
 from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME
-from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads import WorkloadKey, replica_count
 from kschedctl.workloads.controllers import is_daemon_set_pod
-
-_NOUNS: Final = {HOSTNAME: "node", ZONE: "zone", BETA_ZONE: "zone"}
 
 
 class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
@@ -53,16 +53,14 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        key = self.topology_key
-        values = self.values
-        supply = f"the eligible nodes have only {format_names(values, 4)}"
-        supply = (
-            f"all {self.node_count} eligible nodes are {values[0]}" if len(values) == 1 < self.node_count else supply
-        )
+        noun = domain_noun(self.topology_key)
         if self._is_spread:
-            return f"a spread constraint's minDomains needs {self.needed} values of {key}, but {supply}"
-        replicas = plural(self.needed, "replica")
-        return f"required pod anti-affinity needs a different {key} for each of {replicas}, but {supply}"
+            return f"its spread constraint has minDomains {self.needed}, but its nodes span only {plural(len(self.values), noun)}"
+        return f"its anti-affinity needs a different {noun} for each of {self.needed} replicas, but its nodes span only {len(self.values)}"
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        yield Remark("Domains", f"the nodes it can use have {self.topology_key}={alternatives(self.values)}")
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
@@ -71,14 +69,17 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        new_node = "a node with another value" + " in a zone with the fewest replicas" * self.spreads_over_zones
+        new_node = (
+            f"a node with another {self.topology_key}"
+            + " in a zone with the fewest replicas" * self.spreads_over_zones
+        )
         if self._is_spread:
             return f"Add {new_node}"
         change = f"set the topologyKey to {HOSTNAME}" if self.node_count >= self.needed else "make the rule preferred"
-        rollout = "use strategy Recreate" if self.owner and self.owner.kind == "Deployment" else "delete them all"
+        rollout = "use strategy Recreate" if self.owner and self.owner.kind == "Deployment" else "delete all pods"
         return (
-            f"Add {new_node}. Or, at the cost of an outage, {change}. Running pods keep the old rule and repel new "
-            f"ones, so {rollout} for that change"
+            f"Add {new_node}. Or, at the cost of an outage, {change} and {rollout}, "
+            "because running pods keep the old rule"
         )
 
 
@@ -153,27 +154,67 @@ def emptiest_domains(attempt: FailedAttempt) -> Iterator[Remark]:
         if not obstacles:
             continue
         domains = sorted(domain_name(column.values[code]) for code in np.flatnonzero(is_emptiest))
-        noun = _NOUNS.get(main.cause.key, "domain")
-        pods = plural(counts.minimum, "matching pod")
-        subject = f"{noun}s {format_names(domains, 2)} count" if domains[1:] else f"{noun} {domains[0]} counts"
-        texts = format_names(list(dict.fromkeys(map(_obstacle_text, obstacles))), 2)
-        yield Remark("EmptiestDomain", f"{subject} for skew with {pods}, but the pod cannot run there: {texts}")
+        noun = domain_noun(main.cause.key)
+        place = f"{noun}s {listed(domains, 2)}" if domains[1:] else f"{noun} {domains[0]}"
+        problems = list(dict.fromkeys(_obstacle_text(reason, attempt) for reason in obstacles))
+        yield Remark(
+            "EmptiestDomain",
+            f"with {plural(counts.minimum, 'matching pod')} there, one more elsewhere would exceed maxSkew "
+            f"{counts.constraint.max_skew}",
+            reason=f"its spread constraint needs the next pod in {place}, {' or '.join(problems[:2])}",
+            covers_symptom=True,
+        )
 
 
-def _obstacle_text(reason: ReasonGroup) -> str:
+def _obstacle_text(reason: ReasonGroup, attempt: FailedAttempt) -> str:
+    """Say why the pod cannot run in a domain, as a relative clause."""
     code = reason.cause.code
     key = reason.cause.key
     if code == CauseCode.UNTOLERATED_TAINT:
-        return f"taint {key}"
+        return f"where taint {key} keeps it out"
     if code == CauseCode.INSUFFICIENT_RESOURCE:
-        return f"not enough free {key}"
-    return "cordoned" if code == CauseCode.CORDONED else lower_first(reason.text)
+        return f"where too little {key} is free"
+    if code == CauseCode.CORDONED:
+        return f"where {'the drain' if attempt.is_departing(reason.nodes[0]) else 'a cordon'} keeps it out"
+    if code == CauseCode.VOLUME_TOPOLOGY:
+        return "where it cannot reach its volume"
+    if requirement := attempt.origins.by_cause.get(reason.cause, Origin()).requirement:
+        return f"which {requirement} rules out"
+    return f"where {reason.plugin} rejects it"
+
+
+def repelled_workloads(attempt: FailedAttempt) -> list[WorkloadKey]:
+    """Return the workloads whose pods the pod's anti-affinity avoids, in the domains of its nodes."""
+    key = attempt.main.cause.key
+    terms = [term for term in attempt.decision.pod.pod_class.terms.required_anti if term.topology_key == key]
+    domains = {attempt.node(name).metadata.labels.get(key) for name in attempt.nodes}
+    nodes = (node.name for node in attempt.cluster.nodes.objects if node.metadata.labels.get(key) in domains)
+    records = {record.pod_class.index: record for record in attempt.pods_on(nodes)}.values()
+    return sorted(
+        {attempt.owner_of(record) for record in records if any(selects(term, record, attempt) for term in terms)}
+    )
+
+
+def too_few_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Compare the replicas with the nodes, if the workload's anti-affinity gives each replica its own node."""
+    cause = attempt.main.cause
+    if (cause.code, cause.key) != (CauseCode.POD_ANTI_AFFINITY, HOSTNAME):
+        return
+    workload = attempt.cluster.objects.ownership.workload(attempt.workload)
+    if not isinstance(workload, Deployment | StatefulSet) or not _repels_itself(workload, attempt.spec, HOSTNAME):
+        return
+    # A volume restricts only one replica to some nodes.
+    has_volume = any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in attempt.reasons)
+    if not has_volume and (replicas := replica_count(workload) or 0) > len(attempt.eligible_nodes):
+        nodes = plural(len(attempt.eligible_nodes), "usable node")
+        reason = f"its anti-affinity allows one pod per node, but its {replicas} replicas have only {nodes}"
+        yield Remark("TooFewNodes", "", reason=reason, covers_symptom=True)
 
 
 def host_port_origin(_cause: Cause, pod: AdmittedPod, _objects: ObjectStore) -> Iterator[Origin]:
     """Yield the setting that makes a host port of a port that does not look like one."""
     if pod.spec.host_network:
-        yield Origin(remarks=(Remark("HostNetwork", "hostNetwork: true makes each containerPort a host port"),))
+        yield Origin(remarks=(Remark("HostNetwork", "with hostNetwork: true, each containerPort is a host port"),))
 
 
 def port_daemon_set(attempt: FailedAttempt) -> Iterator[Remark]:
@@ -185,13 +226,14 @@ def port_daemon_set(attempt: FailedAttempt) -> Iterator[Remark]:
         if any(f"{port}/{protocol}" == cause.key for _, protocol, port in host_ports(record.pod.spec)):
             yield Remark(
                 "PortHolder",
-                f"{attempt.owner_of(record)} holds it, and would on new nodes too",
+                "the DaemonSet would take that port on new nodes too",
                 "Remove hostPort and expose the pod through a Service. If it needs a host port, use another one",
             )
             return
 
 
-def _selects(term: AffinityTerm, record: PodRecord, attempt: FailedAttempt) -> bool:
+def selects(term: AffinityTerm, record: PodRecord, attempt: FailedAttempt) -> bool:
+    """Return whether an affinity term matches a pod."""
     namespace = attempt.cluster.objects.find(Namespace, record.namespace)
     return term.matches(record.namespace, namespace.metadata.labels if namespace else {}, record.pod.labels)
 
@@ -205,17 +247,20 @@ def repelling_workloads(attempt: FailedAttempt) -> Iterator[Remark]:
     keys = set[str]()
     for record in attempt.pods_on(attempt.cluster.nodes.names):
         for term in record.pod_class.terms.required_anti:
-            if _selects(term, pod, attempt):
+            if selects(term, pod, attempt):
                 owners.add(attempt.owner_of(record))
                 keys.update(requirement.key for requirement in term.selector.requirements)
     if others := sorted(owners - {attempt.owner_of(pod)}, key=str):
-        names = format_names(list(map(str, others)), 2)
+        names = titles(others)
+        nodes = attempt.origins.named_nodes(attempt.nodes, narrow(attempt.reasons))
         labels = pod.pod.labels
         selected = ", ".join(f"{key}={labels[key]}" for key in sorted(keys) if key in labels)
         yield Remark(
             "RepellingWorkload",
-            f"the podAntiAffinity of {names} selects this pod" + f" by its label {selected}" * bool(selected),
-            f"Narrow the podAntiAffinity of {names} if it is not meant for this pod, or add a node",
+            f"that podAntiAffinity selects this pod by its label {selected}" if selected else "",
+            f"Add a node, or narrow the podAntiAffinity of {names} if it is not meant for this pod",
+            reason=f"the anti-affinity of {names} keeps it off {nodes}",
+            covers_symptom=True,
         )
 
 
@@ -225,12 +270,14 @@ def terms_met_separately(attempt: FailedAttempt) -> Iterator[Remark]:
     if len(terms) < 2:
         return
     records = {record.pod_class.index: record for record in attempt.pods_on(attempt.cluster.nodes.names)}
-    matches = [{index for index, record in records.items() if _selects(term, record, attempt)} for term in terms]
+    matches = [{index for index, record in records.items() if selects(term, record, attempt)} for term in terms]
     if all(matches) and not set.intersection(*matches):
         yield Remark(
             "SeparateMatches",
-            f"one single pod must match all {len(terms)} terms, but they are met by different pods",
+            "",
             "Keep one podAffinity term and make the others preferred, or give one pod the labels of all terms",
+            reason=f"one single pod must match all {len(terms)} terms of its pod affinity, but different pods match them",
+            covers_symptom=True,
         )
 
 
@@ -240,11 +287,13 @@ def matches_in_other_namespaces(attempt: FailedAttempt) -> Iterator[Remark]:
     for term in terms:
         records = attempt.pods_on(attempt.cluster.nodes.names)
         matches = [record for record in records if term.selector.matches(record.pod.labels)]
-        if matches and not any(_selects(term, record, attempt) for record in matches):
+        if matches and not any(selects(term, record, attempt) for record in matches):
             names = format_names(sorted({record.namespace for record in matches}), 3)
             yield Remark(
                 "OtherNamespace",
-                f"the matching pods run in namespace {names}, which the affinity term does not search",
+                f"the term selects {term_text(term)}",
                 f"Add {names} to the namespaces of the podAffinity term",
+                reason=f"its pod affinity does not search namespace {names}, where the matching pods run",
+                covers_symptom=True,
             )
             return

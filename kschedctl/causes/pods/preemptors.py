@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.admission.refused_fields import containers_by_path, resource_setting
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts, pods_by_owner
+from kschedctl.causes.naming import titles
 from kschedctl.causes.owners import in_workload
 from kschedctl.causes.reasons import ReasonGroup
 from kschedctl.causes.steps.step import ChangeStep
@@ -54,20 +55,20 @@ class Preempted(BlockCause, frozen=True, kw_only=True):
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
+        yield Remark(self.symptom.code, f"the replacement does not fit, because {self.symptom.text()}")
         yield Remark("PreemptorConflict", self.preemption.conflict)
-        yield Remark(self.symptom.code, f"for the replacement, {self.symptom.text()}")
-
-    def node_detail(self) -> str:
-        """See `BlockCause.node_detail`."""
-        return self.symptom.node_detail()
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
-        return f"preempted by {_titles(self.preemption.preemptors)}"
+        return f"preempted by {titles(self.preemption.preemptors)}"
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         return self.preemption.hint or self.symptom.hint()
+
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`."""
+        return [] if self.preemption.hint else self.symptom.hint_commands()
 
     def own_settings(self) -> Iterator[Setting]:
         """See `BlockCause.own_settings`."""
@@ -188,7 +189,7 @@ def _preemption(
     settings += (Setting(path=pointer(*reason.field_path)) for reason in own_rules if reason.field_path)
     settings.append(Setting(path=_PRIORITY_CLASS, value=facts.pod.pod.spec.priority_class_name))
     preemptors = tuple(pods_by_preemptor)
-    names = _titles(preemptors)
+    names = titles(preemptors)
     tense = "was" if is_recorded else "would be"
     subject = f"the preemptor's {format_names(list(dict.fromkeys(conflicts)), 2)}" if conflicts else "the preemptor"
     hint = f"If {names} should wait instead of preempting, lower its priority to {facts.pod.pod.priority}"
@@ -196,7 +197,7 @@ def _preemption(
     is_meant = max(priorities) > MAX_USER_PRIORITY or facts.pod.pod.priority < 0
     return PreemptorsInTheWay(
         "Preempted",
-        f"a pod {tense} preempted by {names} (priority {min(priorities)} over {facts.pod.pod.priority})",
+        f"a pod {tense} preempted by {names}, with priority {min(priorities)} against {facts.pod.pod.priority}",
         "" if is_meant else hint,
         tuple(filter(None, settings)),
         preemptors=preemptors,
@@ -222,7 +223,3 @@ def _conflicts(reason: ReasonGroup, preemptor: PodRecord, facts: PodFacts) -> It
             for index, port in enumerate(container.ports):
                 if f"{port.host_port}/{port.protocol or 'TCP'}" == key:
                     yield f"hostPort {port.host_port}", Setting(path=f"{path}/ports/{index}/hostPort")
-
-
-def _titles(keys: Iterable[WorkloadKey]) -> str:
-    return format_names(list(map(str, keys)), 2)

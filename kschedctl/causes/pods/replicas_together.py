@@ -43,12 +43,12 @@ def with_existing_constraint(entry: BlockedWorkload, ownership: Ownership) -> Bl
     if is_rolling_update(deployment) and HASH_LABEL not in constraint.match_label_keys:
         weakness = "also counts the pods of the old revision during a rollout"
     elif constraint.when_unsatisfiable != DO_NOT_SCHEDULE:
-        weakness = "is only a preference (ScheduleAnyway)"
+        weakness = "is ScheduleAnyway, which is only a preference"
     else:
         weakness = "applies only when a pod is scheduled"
     remark = Remark(
         "ExistingConstraint",
-        f"the spread constraint of {entry.workload} {weakness}",
+        f"its spread constraint {weakness}",
         hint=f"Check that the pods can use nodes with another {cause.topology_key}, and that those have free capacity",
     )
     return replace(entry, cause=cause.with_remarks(remark))

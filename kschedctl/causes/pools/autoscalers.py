@@ -10,10 +10,20 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.results import UnusableNode, pool_title
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.pools.scale_up import NODE_CHANGES
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.report_object import NamedObject, Setting
 
+_OBSTACLES: Final = {
+    "size": "is too small",
+    "resource": "lacks a resource that it requests",
+    "port": "already uses its host port",
+    "taint": "has a taint that it does not tolerate",
+    "startup": "still has its startup taint",
+    "label": "lacks a label that it selects",
+    "volume": "cannot reach its volume",
+}
 _HINTS: Final = {
     "size": "Require a larger instance type in {pool}, or lower the requests",
     "resource": "Check the instance type and the device plugin of the nodes of {pool}",
@@ -38,11 +48,11 @@ class NewNodeUnusable(BlockCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return f"{self.autoscaler} has already added node {self.node.name}, but the pod does not fit there"
+        return f"the node that {self.autoscaler} has added for it {_OBSTACLES[self.node.obstacle]}"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
-        yield Remark("UnusableNode", self.node.text)
+        yield Remark("UnusableNode", f"the pod does not fit on {self.node.name}, because {self.node.text}")
         yield Remark("NoScaleUp", "waiting for another such node does not help")
 
     def summary(self) -> str:
@@ -84,11 +94,21 @@ def with_outage(cause: BlockCause, facts: PodFacts) -> BlockCause:
     for reason in () if cause.is_decisive else facts.pool_reasons:
         if (outage := reason.outage) is None or (deployment := outage.deployment) == named(facts.workload):
             continue
-        target = f"deployment/{deployment.name} -n {deployment.namespace}" if deployment else ""
-        hint = f"Get {reason.autoscaler} running (explain {target} on this input)"
+        hint = f"Get {reason.autoscaler} running again"
         if outage.is_stuck_starting:
-            command = f" (kubectl logs {target})" if target else ""
-            hint = f"Read the logs of {reason.autoscaler}{command}. Check its version and its permissions"
-        remark = AutoscalerDown("AutoscalerDown", "", hint, autoscaler=reason.autoscaler, deployment=deployment)
+            hint = f"Read the logs of {reason.autoscaler}, and check its version and its permissions"
+        commands = []
+        if deployment:
+            verb = "logs" if outage.is_stuck_starting else "describe"
+            commands.append(kubectl_command(verb, f"deployment/{deployment.name}", namespace=deployment.namespace))
+        remark = AutoscalerDown(
+            "AutoscalerDown",
+            "",
+            hint,
+            commands=tuple(commands),
+            reason=f"it needs a new node, but {reason.autoscaler} is not working",
+            autoscaler=reason.autoscaler,
+            deployment=deployment,
+        )
         return replace(cause, hint_first=True, needs_pod_deletion=False).with_remarks(remark)
     return cause

@@ -5,22 +5,25 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from kschedctl.autoscaling.results import AutoscalerName, NoScaleUpCode, NoScaleUpReason, pool_title
 from kschedctl.causes.base import BlockCause, ComparisonCause, Remark, named
 from kschedctl.causes.comparisons.nodes import allocatable_amount, request_fields
 from kschedctl.causes.facts import PodFacts, is_movable
 from kschedctl.causes.inherited import FieldSources
+from kschedctl.causes.naming import listed
+from kschedctl.causes.observations import found_label
 from kschedctl.causes.owners import in_workload
 from kschedctl.causes.reasons import narrow
+from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.json_patch import add_op, split_pointer
 from kschedctl.objects.phrases import format_names, lower_first
 from kschedctl.objects.pod_requests import CPU
 from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.units import amount_phrase, format_quantity, format_resource_amount
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 NODE_CHANGES: Final = frozenset(
@@ -41,23 +44,44 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return _refusal_text(self.reason)
+        reason = self.reason
+        pool = pool_title(reason.autoscaler, reason.pool)
+        if not reason.limits:
+            return _refusal_text(reason)
+        limit = reason.limits[0]
+        if limit.cluster_wide:
+            return f"{reason.autoscaler} adds no node, because of its cluster-wide limit of {limit.plain_maximum} {limit.resource}"
+        if reason.autoscaler != AutoscalerName.KARPENTER:
+            return f"{pool} is at its maximum size of {limit.maximum}, so {reason.autoscaler} adds no node"
+        return f"another node would exceed the limits of {pool}, so Karpenter adds none"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
-        return self.symptom.facts_after("on the existing nodes")
+        reason = self.reason
+        if reason.limits and reason.autoscaler == AutoscalerName.KARPENTER:
+            usage = [
+                f"{limit.used} of {format_quantity(limit.resource, limit.maximum)} in limits.{limit.resource}"
+                for limit in reason.limits
+            ]
+            yield Remark("PoolLimit", f"its nodes already use {listed(usage)}")
+        yield from self.symptom.facts()
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        if self.reason.code != NoScaleUpCode.LIMIT or not self.reason.limits:
+        if not _is_at_limit(self.reason):
             return self.reason.remedy
         limit = self.reason.limits[0]
         pool = pool_title(self.reason.autoscaler, self.reason.pool)
         if limit.cluster_wide:
-            return f"Raise the cluster-wide limit on {limit.resource} (now {limit.plain_maximum})"
+            return f"Raise the cluster-wide limit on {limit.resource} above {limit.plain_maximum}"
         is_karpenter = self.reason.autoscaler == AutoscalerName.KARPENTER
         setting = f"spec.limits.{limit.resource}" if is_karpenter else "the maximum size"
-        return f"Raise {setting} of {pool} (now {limit.maximum})"
+        return f"Raise {setting} of {pool} above {limit.maximum}"
+
+
+def _is_at_limit(reason: NoScaleUpReason) -> bool:
+    """Return whether a pool suits the pod, but has a limit in the way of every known instance type."""
+    return bool(reason.limits) and reason.code in (NoScaleUpCode.LIMIT, NoScaleUpCode.UNKNOWN)
 
 
 def _refusal_text(reason: NoScaleUpReason) -> str:
@@ -70,7 +94,9 @@ def with_pool_reasons(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -> 
         return cause
     if not (fixable := _fixable(cause, reasons)):
         return _with_unknown_pools(cause, reasons)
-    reason = min(fixable, key=lambda reason: (reason.code != NoScaleUpCode.LIMIT, not reason.remedy))
+    reason = min(
+        fixable, key=lambda reason: (reason.code != NoScaleUpCode.LIMIT, not _is_at_limit(reason), not reason.remedy)
+    )
     is_karpenter = reason.autoscaler == AutoscalerName.KARPENTER
     field = "spec.template.spec.requirements" if reason.requirement else ""
     pool_cause = PoolDoesNotGrow(
@@ -84,9 +110,8 @@ def with_pool_reasons(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -> 
 
 def _fixable(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -> list[NoScaleUpReason]:
     codes = (NoScaleUpCode.LIMIT, NoScaleUpCode.UNAVAILABLE)
-    if (
-        fixable := [reason for reason in reasons if reason.code in codes or reason.remedy]
-    ) or cause.code not in _SELECTIONS:
+    fixable = [reason for reason in reasons if reason.code in codes or reason.remedy or _is_at_limit(reason)]
+    if fixable or cause.code not in _SELECTIONS:
         return fixable
     # A selector that matches an empty pool is correct.
     remedy = "Lower the pod's requests, or give {} an instance type that fits them"
@@ -108,10 +133,9 @@ def _with_unknown_pools(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -
     if groups := _unknown_pools(reason for reason in reasons if reason.autoscaler != AutoscalerName.KARPENTER):
         hint = (
             f"If the pod is meant for node group {format_names(groups, 2)}, check that the group's cloud tags or "
-            "template declare every label and resource that the pod needs. Cluster Autoscaler knows an empty group "
-            "only from those"
+            "template declare every label and resource that the pod needs"
         )
-    return cause.with_remarks(Remark("UnknownPool", "", f"{hint}. Otherwise: {lower_first(cause.hint())}"))
+    return cause.with_remarks(Remark("UnknownPool", "", f"{hint}. Otherwise, {lower_first(cause.hint())}"))
 
 
 class NewNodeTooSmall(PoolDoesNotGrow, frozen=True, kw_only=True):
@@ -119,13 +143,22 @@ class NewNodeTooSmall(PoolDoesNotGrow, frozen=True, kw_only=True):
 
     Attributes:
         request: The field that sets the request, if lowering it alone would do.
+        requests: The amounts that are too large, in words.
     """
 
     request: Setting | None
+    requests: str
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        pool = pool_title(self.reason.autoscaler, self.reason.pool)
+        return f"it requests {self.requests}, but even a new node of {pool} has only {self._amounts} free"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`. What holds the resources of the existing nodes does not matter."""
-        yield Remark("ExistingNodes", "no existing node has enough either, even without its movable pods")
+        yield from (remark for remark in self.symptom.details() if remark.code == "DefaultRequest")
+        yield Remark("NoScaleUp", _refusal_text(self.reason))
+        yield Remark("ExistingNodes", "no existing node has enough either, even if other pods moved away")
 
     @property
     def _amounts(self) -> str:
@@ -134,7 +167,7 @@ class NewNodeTooSmall(PoolDoesNotGrow, frozen=True, kw_only=True):
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         pool = pool_title(self.reason.autoscaler, self.reason.pool)
-        return f"Request at most {self._amounts}, or give {pool} a larger instance type"
+        return f"Give {pool} a larger instance type, or request at most {self._amounts}"
 
     def candidates(self) -> Iterator[ChangeStep]:
         """See `BlockCause.candidates`."""
@@ -160,6 +193,9 @@ def _too_small_for_new_nodes(cause: BlockCause, facts: PodFacts) -> NewNodeTooSm
         needs_pod_deletion=facts.symptom.needs_pod_deletion,
         reason=reason,
         symptom=cause,
+        requests=listed(
+            [amount_phrase(name, facts.pod.pod_class.requests.get(name, 0)) for name, _ in reason.shortages]
+        ),
         request=_reducible_request(facts, reason),
     )
 
@@ -193,9 +229,49 @@ def _reducible_request(facts: PodFacts, reason: NoScaleUpReason) -> Setting | No
     return request if request and request.path else None
 
 
+class GroupHasOtherLabel(PoolDoesNotGrow, frozen=True, kw_only=True):
+    """The pod tolerates the taints of an empty node group, but selects another value of one of its labels."""
+
+    label: str
+    selected: str
+    offered: str
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        return f"it selects {found_label(self.label, [self.selected])}, but node group {self.reason.pool} has {found_label(self.label, [self.offered])}"
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        yield Remark(
+            "NoScaleUp",
+            f"the group is at 0 nodes, and gets one only if its label {self.label} matches the pod's nodeSelector",
+        )
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        return f"Add a node group with {self.label}={self.selected}, or select {self.offered} if the pod can use it"
+
+    def candidates(self) -> Iterator[ChangeStep]:
+        """See `BlockCause.candidates`."""
+        patch = PodPatch((add_op(self.offered, "spec", "nodeSelector", self.label),))
+        yield ChangeStep(
+            FixKind.SETTING, f"Select {self.offered}", (patch,), consequence="the pod must be able to use it"
+        )
+
+
+def _with_group_label(cause: BlockCause, facts: PodFacts) -> BlockCause:
+    if type(cause) is not PoolDoesNotGrow:
+        return cause
+    labels = dict(cause.reason.template_labels)
+    for key, value in (facts.written_spec.node_selector or {}).items():
+        if labels.get(key, value) != value:
+            return GroupHasOtherLabel(**asdict(cause), label=key, selected=value, offered=labels[key])
+    return cause
+
+
 def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
     """Add what the autoscalers decide, and a recorded refusal that the simulation cannot explain."""
-    cause = with_pool_reasons(cause, facts.pool_reasons)
+    cause = _with_group_label(with_pool_reasons(cause, facts.pool_reasons), facts)
     cause = _too_small_for_new_nodes(cause, facts) or cause
     if cause.is_decisive or all(record.reason != "NotTriggerScaleUp" for record in facts.records):
         return cause

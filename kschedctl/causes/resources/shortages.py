@@ -12,6 +12,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.refused_fields import resource_setting
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable, pods_by_owner
+from kschedctl.causes.naming import kubectl_command, title
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.resources.request_parts import request_parts_text, request_setters
 from kschedctl.objects.core import LimitRange
@@ -24,7 +25,7 @@ from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import parse_quantities, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, Quantity
 from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.units import format_sums_with_units
+from kschedctl.objects.units import format_sums
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.workloads import WorkloadKey
@@ -52,7 +53,13 @@ def request_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iter
     ):
         owner = NamedObject(kind="RuntimeClass", name=spec.runtime_class_name)
         path = ("overhead", "podFixed", resource)
-        origin = replace(origin, owner=owner, field=".".join(path), path=pointer(*path))
+        origin = replace(
+            origin,
+            owner=owner,
+            field=".".join(path),
+            path=pointer(*path),
+            demand=f"the overhead of {title(owner)} raises its request to",
+        )
     yield origin
 
 
@@ -67,8 +74,9 @@ def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> I
         return
     if resource in container.resources.limits:
         yield Origin(
-            remarks=(Remark("DefaultRequest", f"container {name} sets no request, so its limit applies"),),
+            remarks=(Remark("DefaultRequest", f"container {name} sets resources.limits.{resource}, but no request"),),
             hint=f"Set resources.requests.{resource} on container {name} to what it needs",
+            demand="its request defaults to its limit and comes to",
         )
     unset = (
         container
@@ -101,12 +109,16 @@ def _limit_range_default(
     exists = bool(pod.metadata.creation_timestamp)
     for limit_range, index, key, default in _default_requests(resource, pod.namespace, objects):
         setting = f"{key}.{resource} of LimitRange {limit_range.full_name}"
+        commands: tuple[str, ...] = ()
         if default == amount:
-            remark = f"{subject} {verb} no request, so {setting} applies"
+            demand = f"LimitRange {limit_range.name} defaults its request to"
+            remark = f"{subject} {verb} no request, so the LimitRange's {key}.{resource} of {default} applies"
             hint = f"Set resources.requests.{resource} on {subject} to what {need}, or lower {setting}"
             hint += " and delete the pending pods" * exists
         elif default < amount and exists and LIMIT_RANGER_ANNOTATION in pod.metadata.annotations:
-            remark = f"the pod was created with a higher default request than {setting} gives now"
+            demand = "an earlier LimitRange default set its request to"
+            remark = f"the pod keeps that request, although {setting} is now {default}"
+            commands = (kubectl_command("delete", "pod", pod.name, namespace=pod.namespace),)
             hint = "Delete the pending pods, so that their replacements get the current default"
         else:
             continue
@@ -116,6 +128,8 @@ def _limit_range_default(
             path=pointer("spec", "limits", index, key, resource),
             remarks=(Remark("DefaultRequest", remark),),
             hint=hint,
+            demand=demand,
+            commands=commands,
         )
 
 
@@ -154,8 +168,8 @@ def daemon_overhead(attempt: FailedAttempt) -> Iterator[Remark]:
     if text := overhead_shortage(cluster, largest.name, {resource: request}):
         yield Remark(
             "DaemonOverhead",
-            f"another node like {largest.name} does not help, because {text}",
-            f"Lower the {resource} request of the pod or of those DaemonSets, or add larger nodes",
+            f"{text}, so another node like {largest.name} does not help",
+            f"Add a node with more {resource} than {largest.name}, or lower the request of the pod or of those DaemonSets",
         )
 
 
@@ -181,26 +195,35 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
     column = cluster.resources.names.index(resource)
     total = sum(cluster.nodes.allocatable[rows, column].tolist())
     free = (cluster.nodes.allocatable[rows, column] - cluster.usage.requested[rows, column]).clip(0).tolist()
-    pods = plural(len(own_amounts), "pod")
+    consumer = _consumer_text(owner, len(own_amounts), is_own=owner == attempt.workload)
     if nodes[1:] and own_amounts[1:] and _is_fragmented(main.needs or 0, total, free, movable):
-        free_text, total_text, largest_text = format_sums_with_units(resource, (sum(free), total, max(free)))
+        free_text, total_text = format_sums(resource, (sum(free), total))
         yield Remark(
-            "Fragmented",
-            f"{resource} is fragmented: {free_text} of {total_text} are free, but at most {largest_text} on one node",
+            "Fragmented", f"the nodes have {free_text} of {total_text} {resource} free in total, but it is fragmented"
         )
-        yield Remark("LargestConsumer", f"{owner} holds the most ({pods})")
+        yield Remark("LargestConsumer", f"{consumer} the most")
     elif sum(own_amounts) > total * (0.5 if nodes[1:] else _MIN_SHARE_OF_ONE_NODE):
         is_scalable = own_amounts[1:] and owner.kind in ("Deployment", "StatefulSet")
         spec = next(record for record in attempt.pods_on(nodes) if attempt.owner_of(record) == owner).pod.spec
         paths = ["/spec/replicas"] if is_scalable else []
         paths.append(pointer(*template_path(owner.kind)) + resource_setting(spec, "requests", resource).path)
-        held_text, total_text = format_sums_with_units(resource, (sum(own_amounts), total))
-        share_text = f"all the {resource}" if sum(own_amounts) == total else f"{held_text} of the {total_text}"
+        held_text, total_text = format_sums(resource, (sum(own_amounts), total))
+        share_text = (
+            f"all the {resource}" if sum(own_amounts) == total else f"{held_text} of the {total_text} {resource}"
+        )
         yield Remark(
             "LargestConsumer",
-            f"{owner} holds {share_text} there ({pods})",
+            f"{consumer} {share_text} there",
             settings=tuple(Setting(object=named(owner), path=path) for path in paths),
         )
+
+
+def _consumer_text(owner: WorkloadKey, pod_count: int, *, is_own: bool) -> str:
+    if owner.kind == "Pod":
+        return f"{title(owner)} requests"
+    if is_own:
+        return f"its {pod_count} other pods request" if pod_count > 1 else "its other pod requests"
+    return f"{plural(pod_count, 'pod')} of {title(owner)} {'request' if pod_count > 1 else 'requests'}"
 
 
 def disabled_preemption(attempt: FailedAttempt) -> Iterator[Remark]:
@@ -219,7 +242,7 @@ def disabled_preemption(attempt: FailedAttempt) -> Iterator[Remark]:
     if lowest := min(spared, key=attrgetter("priority", "full_name"), default=None):
         yield Remark(
             "PreemptionDisabled",
-            f"preemptionPolicy: Never keeps it from evicting the lower-priority pod {lowest.full_name}",
+            f"it has preemptionPolicy: Never, so it does not evict the lower-priority pod {lowest.full_name}",
         )
 
 

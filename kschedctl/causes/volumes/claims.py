@@ -10,8 +10,13 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin
+from kschedctl.causes.naming import alternatives, kubectl_command, requirement_text
 from kschedctl.causes.nodes.node_selection import terms_text
-from kschedctl.causes.volumes.static_binding import missing_default_texts, named_volume_texts, unbound_claim_origin
+from kschedctl.causes.volumes.static_binding import (
+    missing_default_texts,
+    named_volume_origin,
+    unbound_claim_origin,
+)
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import NodeSelector
@@ -36,11 +41,10 @@ def unmatched_claim_origin(cause: Cause, _: AdmittedPod, objects: ObjectStore) -
     volumes = static_volumes(claim_class_name(claim), objects)[:1] if claim else ()
     # One of them would match, so it is out of reach.
     for volume in (volume for volume in volumes if not volume.spec.claim_ref):
-        hint = (
-            f"Compare the nodeAffinity of PV {volume.name} with the node that has its disk, where the pod must run. "
-            f"If PVC {cause.name} needs no data from it, create another PV"
-        )
-        yield Origin("", named(volume), "spec.nodeAffinity", hint=hint)
+        hint = f"Create a PV for PVC {cause.name} on a node that the pod can use, unless it needs the data of {volume.name}"
+        location = _location(volume)
+        remarks = (Remark("UnmatchedVolume", f"the nodeAffinity of the free PV {volume.name} asks for {location}"),)
+        yield Origin("", named(volume), "spec.nodeAffinity", hint, remarks if location else ())
 
 
 def unusable_claim_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
@@ -63,23 +67,36 @@ def topology_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Ite
         yield _bound_volume(claim, volume, storage_class, pod.spec, objects)
     elif node := claim.metadata.annotations.get(SELECTED_NODE_ANNOTATION):
         yield Origin(
-            f"the selected node of PVC {claim.name} ({node})",
+            f"the selected node {node} of PVC {claim.name}",
             named(claim),
             "metadata.annotations",
             f"If {node} is gone, remove the annotation {SELECTED_NODE_ANNOTATION} from PVC {claim.name}",
             path=pointer("metadata", "annotations", SELECTED_NODE_ANNOTATION),
             is_removable=True,
+            demand=f"the selected-node annotation of PVC {claim.name} names {node}",
+        )
+    elif storage_class and not storage_class.allowed_topologies:  # the scheduler has chosen a node for another pod
+        yield Origin(
+            f"the node of PVC {claim.name}",
+            hint=f"Give each workload its own PVC, or put PVC {claim.name} on storage that all their nodes can reach",
+            is_on_one_host=True,
+            demand=f"another pod ties the shared PVC {claim.name} to its own node",
         )
     elif storage_class:
         hint = f"Use a StorageClass whose allowedTopologies include the pod's nodes for PVC {claim.name}"
         requirement = f"allowedTopologies of StorageClass {storage_class.name}"
-        yield Origin(requirement, named(storage_class), "allowedTopologies", hint)
+        allowed = " or ".join(
+            " and ".join(requirement_text(rule.key, "In", rule.values) for rule in term.match_label_expressions)
+            for term in storage_class.allowed_topologies
+        )
+        demand = f"the {requirement} ask for {allowed}"
+        yield Origin(requirement, named(storage_class), "allowedTopologies", hint, demand=demand)
 
 
 def _missing_claim(cause: Cause) -> Iterator[Origin]:
     if cause.name:
         yield Origin(
-            clause=f"PVC {cause.namespace}/{cause.name} is not in the input",
+            clause=f"it mounts PVC {cause.namespace}/{cause.name}, which was not found",
             hint=f"Create PVC {cause.name}, or correct claimName. If it exists, add it to the input",
         )
 
@@ -89,20 +106,21 @@ def _deleted_claim(claim: PersistentVolumeClaim) -> Iterator[Origin]:
         f"To keep its data, set the reclaim policy of its PV to Retain now. Once PVC {claim.name} is gone, recreate "
         "it with that PV as volumeName, and remove the PV's spec.claimRef"
     )
-    yield Origin(hint=keep if claim.spec.volume_name else f"Recreate PVC {claim.name} once it is gone")
+    yield Origin(
+        clause=f"its PVC {claim.name} is being deleted",
+        hint=keep if claim.spec.volume_name else f"Recreate PVC {claim.name} once it is gone",
+    )
 
 
 def _unbound_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterator[Origin]:
     if origin := unbound_claim_origin(claim, objects):
         yield replace(origin, owner=named(claim), is_static_binding=True)
     volume = objects.find(PersistentVolume, claim.spec.volume_name)
-    if volume and (texts := named_volume_texts(claim, volume)):
-        clause, hint, field = texts
-        is_removable = field == "spec.claimRef.uid" and volume.status.phase != "Failed"
-        yield Origin("", named(volume), field, hint, clause=clause, is_static_binding=True, is_removable=is_removable)
+    if volume and (origin := named_volume_origin(claim, volume)):
+        yield origin
     if claim.spec.volume_name and volume is None:
         yield Origin(
-            clause=f"PVC {claim.name} names PV {claim.spec.volume_name}, which is not in the input",
+            clause=f"PVC {claim.name} names PV {claim.spec.volume_name}, which was not found",
             hint=f"Create PV {claim.spec.volume_name}, or recreate the PVC with the volumeName of an existing PV",
         )
     if not claim.spec.volume_name:  # otherwise, the reason says what state it is in
@@ -113,24 +131,30 @@ def _unprovisioned_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> 
     name = f"PVC {claim.name}"
     class_name = claim_class_name(claim)
     if (storage_class := objects.find(StorageClass, class_name)) is None:
-        problem = f"its StorageClass {class_name} is not in the input" if class_name else "it has no StorageClass"
+        problem = (
+            f"names StorageClass {class_name}, which was not found"
+            if class_name
+            else "has no StorageClass and no matching PV"
+        )
         hint = f"Recreate {name} with the storageClassName of an existing class, or create a PV that matches it"
         if default := missing_default_texts(claim, objects):
-            problem = f"it sets no storageClassName, and {default[0]}"
+            problem = f"sets no storageClassName, and {default[0]}"
             hint = default[1]
-        clause = f"{name} is not bound: {problem}"
+        clause = f"{name} {problem}"
         yield Origin("", named(claim), "spec.storageClassName", hint, clause=clause, recurs=default is not None)
     elif storage_class.volume_binding_mode != "WaitForFirstConsumer":
-        command = f"kubectl describe pvc {claim.name} -n {claim.namespace}"
-        yield Origin(
-            clause=f"{name} is not bound, and StorageClass {class_name} has volumeBindingMode: Immediate, so the pod "
-            "waits for it",
-            owner=named(storage_class),
-            field="volumeBindingMode",
-            hint=f"Create a PV that matches {name}, and recreate the class with WaitForFirstConsumer"
-            if storage_class.provisioner == NO_PROVISIONER
-            else f"Find out why {storage_class.provisioner} has not provisioned it ({command})",
-        )
+        text = f"StorageClass {class_name} has volumeBindingMode: Immediate, so the pod waits until the PVC is bound"
+        origin = Origin("", named(storage_class), "volumeBindingMode", remarks=(Remark("ImmediateBinding", text),))
+        if storage_class.provisioner == NO_PROVISIONER:
+            hint = f"Create a PV that matches {name}, and recreate the class with WaitForFirstConsumer"
+            yield replace(origin, clause=f"{name} is not bound, and its StorageClass creates no volumes", hint=hint)
+        else:
+            yield replace(
+                origin,
+                clause=f"{name} is not bound, because {storage_class.provisioner} has not provisioned its volume",
+                hint=f"Check that {storage_class.provisioner} is running, and read the Events of the PVC",
+                commands=(kubectl_command("describe", "pvc", claim.name, namespace=claim.namespace),),
+            )
 
 
 def _ignored_template(claim: PersistentVolumeClaim, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Remark]:
@@ -166,15 +190,23 @@ def _bound_volume(
         immediate_class = storage_class.name
         text = (
             f"StorageClass {immediate_class} has volumeBindingMode: Immediate, so it places volumes without regard "
-            "to their pods (WaitForFirstConsumer avoids that)"
+            "to their pods"
         )
         remarks.append(Remark("ImmediateBinding", text))
+    hosts = _domains(_required(volume), HOSTNAME)
+    zones = _domains(_required(volume), "/zone")
+    scope = f"in zone {alternatives(zones)}" if zones and not hosts else f"with {location}"
+    place = f"on node {alternatives(hosts)}" if hosts else scope if zones else f"tied to {location}"
+    # The name of a provisioned PV is a long UID that tells the reader nothing.
+    subject = "the volume" if volume.name.startswith("pvc-") else f"PV {volume.name}"
     return Origin(
-        f"PV {volume.name} of PVC {claim.name} ({location})",
+        f"{subject} of PVC {claim.name} {place}",
         named(volume),
         "spec.nodeAffinity",
         remarks=tuple(remarks),
-        is_on_one_host=len(_domains(_required(volume), HOSTNAME)) == 1,
+        is_on_one_host=len(hosts) == 1,
+        demand=f"{subject} of PVC {claim.name} is {place}",
+        scope=scope,
         bound_claim=" and ".join([claim.name, *others]),
         immediate_class=immediate_class,
     )
@@ -231,20 +263,23 @@ def with_lost_location(origin: Origin, attempt: FailedAttempt) -> Origin:
     hint = f"If {format_names(zones)} stays down, restore PVC {origin.bound_claim} from a backup in another zone"
     if (owner := attempt.decision.pod.pod.metadata.controller) and owner.kind == "StatefulSet":
         hint += (
-            f". If another replica has the data, you can instead give up this one's: delete PVC "
+            f". If another replica has the data, you can instead give up this one's by deleting PVC "
             f"{origin.bound_claim} and then the pod"
         )
-    return replace(origin, hint=hint)
+    return replace(origin, hint=hint, clause=f"{origin.demand}, which has no node")
 
 
 def _with_lost_node(origin: Origin, host: str, attempt: FailedAttempt) -> Origin:
     """Unless the cluster has rejected the pod too, the question removed the node, and its data can still be copied."""
     exists = any(node.metadata.labels.get(HOSTNAME) == host for node in attempt.cluster.nodes.objects)
-    if exists or not attempt.was_rejected:
+    if exists:
         return origin
+    if not attempt.was_rejected:
+        return replace(origin, clause=f"{origin.demand}, which is gone")
     return replace(
         origin,
-        remarks=(Remark("LostNode", f"node {host} no longer exists"),),
+        clause=f"{origin.demand}, which no longer exists",
+        remarks=(Remark("LostNode", "no other node can reach a local volume"),),
         hint="Restore that node if its disk still exists. Otherwise, confirm that another replica or a backup "
-        f"has the data, then delete PVC {origin.bound_claim} and the pod, and rebuild the data on a new volume",
+        f"has the data, then delete PVC {origin.bound_claim} and the pod",
     )

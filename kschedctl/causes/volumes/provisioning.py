@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kschedctl.causes.base import BlockCause, ComparisonCause, named
+from kschedctl.causes.base import BlockCause, ComparisonCause, Remark, named
 from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.json_patch import add_op
@@ -32,7 +33,12 @@ class ProvisioningFailed(BlockCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return f"PVC {self.claim} cannot be provisioned" + f": {self.message}" * bool(self.message)
+        return f"the volume of PVC {self.claim} cannot be provisioned"
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        if self.message:
+            yield Remark("Recorded", f"its ProvisioningFailed Event says: {self.message}")
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
@@ -40,7 +46,11 @@ class ProvisioningFailed(BlockCause, frozen=True, kw_only=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        return f"Resolve the recorded failure of PVC {self.claim} in its StorageClass or provisioner"
+        return f"Correct the StorageClass or provisioner of PVC {self.claim}, as its Events describe"
+
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`."""
+        return [kubectl_command("describe", "pvc", self.claim, namespace=self.owner.namespace)] if self.owner else []
 
 
 def failed_provisioning(facts: PodFacts) -> ProvisioningFailed | None:
@@ -68,8 +78,8 @@ class ReleaseOrder(BlockCause, frozen=True, kw_only=True):
         if not tool.hooks:
             when = f"in a {tool.name} Kustomization that waits for this pod"
         elif tool.has_waves:
-            when = f"in {tool.name} sync wave {self.step.wave} of a later step, which waits for this pod"
-        return f"the pod needs {self.name}, but the release creates it {when}"
+            when = f"only after this pod, in {tool.name} sync wave {self.step.wave}"
+        return f"it needs {self.name}, which is created {when}"
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
@@ -82,7 +92,9 @@ class ReleaseOrder(BlockCause, frozen=True, kw_only=True):
             return f"Move {self.name} to this pod's Kustomization, or to one that it depends on"
         if tool.has_waves:
             return f"Give {self.name} this pod's hook phase and a {tool.weights[0]} no later than its own"
-        hint = f"Make {self.name} an earlier hook (the same {next(iter(tool.hooks))}, with a lower {tool.weights[0]})"
+        hint = (
+            f"Make {self.name} an earlier hook, with the same {next(iter(tool.hooks))} and a lower {tool.weights[0]}"
+        )
         return hint + ", or run the hook after the install" * (self.step.phase is Phase.MAIN)
 
 
@@ -93,7 +105,7 @@ def release_order(facts: PodFacts) -> ReleaseOrder | None:
     needed = {(reason.cause.kind, reason.cause.namespace, reason.cause.name) for reason in facts.reasons}
     for step in facts.later_steps:
         for obj in (obj for obj in step.objects if (type(obj).__name__, obj.namespace, obj.name) in needed):
-            return ReleaseOrder(owner=named(obj), name=f"{type(obj).__name__} {obj.name}", step=step)
+            return ReleaseOrder(owner=named(obj), name=f"PVC {obj.name}", step=step)
     return None
 
 
@@ -109,13 +121,13 @@ class ClaimTooLarge(ComparisonCause, frozen=True, kw_only=True):
         """See `BlockCause.text`."""
         request = self.claim.spec.resources.requests.get("storage")
         return (
-            f"not enough storage capacity for PVC {self.claim.name}: it requests {request}, and StorageClass "
-            f"{claim_class_name(self.claim)} has at most {self.size} for an eligible node"
+            f"PVC {self.claim.name} requests {request}, but StorageClass "
+            f"{claim_class_name(self.claim)} has at most {self.size} of capacity on its nodes"
         )
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
-        return "not enough storage capacity for a PVC on any eligible node"
+        return "there is not enough storage capacity for a PVC on the usable nodes"
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -135,15 +147,15 @@ class NoCapacityPublished(ComparisonCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return f"{self.summary()}, so PVC {self.claim} fits at no size"
-
-    def summary(self) -> str:
-        """See `BlockCause.summary`."""
         amount = "only zero capacity" if self.is_zero else "no CSIStorageCapacity"
         return (
-            f"CSIDriver {self.storage_class.provisioner} has storageCapacity: true, but publishes {amount} for "
-            f"StorageClass {self.storage_class.name}{' on the eligible nodes' * self.publishes_any}"
+            f"CSIDriver {self.storage_class.provisioner} publishes {amount} for "
+            f"StorageClass {self.storage_class.name}{' on its nodes' * self.publishes_any}"
         )
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        yield Remark("CapacityTracking", f"the driver has storageCapacity: true, so PVC {self.claim} fits at no size")
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -156,10 +168,13 @@ class NoCapacityPublished(ComparisonCause, frozen=True, kw_only=True):
         if self.publishes_any:
             return f"Check that {driver} runs and has storage on those nodes, or let the pod use nodes where it does"
         return (
-            f"Check the logs, version and --enable-capacity flag of the provisioner of {driver}, or set "
-            "storageCapacity: false, which gives up capacity checks. If kubectl get csistoragecapacities -A lists "
-            "some, add them to the input"
+            f"Check the logs and the --enable-capacity flag of the provisioner of {driver}. If the cluster does have "
+            "CSIStorageCapacity objects, add them to the input"
         )
+
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`."""
+        return [kubectl_command("get", "csistoragecapacities", "-A")]
 
     def candidates(self) -> Iterator[ChangeStep]:
         """See `BlockCause.candidates`."""

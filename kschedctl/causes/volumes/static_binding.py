@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from shlex import quote
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.admission.defaults import DEFAULT_CLASS_ANNOTATION
-from kschedctl.causes.base import Remark
+from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import Origin
+from kschedctl.causes.naming import alternatives, kubectl_command
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
@@ -32,21 +34,22 @@ def unbound_claim_origin(claim: PersistentVolumeClaim, objects: ObjectStore) -> 
     if claim.spec.volume_name or not misses:
         return None
     names_by_text = group_pairs(
-        (miss.text, f"{miss.volume.name} ({_size_text(miss.volume, claim)})") for miss in misses
+        (miss.text, f"{miss.volume.name} of {_size_text(miss.volume, claim)}") for miss in misses
     )
     shown = list(names_by_text.items())[:_MAX_CLAUSES]
     clauses = [f"{'each of ' * bool(names[1:])}PV {format_names(names, 2)} {text}" for text, names in shown]
     class_name = claim_class_name(claim)
     if omitted_count := len(static_volumes(class_name, objects)) - sum(len(names) for _, names in shown):
-        clauses.append(f"{plural(omitted_count, 'more PV')} not shown")
+        clauses.append(f"the class has {plural(omitted_count, 'more PV')}")
     scope = f"of class {class_name}" if class_name else "without a class"
     hint = _step(claim, misses[0])
     if default := missing_default_texts(claim, objects):
-        clauses.append(f"it sets no storageClassName, and {default[0]}")
+        clauses.append(f"the PVC sets no storageClassName, and {default[0]}")
         hint = f"{default[1]}, or {lower_first(hint)}"
+    clauses.insert(1, f"no other PV {scope} matches, and none is provisioned automatically")
     return Origin(
-        clause=f"PVC {claim.name} ({requested_storage(claim)}) has no matching PV {scope}",
-        remarks=tuple(Remark("UnmatchedVolume", clause) for clause in clauses),
+        clause=f"PVC {claim.name} needs a PV of {requested_storage(claim)}, but {clauses[0]}",
+        remarks=tuple(Remark("UnmatchedVolume", clause) for clause in clauses[1:]),
         hint=hint,
     )
 
@@ -60,8 +63,8 @@ def missing_default_texts(claim: PersistentVolumeClaim, objects: ObjectStore) ->
         return None
     class_names = sorted(storage_class.name for storage_class in classes)
     return (
-        f"the cluster has no default StorageClass (only {format_names(class_names)})",
-        "Create or mark a default StorageClass (this PVC and later ones without a class get it)",
+        "the cluster has no default StorageClass",
+        f"Make {alternatives(class_names)} the default StorageClass, for this PVC and later ones without a class",
     )
 
 
@@ -73,16 +76,17 @@ def _size_text(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
     return f"{capacity} = {capacity.value() * 10 // 2**30 / 10}Gi" if is_misleading else str(capacity)
 
 
-def named_volume_texts(claim: PersistentVolumeClaim, volume: PersistentVolume) -> tuple[str, str, str] | None:
-    """Return the cause, the step and the PV's field if the PV in a PVC's `volumeName` cannot bind it."""
+def named_volume_origin(claim: PersistentVolumeClaim, volume: PersistentVolume) -> Origin | None:
+    """Say why the PV in a PVC's `volumeName` cannot bind it, if it cannot."""
     subject = f"PVC {claim.name} names PV {volume.name}"
+    origin = Origin(owner=named(volume), is_static_binding=True)
     reference = volume.spec.claim_ref
     if reference is None:
         if volume_class_name(volume) != claim_class_name(claim):
-            problem = f'has storageClassName "{volume_class_name(volume)}"'
+            problem = f'has storageClassName "{volume_class_name(volume)}", not "{claim_class_name(claim)}"'
             field = "spec.storageClassName"
         elif volume_capacity(volume) < requested_storage(claim):
-            problem = f"has only {volume_capacity(volume)}"
+            problem = f"has only {volume_capacity(volume)} of the requested {requested_storage(claim)}"
             field = "spec.capacity"
         elif not set(claim.spec.access_modes).issubset(volume.spec.access_modes):
             problem = f"allows only {', '.join(volume.spec.access_modes)}"
@@ -90,25 +94,37 @@ def named_volume_texts(claim: PersistentVolumeClaim, volume: PersistentVolume) -
         else:
             return None
         step = "Recreate the unbound PVC to match the PV. Keep its volumeName, or it gets an empty volume"
-        return f"{subject}, which does not match it: the PV {problem}", step, field
+        return replace(origin, clause=f"{subject}, which {problem}", hint=step, field=field)
     holder = f"PVC {reference.namespace}/{reference.name}"
     is_same_name = (reference.namespace, reference.name) == (claim.namespace, claim.name)
     is_released = volume.status.phase in ("Released", "Failed")
     if not (is_same_name or is_released):
-        step = f"A PV binds one PVC. Use {holder}, or copy the data to another PV. Do not delete that PVC"
-        return f"{subject}, whose spec.claimRef reserves it for {holder}", step, "spec.claimRef"
+        step = f"Use {holder}, or copy the data to another PV. Do not delete that PVC"
+        return replace(
+            origin, clause=f"{subject}, whose claimRef reserves it for {holder}", hint=step, field="spec.claimRef"
+        )
     has_other_uid = bool(reference.uid) and reference.uid != claim.metadata.uid
     if is_same_name and not (has_other_uid and (is_released or claim.metadata.uid)):
         return None
     # The PV controller binds a Lost PVC again only if the PV has no claimRef at all.
     field = "spec.claimRef.uid" if is_same_name and claim.status.phase != "Lost" else "spec.claimRef"
     patch = f'[{{"op":"remove","path":"/{field.replace(".", "/")}"}}]'
-    command = f"kubectl patch pv {quote(volume.name)} --type json -p '{patch}'"
-    step = f"Remove {field} from the PV, which keeps its data: {command}"
-    if volume.status.phase == "Failed":  # reclaiming it failed, and is retried
+    commands = [kubectl_command("patch", "pv", volume.name, "--type", "json", "-p", patch)]
+    step = f"Remove {field} from PV {volume.name}, which keeps its data"
+    if has_failed := volume.status.phase == "Failed":  # reclaiming it failed, and is retried
         step = f"Set the PV's persistentVolumeReclaimPolicy to Retain first. {step}"
-    state = f"which is {volume.status.phase}: its" if is_released else "whose"
-    return f"{subject}, {state} {field} still refers to the deleted {holder}", step, field
+        retain = '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'
+        commands.insert(0, kubectl_command("patch", "pv", volume.name, "-p", retain))
+    state = f"the PV is {volume.status.phase}, and its" if is_released else "the PV's"
+    return replace(
+        origin,
+        clause=f"{subject}, which is still reserved for a deleted PVC",
+        remarks=(Remark("StaleClaimRef", f"{state} {field} refers to the earlier {holder}"),),
+        hint=step,
+        commands=tuple(commands),
+        field=field,
+        is_removable=field == "spec.claimRef.uid" and not has_failed,
+    )
 
 
 def _step(claim: PersistentVolumeClaim, closest: NearMiss) -> str:
@@ -118,8 +134,7 @@ def _step(claim: PersistentVolumeClaim, closest: NearMiss) -> str:
         return f"Clear spec.claimRef of PV {name} if PVC {claim.name} may get its old data. Otherwise, create {create}"
     if closest.kind == "taken":
         return (
-            f"If PV {name} is meant for PVC {claim.name}, reserve each PV for its PVC with spec.claimRef, and "
-            "recreate the wrongly bound PVC and PV (set the reclaim policy to Retain first, or the data may be "
-            f"deleted). Otherwise, create {create}"
+            f"Create {create}. If PV {name} was meant for it, set its reclaim policy to Retain to keep the data, and "
+            "bind it again with spec.claimRef"
         )
     return f"Create {create}, or recreate the PVC to match PV {name}"

@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, BlockedWorkload, WaitChain, named
+from kschedctl.causes.naming import title
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.reports.cause.model import CauseFact, RootCause
 from kschedctl.reports.model import Blocked, BlockedCause, ChainLink, ChainRoot
@@ -26,8 +27,7 @@ def cause_report(cause: BlockCause) -> RootCause:
     return RootCause(
         code=cause.code,
         summary=cause.summary(),
-        text="; ".join(fact.text for fact in facts),
-        detail=cause.node_detail(),
+        text=_joined(cause.text(), cause.evidence()),
         next_step=cause.advice(),
         object=cause.owner,
         field=cause.field,
@@ -50,11 +50,13 @@ def cause_of_reasons(reasons: Sequence[ReasonGroup]) -> RootCause | None:
 def blocked_report(entry: BlockedWorkload) -> Blocked:
     """Word an entry that `blocked_workloads` has returned."""
     cause = entry.cause
-    text = "; ".join(fact.text for fact in cause.facts())
-    text += f" ({detail})" if (detail := cause.node_detail()) else ""
+    words = _cause_in_words(cause)
+    text = words.text
     root = chain_report(entry.chain) if entry.chain else None
-    if root and entry.chain:
-        text += f"; the root cause is in {entry.chain.root.workload}: {'; '.join(root.facts)}"
+    if root and root.cause:
+        text = _joined(
+            words.reason, [*words.evidence, f"The root cause is in {title(root.workload)}: {root.cause.text}"]
+        )
     return Blocked(
         waits_for=root.links[0].waits_for if root else None,
         root=root,
@@ -63,12 +65,16 @@ def blocked_report(entry: BlockedWorkload) -> Blocked:
         pods=entry.pod_count or None,
         during=str(entry.during) or None,
         cause=replace(
-            _cause_in_words(cause),
+            words,
             code=str(entry.general_code or cause.code),
             text=text,
             settings=list(entry.settings),
         ),
     )
+
+
+def _joined(reason: str, evidence: Sequence[str]) -> str:
+    return " ".join([f"{reason}.", *evidence]) if evidence else reason
 
 
 def _cause_in_words(cause: BlockCause) -> BlockedCause:
@@ -77,13 +83,13 @@ def _cause_in_words(cause: BlockCause) -> BlockedCause:
     return BlockedCause(
         code=str(cause.code),
         type=str(cause.precise_code),
-        text=" ".join([f"{reason}.", *evidence]) if evidence else reason,
+        text=_joined(reason, evidence),
         reason=reason,
         names_workload=cause.names_workload,
         evidence=evidence,
         key=cause.key(),
         next_step=cause.advice(),
-        commands=cause.hint_commands(),
+        commands=cause.advice_commands(),
         next_step_first=cause.hint_first,
     )
 

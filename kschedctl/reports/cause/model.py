@@ -20,7 +20,7 @@ class RootCause(ReportObject, frozen=True, kw_only=True):
     code: Annotated[str, doc("A stable identifier for scripts: a reason's cause code, or one such as OldRevision.")]
     summary: Annotated[str, doc("A clause that is equal for workloads with the same cause.")]
     text: Annotated[str, doc("The cause with its objects and numbers.")]
-    detail: Annotated[str, doc("The main reason, if it has facts that `text` lacks.")] = ""
+    detail: Annotated[str, doc("Facts that `text` lacks. Only reports before 0.9 have any.")] = ""
     next_step: Annotated[str, doc("How to change the setting. Not verified by simulation, and may be empty.")] = ""
     object: Annotated[NamedObject | None, doc("The object that owns the setting. Null if the workload does.")] = None
     field: Annotated[str, doc("The setting's path in that object, or else in the pod. May be empty.")] = ""

@@ -1,0 +1,176 @@
+"""Put both sides of the closest comparison into the headline, if they say more than the filter's reason.
+
+A filter reports that no node has devices or a matching PV. The comparison knows that a selector asks for `a10O`, and
+that a device has `a100`.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from msgspec import convert
+from msgspec.structs import replace
+
+from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.naming import requirement_text, title
+from kschedctl.causes.observations import found_label
+from kschedctl.causes.owners import SettingOwners
+from kschedctl.causes.reasons import SHORTAGES, STATUS_TAINTS
+from kschedctl.causes.rejection import FilterRejection
+from kschedctl.causes.suspect import value_text
+from kschedctl.objects.json_patch import pointer, pointer_tokens, to_document, value_at
+from kschedctl.objects.mismatch import Distance, Mismatch
+from kschedctl.objects.node import Taint
+from kschedctl.objects.report_object import Setting
+from kschedctl.objects.similar_names import is_similar
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+
+_RULE_NAMES: Final = {
+    "namespaceSelector": "pod affinity's namespaceSelector",
+    "nodeSelector": "nodeSelector",
+    "nodeAffinity": "node affinity",
+    "podAffinity": "pod affinity",
+    "topologySpreadConstraints": "spread constraint",
+    "volumeClaimTemplates": "volumeClaimTemplate",
+}
+_VAGUE_CODES: Final = (CauseCode.DEVICES, CauseCode.NO_MATCHING_VOLUME, CauseCode.VOLUME_NOT_FOUND)
+"""The reasons that name neither side."""
+
+
+def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
+    """Lead with the first mismatch if it looks like a slip, or if the filter's reason is vague."""
+    if not (isinstance(cause, FilterRejection) and cause.mismatches and cause.is_comparison):
+        return cause
+    mismatch = cause.mismatches[0]
+    if any(remark.reason for remark in cause.remarks) or not _says_more(mismatch, cause):
+        return cause
+    if not (reason := _Sides(mismatch, facts).text()):
+        return cause
+    main = cause.main.cause
+    covers_symptom = main.code not in SHORTAGES or main.key == mismatch.key
+    return cause.with_remarks(Remark("Comparison", "", reason=reason, covers_symptom=covers_symptom))
+
+
+def _says_more(mismatch: Mismatch, cause: FilterRejection) -> bool:
+    if mismatch.distance == Distance.TRANSIENT or mismatch.key.startswith(STATUS_TAINTS) and _is_taint(mismatch):
+        return False
+    if any(remark.code == "MislabeledNodes" for remark in cause.surroundings):
+        return False
+    if mismatch.distance <= Distance.NEAR:
+        return True
+    is_pool = mismatch.has is not None and mismatch.has.object is not None and mismatch.has.object.kind == "NodePool"
+    return not cause.lead and (is_pool or (cause.code in _VAGUE_CODES and not cause.origin.clause))
+
+
+def _is_taint(mismatch: Mismatch) -> bool:
+    return mismatch.has is not None and "/taint" in mismatch.has.path
+
+
+class _Sides:
+    """Looks up the values of a mismatch, and words them."""
+
+    def __init__(self, mismatch: Mismatch, facts: PodFacts) -> None:
+        self._mismatch = mismatch
+        self._facts = facts
+        self._owners = SettingOwners(facts.session)
+
+    def text(self) -> str:
+        """Return the comparison as a clause, or an empty string if a side is not known."""
+        needs = self._mismatch.needs
+        has = self._mismatch.has
+        if needs is None or has is None or has.object is None:
+            return ""
+        holder = title(has.object)
+        if not has.path:
+            return f"{_subject(needs)} needs {holder}, which was not found"
+        if _is_taint(self._mismatch):
+            return self._taint_text(needs, has, holder)
+        if has.path.startswith("/status/allocatable/"):
+            return self._resource_text(has, holder)
+        if "/resources/" in needs.path and has.object.kind == "NodePool":
+            return ""
+        if (wanted := self._value(needs)) is None:
+            return ""
+        if "/labels/" in has.path or "/requirements/" in has.path:
+            return self._label_text(needs, wanted, has, holder)
+        demand = wanted if needs.path.endswith("/expression") else f"{_field_name(needs)} {value_text(wanted)}"
+        return f"{_subject(needs)} asks for {demand}, but {holder} has {self._field_text(has)}"
+
+    def _value(self, setting: Setting) -> Any:
+        if setting.object:
+            return value_at(self._owners.document(setting.object), setting.path)
+        return value_at({"spec": to_document(self._facts.pod.pod.spec)}, setting.path)
+
+    def _field_text(self, has: Setting) -> str:
+        value = self._value(has)
+        name = _field_name(has)
+        if name == "devices":
+            return "too few matching devices"
+        if name in ("attributes", "capacity") and not isinstance(value, str):
+            return "no such device"
+        if isinstance(value, dict) and len(value) == 1:  # a device's attribute or capacity
+            (value,) = value.values()
+        return f"no {name}" if value is None else f"{name} {value_text(value)}"
+
+    def _label_text(self, needs: Setting, wanted: Any, has: Setting, holder: str) -> str:
+        key = self._mismatch.key
+        if needs.path.endswith("/topologyKey"):
+            demand = f"has topologyKey {key}"
+        elif isinstance(wanted, str):
+            demand = f"asks for {key}={wanted}"
+        elif "key" in wanted:
+            demand = f"asks for {_rule_text(wanted)}"
+        else:
+            return ""
+        value = self._value(has)
+        similar = next(
+            (other for other in self._mismatch.via if other.object == has.object and "/labels/" in other.path), None
+        )
+        if isinstance(value, dict):
+            found = f"allows only {_rule_text(value)}"
+        elif value is not None:
+            found = f"{'now has' if has.source else 'has'} {found_label(key, [value])}"
+        elif similar:
+            found = f"has the key {_field_name(similar)}"
+        else:
+            found = f"{'has lost' if has.source else 'lacks'} that label"
+        return f"{_subject(needs)} {demand}, but {holder} {found}"
+
+    def _taint_text(self, needs: Setting, has: Setting, holder: str) -> str:
+        *parent, field = pointer_tokens(has.path)
+        is_one_field = field in ("key", "value", "effect")
+        fields = self._value(Setting(object=has.object, path=pointer(*parent)) if is_one_field else has)
+        if not isinstance(fields, dict):
+            return ""
+        taint = convert(fields, Taint)
+        toleration = self._value(needs)
+        if is_one_field and isinstance(toleration, dict):
+            value = f"{field} {toleration[field]}" if toleration.get(field) else f"no {field}"
+            subject = f"the toleration of {title(needs.object)}" if needs.object else "its toleration"
+            return f"{subject} has {value}, but {holder} has the taint {taint}"
+        return f"{_subject(needs)} does not tolerate the {'new taint' if has.source else 'taint'} {taint} on {holder}"
+
+    def _resource_text(self, has: Setting, holder: str) -> str:
+        resource = self._mismatch.key
+        offered = self._value(Setting(object=has.object, path="/status/allocatable")) or {}
+        if self._mismatch.amount:
+            return ""
+        if similar := next((name for name in offered if name != resource and is_similar(name, resource)), None):
+            return f"it requests {resource}, but {holder} offers {similar}"
+        return f"it requests {resource}, which {holder} no longer offers" if has.source else ""
+
+
+def _subject(needs: Setting) -> str:
+    if needs.object:
+        return title(replace(needs.object, namespace=None))
+    tokens = pointer_tokens(needs.path)
+    return next((f"its {name}" for token, name in _RULE_NAMES.items() if token in tokens), "it")
+
+
+def _field_name(setting: Setting) -> str:
+    return next(token for token in reversed(pointer_tokens(setting.path)) if isinstance(token, str))
+
+
+def _rule_text(rule: dict[str, Any]) -> str:
+    return requirement_text(rule.get("key", ""), rule.get("operator", "In"), rule.get("values", ()))
