@@ -16,6 +16,7 @@ from kschedctl.workloads import WorkloadKey
 _SHORT_KINDS: Final = {"PersistentVolumeClaim": "PVC", "PersistentVolume": "PV", "Pod": "pod", "Node": "node"}
 _DOMAIN_NOUNS: Final = {HOSTNAME: "node", ZONE: "zone", BETA_ZONE: "zone", REGION: "region"}
 _MAX_VALUES: Final = 3
+_MAX_REPEATED_KEY_LENGTH: Final = 16
 USABLE: Final = "it can use"
 """The scope of a pod's nodes if neither a pool nor a label describes them."""
 
@@ -58,6 +59,11 @@ def requirement_text(key: str, operator: str, values: Sequence[str]) -> str:
     if operator in ("Exists", "DoesNotExist"):
         return f"label {key}" if operator == "Exists" else f"no label {key}"
     return f"{key} {operator} [{format_names(values, _MAX_VALUES)}]"
+
+
+def found_label(key: str, values: Sequence[str]) -> str:
+    """Word the values of a label whose key is named elsewhere. A long key is not repeated."""
+    return requirement_text(key, "In", values) if len(key) <= _MAX_REPEATED_KEY_LENGTH else alternatives(values)
 
 
 def kubectl_command(*arguments: str, namespace: str | None = None) -> str:

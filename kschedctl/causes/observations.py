@@ -11,7 +11,14 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from kschedctl.causes.facts import FailedAttempt, Origin
-from kschedctl.causes.naming import USABLE, NamedNodes, alternatives, domain_noun, requirement_text, titles
+from kschedctl.causes.naming import (
+    USABLE,
+    NamedNodes,
+    alternatives,
+    domain_noun,
+    found_label,
+    titles,
+)
 from kschedctl.causes.pods.other_pods import repelled_workloads, selects
 from kschedctl.causes.reasons import STATUS_TAINTS, Narrowing
 from kschedctl.objects.node_pools import node_pool
@@ -33,14 +40,13 @@ _NODE_STATES: Final = {
     "node.cloudprovider.kubernetes.io/uninitialized": "not initialized by the cloud controller",
 }
 _MAX_SCOPE_LENGTH: Final = 32
-_MAX_REPEATED_KEY_LENGTH: Final = 16
 _MAX_SAMPLED_NODES: Final = 50
 
 
 def node_scope(attempt: FailedAttempt, narrowing: Narrowing) -> str:
     """Describe the nodes where a pod belongs by their pool, or else by the label that selects them."""
     own = set(narrowing.nodes)
-    if len(own) == 1 or len(own) == len(narrowing.all_nodes):
+    if len(own) == len(narrowing.all_nodes):
         return ""
     others = [node for node in narrowing.all_nodes if node not in own and not attempt.is_departing(node)]
     if not others:
@@ -79,11 +85,6 @@ def _selection(attempt: FailedAttempt, nodes: NamedNodes) -> str:
     if key == ZONE:
         return f"{demand}, but {'the nodes are' if nodes.is_group else nodes.are} in {alternatives(values)}"
     return f"{demand}, but {'the nodes have' if nodes.is_group else nodes.have} {found_label(key, values)}"
-
-
-def found_label(key: str, values: list[str]) -> str:
-    """Word the values of a label whose key the sentence has named already."""
-    return requirement_text(key, "In", values) if len(key) <= _MAX_REPEATED_KEY_LENGTH else alternatives(values)
 
 
 def _taint(attempt: FailedAttempt, nodes: NamedNodes) -> str:

@@ -80,6 +80,7 @@ REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
     other_pods.terms_met_separately,
     cordons.retired_pool,
     node_selection.near_nodes,
+    node_selection.labels_of_own_nodes,
     shortages.disabled_preemption,
 ]
 """Describe the surroundings of a filter's cause. Each sees the remarks of those before it."""

@@ -46,6 +46,7 @@ _SELF_EXPLAINING: Final = (
     CauseCode.NODE_FEATURE,
 )
 """The causes to whose clause the plugin's own text adds nothing."""
+_BESIDE_A_COMPARISON: Final = ("Selection", "Contradiction", "UnmatchedVolume", "IdleNodes", "OtherPool", "NodeLabels")
 _ABOUT_CLOSED_NODES: Final = ("CordonedNodes", "IdleNodes", "LostZone")
 _TEMPLATE_CAUSES: Final = (
     CauseCode.NODE_NAME,
@@ -132,14 +133,23 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     def supporting_facts(self) -> Iterator[Remark]:
         """See `BlockCause.supporting_facts`. What explains the reason precedes what merely surrounds it."""
-        if self.lead:
-            if not self.lead.covers_symptom:
-                yield Remark(self.main.cause.code, self.symptom_text())
-            yield self.lead
-        is_refined = any(remark is self.lead for remark in self.remarks)
-        for remark in (*self.remarks, *self.details()) if is_refined else (*self.details(), *self.remarks):
-            is_said = remark is self.lead or (remark.covers_symptom and self.lead and self.lead.covers_symptom)
-            yield remark if remark.text or is_said else replace(remark, text=remark.reason)
+        lead = self.lead
+        if lead and not lead.covers_symptom:
+            yield Remark(self.main.cause.code, self.symptom_text())
+        if lead:
+            yield lead
+        # A refiner adds its own evidence right after its reason.
+        start = next((index for index, remark in enumerate(self.remarks) if remark is lead), len(self.remarks))
+        for remark in (*self.remarks[start:], *self.details(), *self.remarks[:start]):
+            if remark is not lead and not self._is_superseded(remark):
+                yield replace(remark, text=remark.text or remark.reason)
+
+    def _is_superseded(self, remark: Remark) -> bool:
+        """Return whether a fact only repeats the lead, or supports the symptom that it has replaced."""
+        if self.lead is None or not self.lead.covers_symptom:
+            return False
+        codes = ("Detail", self.main.cause.code, *(_BESIDE_A_COMPARISON if self.lead.code == "Comparison" else ()))
+        return remark.covers_symptom or remark.code in codes
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
@@ -149,9 +159,9 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         yield from self.origin.remarks
         for obstacle, nodes in obstacles[1:MAX_OBSTACLES]:
             yield Remark(obstacle.cause.code, self._clause(obstacle, nodes))
+        yield from self._further_shortages()
         yield from self._selection_remarks()
         yield from self.surroundings
-        yield from self._further_shortages()
         yield from self._closed_node_remarks()
         if obstacles[MAX_OBSTACLES:]:
             yield Remark("OtherReasons", "other nodes fail for other reasons")
@@ -169,16 +179,20 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     def _selection_remarks(self) -> Iterator[Remark]:
         """Say what keeps the pod off other nodes, unless the reason does."""
-        for origin in self.limit_origins:
-            is_in_scope = origin.scope and self.nodes.is_group and self.origins.scope.endswith(origin.scope)
-            if origin is self._pin or (is_in_scope and origin.owner is None):
-                continue
-            if any(
-                origin.requirement in remark.text or remark.code == "MislabeledNodes" for remark in self.surroundings
-            ):
-                continue
-            demand = origin.demand and f"{origin.demand}, which"
-            yield Remark("Selection", f"{demand or origin.requirement} rules out other nodes")
+        origins = [origin for origin in self.limit_origins if not self._is_named(origin)]
+        demands = [origin.demand or f"{origin.requirement} rules them out" for origin in origins]
+        if demands:
+            yield Remark("Selection", f"it cannot use other nodes, because {listed(demands)}")
+
+    def _is_named(self, limit: Origin) -> bool:
+        """Return whether another sentence shows a requirement already, as `in pool gpu` does for `pool=gpu`."""
+        if self._pin:
+            return limit is self._pin or self._pin.is_on_one_host
+        if any(limit.requirement in remark.text or remark.code == "MislabeledNodes" for remark in self.surroundings):
+            return True
+        if limit.owner or not limit.scope:
+            return False
+        return limit.scope in self.symptom_text() or f"in pool {limit.scope.rpartition('=')[2]}" in self.symptom_text()
 
     def _closed_node_remarks(self) -> Iterator[Remark]:
         """Name the taints and cordons on nodes that the pod selects."""
@@ -214,7 +228,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             subject = "each pod" if self.origins.has_controller else "it"
             return shortage_clause(reason, nodes, origin.demand or f"{subject} requests")
         if origin.demand:
-            return f"{origin.demand}, which no node matches"
+            return f"{origin.demand}, which no node {'can reach' if origin.bound_claim else 'matches'}"
         return wording_of(reason)[0].format_map(placeholders(reason, nodes) | {"requirement": origin.requirement})
 
     def _cordon_clause(self, nodes: NamedNodes) -> str:
@@ -326,7 +340,10 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
         values = self._values
         name = self.daemon_set.name
         if self.main.too_large:
-            return f"Lower the {values['key']} request of DaemonSet {name} below {values['largest']}, or keep it off nodes this small"
+            return (
+                f"Lower the {values['key']} request of DaemonSet {name} below {values['largest']}, "
+                "or keep it off nodes this small"
+            )
         if self.code not in SHORTAGES:
             return super().hint()
         need = "a pod slot" if self.code == CauseCode.TOO_MANY_PODS else f"{values['missing']} {values['key']}"
@@ -353,9 +370,12 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
 
     def symptom_text(self) -> str:
         """See `FilterRejection.symptom_text`."""
-        has_volume = any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in self.narrowing.limits)
-        first, *others = (origin.demand for origin in self._origins)
-        return f"{first}, but {' and '.join(others)}" if has_volume and first and all(others) else self._conflict
+        if not all(origin.demand for origin in self._origins):
+            return self._conflict
+        first, *others = self.limit_origins
+        if first.bound_claim and not (first.is_on_one_host or others or self.is_split):
+            return f"{first.demand}, where no node matches {self.origin.requirement}"
+        return f"{self.origin.demand}, but {' and '.join(origin.demand for origin in self.limit_origins)}"
 
     @property
     def _conflict(self) -> str:
@@ -364,7 +384,9 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         if any(origin.bound_claim for origin in self._origins):
-            yield Remark("Contradiction", "no node satisfies both, and a bound volume cannot move")
+            yield Remark("Contradiction", "a bound volume cannot move to other nodes")
+        elif self.symptom_text() != self._conflict:
+            yield Remark("Contradiction", "no node satisfies both")
         yield from (remark for origin in self._origins for remark in origin.remarks)
         yield from self.surroundings
         if self.is_split:
@@ -387,11 +409,14 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
             hint = self.traced_hint or next(
                 (origin.hint for origin in self.limit_origins if origin.is_on_one_host), ""
             )
-            return hint or f"Change {self.origin.requirement} to agree with {self.limit_text}"
+            return hint or f"Add a node that meets both requirements, or remove {self.origin.requirement}"
         names = " and ".join(claims)
         if others:
             scope = next(origin.scope for origin in self._origins if origin.bound_claim)
-            return f"Change {others} to allow a node {scope}. Or copy the data of PVC {names} to storage that the pod's nodes can reach"
+            return (
+                f"Change {others} to allow a node {scope}. "
+                f"Or copy the data of PVC {names} to storage that the pod's nodes can reach"
+            )
         return (
             f"Back up the data, which deleting a PVC can destroy, and recreate PVC {names} with a StorageClass that "
             "has volumeBindingMode: WaitForFirstConsumer"

@@ -6,6 +6,7 @@ that a device has `a100`.
 
 from __future__ import annotations
 
+import re
 from typing import Any, Final
 
 from msgspec import convert
@@ -13,8 +14,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import PodFacts
-from kschedctl.causes.naming import requirement_text, title
-from kschedctl.causes.observations import found_label
+from kschedctl.causes.naming import found_label, requirement_text, title
 from kschedctl.causes.owners import SettingOwners
 from kschedctl.causes.reasons import SHORTAGES, STATUS_TAINTS
 from kschedctl.causes.rejection import FilterRejection
@@ -34,6 +34,7 @@ _RULE_NAMES: Final = {
     "topologySpreadConstraints": "spread constraint",
     "volumeClaimTemplates": "volumeClaimTemplate",
 }
+_CEL_DOMAIN: Final = re.compile(r"device\.(attributes|capacity)\[[^]]*]\.")
 _VAGUE_CODES: Final = (CauseCode.DEVICES, CauseCode.NO_MATCHING_VOLUME, CauseCode.VOLUME_NOT_FOUND)
 """The reasons that name neither side."""
 
@@ -49,18 +50,32 @@ def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
         return cause
     main = cause.main.cause
     covers_symptom = main.code not in SHORTAGES or main.key == mismatch.key
-    return cause.with_remarks(Remark("Comparison", "", reason=reason, covers_symptom=covers_symptom))
+    hint = _hint(mismatch) if main.code in (CauseCode.DEVICES, CauseCode.STORAGE_CAPACITY) else ""
+    return cause.with_remarks(Remark("Comparison", "", hint, reason=reason, covers_symptom=covers_symptom))
+
+
+def _hint(mismatch: Mismatch) -> str:
+    needs = mismatch.needs
+    has = mismatch.has
+    if not (needs and needs.object and has and has.object):
+        return ""
+    field = f"{_field_name(needs)} of {title(needs.object)}"
+    if not has.path:
+        return f"Create {title(has.object)}, or correct the {field}"
+    return f"Change the {field} to what {title(has.object)} has, unless that side is the wrong one"
 
 
 def _says_more(mismatch: Mismatch, cause: FilterRejection) -> bool:
-    if mismatch.distance == Distance.TRANSIENT or mismatch.key.startswith(STATUS_TAINTS) and _is_taint(mismatch):
+    if mismatch.distance == Distance.TRANSIENT or (mismatch.key.startswith(STATUS_TAINTS) and _is_taint(mismatch)):
         return False
     if any(remark.code == "MislabeledNodes" for remark in cause.surroundings):
         return False
+    holder = mismatch.has.object.kind if mismatch.has and mismatch.has.object else ""
+    if holder == "Node" and mismatch.distance == Distance.NEAR and cause.code == CauseCode.NODE_SELECTOR:
+        return bool(mismatch.via or cause.limit_origins)  # otherwise, the symptom has the values of all nodes
     if mismatch.distance <= Distance.NEAR:
         return True
-    is_pool = mismatch.has is not None and mismatch.has.object is not None and mismatch.has.object.kind == "NodePool"
-    return not cause.lead and (is_pool or (cause.code in _VAGUE_CODES and not cause.origin.clause))
+    return not cause.lead and (holder == "NodePool" or (cause.code in _VAGUE_CODES and not cause.origin.clause))
 
 
 def _is_taint(mismatch: Mismatch) -> bool:
@@ -94,7 +109,11 @@ class _Sides:
             return ""
         if "/labels/" in has.path or "/requirements/" in has.path:
             return self._label_text(needs, wanted, has, holder)
-        demand = wanted if needs.path.endswith("/expression") else f"{_field_name(needs)} {value_text(wanted)}"
+        demand = (
+            _CEL_DOMAIN.sub("", wanted)
+            if needs.path.endswith("/expression")
+            else f"{_field_name(needs)} {value_text(wanted)}"
+        )
         return f"{_subject(needs)} asks for {demand}, but {holder} has {self._field_text(has)}"
 
     def _value(self, setting: Setting) -> Any:
@@ -132,7 +151,7 @@ class _Sides:
         elif value is not None:
             found = f"{'now has' if has.source else 'has'} {found_label(key, [value])}"
         elif similar:
-            found = f"has the key {_field_name(similar)}"
+            found = f"has the label {_field_name(similar)}"
         else:
             found = f"{'has lost' if has.source else 'lacks'} that label"
         return f"{_subject(needs)} {demand}, but {holder} {found}"

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import ComparisonCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable
-from kschedctl.causes.naming import NamedNodes, kubectl_command, requirement_text
+from kschedctl.causes.naming import USABLE, NamedNodes, alternatives, kubectl_command, requirement_text
 from kschedctl.causes.reasons import SELECTING_CAUSES, STATUS_TAINTS, only_rejected_by
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import FilterRejection
@@ -104,11 +104,11 @@ def affinity_origin(cause: Cause, pod: AdmittedPod, _: ObjectStore) -> Iterator[
     """Yield the node affinity's requirements on the key that fails."""
     if pod.spec.affinity and pod.spec.affinity.node_affinity:
         required = pod.spec.affinity.node_affinity.required
-        terms = terms_text(required, cause.key)
+        terms = terms_text(required, cause.key) or terms_text(required)
         yield Origin(
             f"node affinity {terms}".strip(),
             hint=_PINNED_HINT if cause.key == HOSTNAME else "",
-            demand=f"its node affinity asks for {terms}" if terms else "",
+            demand=f"its node affinity asks for {terms}" if terms else "its node affinity has an empty term",
             scope=f"{'in' if cause.key == ZONE else 'with'} {terms}" if terms else "",
         )
 
@@ -210,6 +210,17 @@ def shared_fault(attempt: FailedAttempt) -> Iterator[Remark]:
                 covers_symptom=True,
             )
         yield remark
+
+
+def labels_of_own_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Yield what the nodes have in place of a selected label, if another requirement leaves only those."""
+    key = attempt.main.cause.key
+    if attempt.main.cause.code not in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY) or key == HOSTNAME:
+        return
+    labels = (attempt.node(name).metadata.labels for name in attempt.nodes)
+    if attempt.origins.scope and (values := sorted({own[key] for own in labels if key in own})):
+        scope = None if attempt.origins.scope == USABLE else attempt.origins.scope
+        yield Remark("NodeLabels", f"{NamedNodes(attempt.nodes, scope).have} {key}={alternatives(values)}")
 
 
 def near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:

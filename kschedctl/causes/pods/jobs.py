@@ -76,7 +76,8 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
                 "jobs run at once, or use a queue that admits whole jobs"
             )
         return (
-            f"If they make no progress, suspend {title(self.rival)} until {self.job.name} has finished. That stops its "
+            f"If they make no progress, suspend {title(self.rival)} until {self.job.name} has finished. "
+            "That stops its "
             f"pods and frees {format_resource_amount(self.resource, self.amounts[self.rival])} {self.resource}"
         )
 
@@ -188,7 +189,10 @@ class WholeJob(BlockCause, frozen=True, kw_only=True):
     def text(self) -> str:
         """See `BlockCause.text`."""
         needs, available, *_ = self._amounts()
-        return f"the whole {self.job.kind} needs {needs} {self.resource} at once, but its nodes can give it only {available}"
+        return (
+            f"the whole {self.job.kind} needs {needs} {self.resource} at once, "
+            f"but its nodes can give it only {available}"
+        )
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""

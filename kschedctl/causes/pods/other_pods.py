@@ -55,8 +55,14 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
         """See `BlockCause.text`."""
         noun = domain_noun(self.topology_key)
         if self._is_spread:
-            return f"its spread constraint has minDomains {self.needed}, but its nodes span only {plural(len(self.values), noun)}"
-        return f"its anti-affinity needs a different {noun} for each of {self.needed} replicas, but its nodes span only {len(self.values)}"
+            return (
+                f"its spread constraint has minDomains {self.needed}, "
+                f"but its nodes span only {plural(len(self.values), noun)}"
+            )
+        return (
+            f"its anti-affinity needs a different {noun} for each of {self.needed} replicas, "
+            f"but its nodes span only {len(self.values)}"
+        )
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
@@ -276,7 +282,8 @@ def terms_met_separately(attempt: FailedAttempt) -> Iterator[Remark]:
             "SeparateMatches",
             "",
             "Keep one podAffinity term and make the others preferred, or give one pod the labels of all terms",
-            reason=f"one single pod must match all {len(terms)} terms of its pod affinity, but different pods match them",
+            reason=f"one single pod must match all {len(terms)} terms of its pod affinity, "
+            "but different pods match them",
             covers_symptom=True,
         )
 
@@ -288,10 +295,11 @@ def matches_in_other_namespaces(attempt: FailedAttempt) -> Iterator[Remark]:
         records = attempt.pods_on(attempt.cluster.nodes.names)
         matches = [record for record in records if term.selector.matches(record.pod.labels)]
         if matches and not any(selects(term, record, attempt) for record in matches):
-            names = format_names(sorted({record.namespace for record in matches}), 3)
+            namespaces = sorted({record.namespace for record in matches})
+            names = format_names(namespaces, 3)
             yield Remark(
                 "OtherNamespace",
-                f"the term selects {term_text(term)}",
+                f"the term looks for {term_text(term)}",
                 f"Add {names} to the namespaces of the podAffinity term",
                 reason=f"its pod affinity does not search namespace {names}, where the matching pods run",
                 covers_symptom=True,

@@ -12,8 +12,7 @@ from kschedctl.causes.base import BlockCause, ComparisonCause, Remark, named
 from kschedctl.causes.comparisons.nodes import allocatable_amount, request_fields
 from kschedctl.causes.facts import PodFacts, is_movable
 from kschedctl.causes.inherited import FieldSources
-from kschedctl.causes.naming import listed
-from kschedctl.causes.observations import found_label
+from kschedctl.causes.naming import found_label, listed
 from kschedctl.causes.owners import in_workload
 from kschedctl.causes.reasons import narrow
 from kschedctl.causes.steps.edits import PodPatch
@@ -50,7 +49,10 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
             return _refusal_text(reason)
         limit = reason.limits[0]
         if limit.cluster_wide:
-            return f"{reason.autoscaler} adds no node, because of its cluster-wide limit of {limit.plain_maximum} {limit.resource}"
+            return (
+                f"{reason.autoscaler} adds no node, "
+                f"because of its cluster-wide limit of {limit.plain_maximum} {limit.resource}"
+            )
         if reason.autoscaler != AutoscalerName.KARPENTER:
             return f"{pool} is at its maximum size of {limit.maximum}, so {reason.autoscaler} adds no node"
         return f"another node would exceed the limits of {pool}, so Karpenter adds none"
@@ -238,7 +240,10 @@ class GroupHasOtherLabel(PoolDoesNotGrow, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return f"it selects {found_label(self.label, [self.selected])}, but node group {self.reason.pool} has {found_label(self.label, [self.offered])}"
+        return (
+            f"it selects {found_label(self.label, [self.selected])}, "
+            f"but node group {self.reason.pool} has {found_label(self.label, [self.offered])}"
+        )
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""

@@ -14,7 +14,7 @@ from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable, pods_by_owner
 from kschedctl.causes.naming import kubectl_command, title
 from kschedctl.causes.reasons import SHORTAGES
-from kschedctl.causes.resources.request_parts import request_parts_text, request_setters
+from kschedctl.causes.resources.request_parts import quantity_text, request_parts, request_parts_text, request_setters
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.karpenter import NodePool
@@ -42,9 +42,11 @@ def request_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iter
     resource = cause.key
     spec = pod.spec
     yield from _default_request(resource, pod, objects)
-    parts = request_parts_text(resource, spec)
+    parts = [f"{quantity_text(resource, amount)} for {label}" for label, amount in request_parts(resource, spec)]
     origin = Origin(
-        remarks=(Remark("RequestParts", f"the {resource} request comes from {parts}"),) if parts else (),
+        remarks=(Remark("RequestParts", f"the {resource} request consists of {listed(parts, len(parts))}"),)
+        if request_parts_text(resource, spec)
+        else (),
         setters=request_setters(resource, spec),
         overhead=to_resource_units(resource, parse_quantities(spec.overhead).get(resource, ZERO)),
     )
@@ -73,10 +75,12 @@ def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> I
     if container is None or resource in container.resources.requests:
         return
     if resource in container.resources.limits:
+        if resource.startswith("hugepages-"):  # its request must equal its limit
+            return
         yield Origin(
             remarks=(Remark("DefaultRequest", f"container {name} sets resources.limits.{resource}, but no request"),),
             hint=f"Set resources.requests.{resource} on container {name} to what it needs",
-            demand="its request defaults to its limit and comes to",
+            demand="its request defaults to its limit of" if amount == pod_requests(pod.spec).get(resource) else "",
         )
     unset = (
         container
@@ -169,7 +173,8 @@ def daemon_overhead(attempt: FailedAttempt) -> Iterator[Remark]:
         yield Remark(
             "DaemonOverhead",
             f"{text}, so another node like {largest.name} does not help",
-            f"Add a node with more {resource} than {largest.name}, or lower the request of the pod or of those DaemonSets",
+            f"Add a node with more {resource} than {largest.name}, "
+            "or lower the request of the pod or of those DaemonSets",
         )
 
 

@@ -41,7 +41,10 @@ def unmatched_claim_origin(cause: Cause, _: AdmittedPod, objects: ObjectStore) -
     volumes = static_volumes(claim_class_name(claim), objects)[:1] if claim else ()
     # One of them would match, so it is out of reach.
     for volume in (volume for volume in volumes if not volume.spec.claim_ref):
-        hint = f"Create a PV for PVC {cause.name} on a node that the pod can use, unless it needs the data of {volume.name}"
+        hint = (
+            f"Create a PV for PVC {cause.name} on a node that the pod can use, "
+            f"unless it needs the data of {volume.name}"
+        )
         location = _location(volume)
         remarks = (Remark("UnmatchedVolume", f"the nodeAffinity of the free PV {volume.name} asks for {location}"),)
         yield Origin("", named(volume), "spec.nodeAffinity", hint, remarks if location else ())
