@@ -35,8 +35,9 @@ from kschedctl.operations.risks import ClusterRisks, FoundRisk, Selects
 from kschedctl.operations.shortfalls import StuckWorkloads
 from kschedctl.reports.blocked import merged_entries
 from kschedctl.reports.cause.build import blocked_report, cause_report, chain_report
-from kschedctl.reports.cause.chains import link_lines, root_cause
+from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.check.model import Check, CheckedWorkload, PoolReserve, RiskGroup, WorkloadRisk
+from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES
@@ -59,6 +60,7 @@ if TYPE_CHECKING:
     from kschedctl.advice.fix import Fix
 
 _MAX_SMALL_CLUSTER_PODS: Final = 3000
+_MAX_LINKS: Final = 4
 _FIXED_GROUPS: Final = 8
 _FIXED_GROUPS_IF_LARGE: Final = 3
 _QUEUED_CODES: Final = ("kueue-quota-in-use", "kueue-behind-head")
@@ -315,6 +317,7 @@ def _risk_report(risk: FoundRisk, risks: ClusterRisks, question: CheckQuestion, 
         known=earlier_rank is not None and earlier_rank <= risk.effect.rank,
         cause=blocked_report(risk.blocked).cause,
         group=0,
+        root=chain_report(risk.blocked.chain) if risk.blocked.chain else None,
     )
 
 
@@ -344,8 +347,8 @@ def _urgency(row: _RiskRow, question: CheckQuestion) -> tuple[bool, ...]:
 
 def _order_caveats(risks: Iterable[WorkloadRisk], question: CheckQuestion, cluster: Cluster) -> Iterator[Caveat]:
     severe = (risk for risk in risks if risk.is_open and risk.effect.rank <= question.fail_on.rank)
-    if names := list(dict.fromkeys(risk.title for risk in severe if risk.likelihood == "possible")):
-        finding = ORDER_DEPENDENT.finding(f"depending on timing, {format_names(names)} may not come back")
+    if names := list(dict.fromkeys(short_name(risk.workload) for risk in severe if risk.likelihood == "possible")):
+        finding = ORDER_DEPENDENT.finding(f"depending on timing, {format_names(names, 2)} may not come back")
         yield caveat_of(finding, cluster.allowed_caveats)
 
 
@@ -365,11 +368,14 @@ def _concerns(caveat: Caveat, namespace: str | None) -> bool:
 def _group_report(entries: Sequence[BlockedWorkload]) -> RiskGroup:
     entry = entries[0]
     roots = [chain_report(other.chain) for other in entries if other.chain]
-    waiting = link_lines(link for root in roots for link in reversed(root.links))
+    waiting = list(dict.fromkeys(link.text for root in roots for link in reversed(root.links)))[:_MAX_LINKS]
     if entry.chain is not None:
         main, *others = roots[0].facts
         is_listed = any(other.workload == entry.chain.root.workload and not other.chain for other in entries)
-        diagnosis = replace(root_cause(roots[0]), next_step_first=not is_listed)
+        text = "; ".join(roots[0].facts)
+        diagnosis = RootCause(
+            code=roots[0].code, summary=text, text=text, next_step=roots[0].next_step, next_step_first=not is_listed
+        )
         return RiskGroup(facts=[f"{entry.chain.root.workload}: {main}", *waiting, *others], diagnosis=diagnosis)
     cause = cause_report(entry.cause)
     if isinstance(entry.cause, StageCause):

@@ -13,7 +13,7 @@ The result is a `kschedctl.reports.compare.model.SideBySide`, the model that `-o
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from io import BytesIO
 from typing import Any, Final
 
@@ -22,14 +22,17 @@ from msgspec.structs import replace
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
-from kschedctl.operations.answer import SimulatedQuestion, answer
+from kschedctl.operations.answer import SimulatedQuestion, answer, diagnosed_simulation
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.reports.blocked import merged_entries
+from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.compare.build import ComparedSide, comparison_report, moved_pods
 from kschedctl.reports.compare.model import SideBySide
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.model import Blocked
 from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.cycle.schedule_one import Scheduler
@@ -97,14 +100,27 @@ def _compare(
         results[0], results[1], changes=changes, reschedule_running=question.anew, side_labels=question.labels
     )
     # A pod that loses its node is a difference and no failure, but the second side still gets a fix for it.
-    has_regression = any(pod.messages[1] and not pod.messages[0] for pod in report.moved)
+    regressed = {pod.workload for pod in report.moved if pod.is_regression}
+    if regressed:
+        report = replace(report, regressions=_diagnosed_regressions(after, results[1].result.spec, regressed))
     was_pending_anyway = not results[0].result.succeeds
     simulated = SimulatedQuestion(
         spec=replace(results[1].result.spec, ignore_pending=was_pending_anyway),
         ask_again=lambda changed: _compare(before, changed, question),
-        wants_fixes=True if has_regression else None,
+        wants_fixes=True if regressed else None,
     )
     return answer(after, simulated, lambda _: report)
+
+
+def _diagnosed_regressions(after: PreparedSimulation, spec: SimulationSpec, titles: Container[str]) -> list[Blocked]:
+    """Return why the second side does not schedule some workloads."""
+    from kschedctl.causes.blocked import blocked_workloads  # only a regression needs them
+    from kschedctl.operations.blocked import blocked_cluster, blocked_in
+
+    result = diagnosed_simulation(after, spec)
+    entries = (entry for entry in blocked_in(result) if str(entry.workload) in titles)
+    traced = blocked_workloads(entries, blocked_cluster(after.cluster, result, after.release))
+    return merged_entries([map(blocked_report, traced)])
 
 
 def _run_with_same_pods(sides: Sequence[_ComparisonSide]) -> tuple[list[ComparedSide], SimulationSpec]:

@@ -18,6 +18,7 @@ from typing import BinaryIO, Final
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockedWorkload
+from kschedctl.causes.blocked import blocked_workloads
 from kschedctl.errors import InputError, Place
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.findings.required_kinds import Effects
@@ -25,7 +26,7 @@ from kschedctl.findings.subjects import NodeAutoscaling, SettledCluster
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.answer import SimulatedQuestion, answer
-from kschedctl.operations.blocked import blocked_by_reason
+from kschedctl.operations.blocked import blocked_by_reason, blocked_cluster
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
@@ -138,7 +139,7 @@ def _cpu_share(pools: Sequence[MeasuredPool], keys: Container[WorkloadKey]) -> f
 
 def _diagnose(cluster: Cluster, result: SimulationResult, key: WorkloadKey) -> BlockedWorkload:
     for entry in blocked_by_growth(cluster, result, [key]):
-        return replace(entry, settings=entry.cause.settings())
+        return blocked_workloads([entry], blocked_cluster(cluster, result))[0]
     text = "its new pods depend on a scheduling gate, another scheduler or a kind that the input lacks"
     return blocked_by_reason(BlockReason(Stage.SCHEDULE, "not-judged", None, text), key)
 

@@ -23,6 +23,7 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.answer import answer, planned_question
 from kschedctl.operations.inspectors import inspector
 from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.reports.blocked import short_title
 from kschedctl.reports.plan.build import bought_nodes, plan_report
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, PoolOption, PoolReplacement
 from kschedctl.reports.plan.replacement import action_text
@@ -250,11 +251,11 @@ def _lost_margins(check: ReplacementCheck, survival: FailureTolerance) -> Iterat
     losses_by_unit = {unit: worsened_losses(check.before, after, unit, survival.mode) for unit in FailureUnit}
     if exposed := {unit: sorted(losses) for unit, losses in losses_by_unit.items() if losses}:
         units = " or ".join(unit.singular for unit in exposed)
-        names = format_names(sorted({str(key) for keys in exposed.values() for key in keys}), 1)
-        yield f"Surviving the loss of a {units}, for {names} (see --survive)"
+        names = format_names(sorted({short_title(str(key)) for keys in exposed.values() for key in keys}), 1)
+        yield f"{names} would no longer survive the loss of a {units} (see --survive)"
     moved = {task.workload for task in check.result.tasks if task.running_on}
     if workloads := gathered_on_one_node(check.before.api_state, after.api_state, moved):
-        yield f"All replicas of {format_names(list(map(str, workloads)), 1)} share one node"
+        yield f"All replicas of {format_names([short_title(str(key)) for key in workloads], 1)} would share one node"
 
 
 def _fix(change: ReplacePool, report: NodePlan, pool: PoolReplacement, planned: SimulationResult) -> FixReport:

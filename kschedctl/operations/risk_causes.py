@@ -20,19 +20,15 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.well_known import HOSTNAME, ZONE
+from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import add_causes
-from kschedctl.reports.blocked_by import blocked_by_caveat
+from kschedctl.reports.blocked_by import blocked_by_caveat, wording_of
 from kschedctl.reports.model import Caveat
-from kschedctl.reports.next_steps import SHARED_VOLUME_ROLLOUT
-from kschedctl.reports.quota_increases import increases_for_blocked_pods, quota_advice
-from kschedctl.reports.simulate.build import kubelet_rejected_groups
 from kschedctl.reports.simulate.pending_inspection import Inspector
-from kschedctl.reports.simulate.sentences import kubelet_rejection_facts
 from kschedctl.reports.summaries import caveat_of
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.scheduler.volumes.multi_attach import are_revisions
 from kschedctl.simulation.attachments import named_hosts, waiting_for_volumes
 from kschedctl.simulation.drain_requests import refused_write
 from kschedctl.simulation.nodes import is_unreachable
@@ -144,20 +140,17 @@ class Diagnoser:
             self.unjudged[key] = own[0].pod
             return None
         if (refusal := self.refusals.get(key)) is not None and reason.code == refusal.code:
-            reason = replace(reason, text=refusal.message, next_step=refusal.next_step)
+            reason = replace(reason, text=refusal.message, next_step=refusal.next_step, wording=wording_of(refusal))
         elif node := _unreachable_host(reason, result.api_state.loaded):
-            reason = replace(
-                reason,
-                blocker=WorkloadKey("Node", "", node),
-                text=f"node {node} is unreachable, so its pods never finish terminating, and new ones wait for them",
-                next_step="Repair the node. If its machine is permanently shut down, delete the Node object",
+            words = Wording(
+                f"node {node} is unreachable, so its pods never finish terminating",
+                ("Their controller creates no new pods until those are gone.",),
+                f"Repair node {node}. If its machine is permanently shut down, delete the Node object",
+                (describe_command("Node", "", node),),
             )
+            reason = replace(reason, blocker=WorkloadKey("Node", "", node), text=words.reason, wording=words)
         elif reason.is_waiting:
-            reason = replace(reason, text=f"new pods wait for {reason.text}")
-            if reason.exceeds_quota and (increases := increases_for_blocked_pods(own, result.session.quotas)):
-                reason = replace(reason, next_step=quota_advice(increases))
-        elif rejected := kubelet_rejected_groups(own[:1]):
-            reason = replace(reason, text="; ".join(kubelet_rejection_facts(rejected[0])))
+            reason = replace(reason, text=reason.message)
         else:
             return replace(next(blocked_pods(own[:1])), pod_count=pod_count(pods))
         return cause_of_reason(reason, key).entry(pod_count(pods), own[0].pod)
@@ -206,8 +199,7 @@ def _cause_of_scheduled(key: WorkloadKey, result: SimulationResult) -> StageCaus
         return cause_of_reason(refused_write(refused, "restart", Stage.APPLY), key)
     for conflict in waiting_for_volumes(result.session, (pod for pod in result.tasks if pod.workload == key)).values():
         reason = replace(blocked_by_caveat(caveat_of(multi_attach(conflict))).reason, text=str(conflict))
-        facts = (SHARED_VOLUME_ROLLOUT,) if are_revisions(conflict.pod, conflict.holder) else ()
-        return replace(cause_of_reason(reason, key), further_facts=facts)
+        return cause_of_reason(reason, key)
     for rollout in (rollout for rollout in result.stuck_rollouts if rollout.workload == key):
         return cause_of_reason(BlockReason(Stage.CREATE, BlockCode.ROLLOUT_STUCK, key, rollout.stuck), key)
     return None
@@ -226,7 +218,9 @@ def lost_together(key: WorkloadKey, pods: Sequence[Pod]) -> BlockedWorkload:
         unit, topology_key = ("node", HOSTNAME) if is_one_node else ("zone", ZONE)
         text = f"all replicas run {'on' if is_one_node else 'in'} one {unit}"
         next_step = spread_step(f"2 {unit}s", topology_key, pods)
-        reason = BlockReason(Stage.SCHEDULE, "all-replicas-lost", None, text, next_step=next_step)
+        evidence = f"All {len(pods)} pods would stop at once, and none serves until a replacement is ready."
+        words = Wording(text, (evidence,), next_step)
+        reason = BlockReason(Stage.SCHEDULE, "all-replicas-lost", None, text, wording=words)
         cause = ReplicasTogether(code=reason.code, workload=key, reason=reason, topology_key=topology_key)
     return BlockedWorkload(key, None, cause, len(pods))
 

@@ -38,6 +38,12 @@ def named_workload(name: str) -> NamedObject:
     return named(key_of_title(name))
 
 
+def short_title(title: str) -> str:
+    """Name `[NAMESPACE/]KIND/NAME` in a sentence, as `shop/web`."""
+    key = key_of_title(title)
+    return f"{key.namespace}/{key.name}"
+
+
 def key_of_title(title: str) -> WorkloadKey:
     """Convert `[NAMESPACE/]KIND/NAME`."""
     namespace, kind, name = ["", "", *title.split("/", 2)][-3:]

@@ -8,15 +8,13 @@ from typing import Final
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity
-from kschedctl.reports.cause.chains import only_root, root_problem
-from kschedctl.reports.cause.settings import setting_rows
+from kschedctl.reports.capacity.subject import capacity_answer, capacity_subject
 from kschedctl.reports.charts import NodeGrid, NodeGroup
+from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.document import (
-    CAUSE_LABEL,
     Block,
     DocumentContext,
     FactList,
-    Headline,
     MediaSpecificBlock,
     ReasonsTable,
     ReportDocument,
@@ -24,15 +22,15 @@ from kschedctl.reports.document import (
 from kschedctl.reports.free_capacity.eligible_nodes import eligible_nodes
 from kschedctl.reports.free_capacity.node_grid import capacity_grid
 from kschedctl.reports.free_capacity.utilization_charts import utilization_strips
-from kschedctl.reports.header import cluster_blocks, header_line
+from kschedctl.reports.header import already_pending_facts, header_line
 from kschedctl.reports.key_figures import capacity_key_figures
 from kschedctl.reports.output_media import FULL_MEDIA, UNLIMITED, OutputMedium
-from kschedctl.reports.scale_up.document import with_autoscaler
+from kschedctl.reports.scale_up.document import (
+    scale_up_blocks,
+    scale_up_figures,
+)
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
-from kschedctl.reports.summary import cause_facts
 from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
-from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import with_findings
 
 _MAX_ROWS: Final = 20
 _MAX_MARKDOWN_ROWS: Final = 100
@@ -53,7 +51,6 @@ def names(reports: Iterable[Capacity]) -> Iterator[str]:
 def document(report: Capacity, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
     report_document = ReportDocument(
-        Headline(Tone.YES if _meets_target(report) else Tone.NO, sentences.verdict(report)),
         header_line=header_line(report, context.now),
         nodes=report.rooms,
         changes=report.changes,
@@ -61,29 +58,23 @@ def document(report: Capacity, context: DocumentContext) -> ReportDocument:
             *([_node_grid(report)] if report.nodes else []),
             *utilization_strips(report.rooms, _eligible_node_names(report)),
         ],
-        key_figures=capacity_key_figures(report),
+        key_figures=[*capacity_key_figures(report), *scale_up_figures(report.cluster)],
         blocks=list(_blocks(report)),
-        fits_screen=True,
+        screen_blocks=list(_screen_blocks(report)),
     )
-    report_document = with_autoscaler(report_document, report.cluster, name_pods=False)
-    return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
+    return with_diagnostic(report_document, capacity_subject(report), capacity_answer(report), context)
 
 
-def _meets_target(report: Capacity) -> bool:
-    return report.sets > 0 and not (report.target and report.target.missing)
+def _screen_blocks(report: Capacity) -> Iterator[Block]:
+    if report.sets and report.nodes:
+        yield _nodes_table(report)
+    elif report.reasons:
+        yield ReasonsTable.single_group("why no more fit", report.reasons, len(report.nodes))
 
 
 def _blocks(report: Capacity) -> Iterator[Block]:
-    if _meets_target(report):
-        if report.message and not report.reasons:
-            yield FactList.from_pairs([("next pod", sentences.limit_text(report))])
-    elif root := only_root(report.blocked_workloads):
-        yield FactList(cause_facts([root_problem(root)]))
-    elif not report.is_refusal_reported:
-        yield FactList.from_pairs([(CAUSE_LABEL, sentences.limit_text(report))])
-    yield FactList.from_pairs(setting_rows(report.blocked_workloads))
-    yield FactList.from_pairs(sentences.notes(report))
-    yield from cluster_blocks(report.cluster)
+    yield from scale_up_blocks(report.cluster, name_pods=False)
+    yield FactList.from_pairs(already_pending_facts(report.cluster))
     if report.reasons:
         yield ReasonsTable.single_group("why no more fit", report.reasons, len(report.nodes))
     if report.target and report.target.reasons:

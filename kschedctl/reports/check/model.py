@@ -13,6 +13,7 @@ from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.model import (
     BlockedCause,
     Caveat,
+    ChainRoot,
     ClusterSummary,
     SchedulerSummary,
     SimulatedAnswer,
@@ -61,6 +62,7 @@ class WorkloadRisk(ReportObject, frozen=True, kw_only=True):
     known: Annotated[bool, doc("Whether the baseline has it too, with an effect that is at least as bad.")] = False
     cause: BlockedCause
     group: Annotated[int, doc("Its index in `groups`.")]
+    root: Annotated[ChainRoot | None, doc("The cause behind it, if it waits for another workload.")] = None
 
     @property
     def title(self) -> str:

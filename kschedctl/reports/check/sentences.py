@@ -6,9 +6,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from textwrap import shorten
 from typing import Final
 
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.json_patch import split_pointer
+from kschedctl.objects.phrases import format_names, nodes_phrase, plural
 from kschedctl.objects.units import format_sum
+from kschedctl.reports.blocked import short_title
 from kschedctl.reports.check.model import Check, PoolReserve, RiskGroup, WorkloadRisk
+from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.grouping import grouped
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.modes import FailMode
@@ -49,11 +52,12 @@ _SHORT_CAUSES: Final[Mapping[str, str]] = {
     BlockCode.QUOTA: "ResourceQuota",
     BlockCode.OLD_POD_TERMINATING: "pod stuck terminating",
     BlockCode.RETURNS_TO_NODE: "tolerates the cordon",
+    "all-replicas-lost": "replicas not spread",
     "multi-attach": "Multi-Attach",
     _CONTROL_PLANE: "control plane stops",
 }
 _SHORT_CAUSE_WIDTH: Final = 44
-_ORDERS: Final = {"certain": "", "likely": ", in most orders of events", "possible": ", in a few orders of events"}
+_ORDERS: Final = {"certain": "", "likely": ", in most trials", "possible": ", in a few trials"}
 _PREDICATES: Final = {
     RiskEffect.DOWN: "would stay down",
     RiskEffect.INTERRUPTED: "would be down until rescheduled",
@@ -98,7 +102,12 @@ def _has_old_risks(report: Check) -> bool:
 def control_plane_risk(report: Check) -> str:
     """Say which loss stops the control plane, if one does."""
     return next(
-        (note.message for note in report.cluster.caveats if note.code == _CONTROL_PLANE and not note.accepted), ""
+        (
+            note.reason or note.message
+            for note in report.cluster.caveats
+            if note.code == _CONTROL_PLANE and not note.accepted
+        ),
+        "",
     )
 
 
@@ -112,11 +121,8 @@ def _predicate(risk: WorkloadRisk, count: int) -> str:
 
 def condition(risk: WorkloadRisk) -> str:
     """Say when a risk comes true."""
-    names = (
-        " or ".join(risk.targets)
-        if len(risk.targets) < 3
-        else f"{risk.targets[0]} or one of {len(risk.targets) - 1} others"
-    )
+    targets = list(map(short_title, risk.targets)) if risk.event is RiskEvent.ROLLOUT else risk.targets
+    names = " or ".join(targets) if len(targets) < 3 else f"{targets[0]} or one of {len(targets) - 1} others"
     match risk.event:
         case RiskEvent.NOW:
             return "now"
@@ -131,6 +137,27 @@ def condition(risk: WorkloadRisk) -> str:
     unit = "zone" if risk.event is RiskEvent.ZONE_LOSS else "node"
     subject = f"any of {len(risk.targets)} {unit}s" if risk.targets[1:] else f"{unit} {names}"
     return f"if {subject} is {'drained' if risk.event is RiskEvent.DRAIN else 'lost'}"
+
+
+def risk_state(risk: WorkloadRisk) -> str:
+    """Say what happens to a workload and when, as in `shop/web would stay down if node n1 is lost`."""
+    name = short_name(risk.workload)
+    would = {"certain": "would", "likely": "would probably", "possible": "may"}[risk.likelihood]
+    pods = f"{risk.running} of {plural(risk.desired, 'pod')}"
+    is_short = risk.running < risk.desired
+    if risk.event is RiskEvent.NOW:
+        return f"{name} has {pods} running" if is_short else f"{name} is stuck"
+    if risk.effect is RiskEffect.BLOCKS_MAINTENANCE and risk.event is RiskEvent.DRAIN:
+        return f"{name} {would} block a drain of {nodes_phrase(risk.targets)}"
+    if risk.effect is RiskEffect.INTERRUPTED:
+        effect = "be down for a while"
+    elif not risk.desired:
+        effect = "not start"
+    elif not is_short:
+        effect = "get stuck"
+    else:
+        effect = f"run only {pods}" if risk.running else "stay down"
+    return f"{name} {would} {effect} {condition(risk)}"
 
 
 def outcome(risk: WorkloadRisk) -> str:
@@ -151,9 +178,11 @@ def risk_text(risk: WorkloadRisk) -> str:
 
 def short_cause(risk: WorkloadRisk, group: RiskGroup) -> str:
     """Name a cause in a few words, for a table."""
-    text = group.facts[0]
+    text = group.facts[0] if risk.root else risk.cause.reason or group.facts[0]
     if risk.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
-        text = text.partition(" on ")[0]
+        paths = (split_pointer(setting.path) for setting in risk.cause.settings)
+        resources = (path[-1] for path in paths if list(path[-2:-1]) in (["requests"], ["allocatable"]))
+        text = f"not enough {next(resources, 'capacity')}"
     return _SHORT_CAUSES.get(risk.cause.code) or shorten(text, _SHORT_CAUSE_WIDTH, placeholder="…")
 
 
@@ -164,7 +193,7 @@ def status(risk: WorkloadRisk) -> str:
 
 def closed_risks_text(risks: Sequence[WorkloadRisk]) -> str:
     """Sum up the risks that have the same reason not to count."""
-    names = [risk.title for risk in worst_by_workload(risks)]
+    names = [short_name(risk.workload) for risk in worst_by_workload(risks)]
     if not risks[0].expected:
         return f"{plural(len(risks), 'risk')} of {format_names(names, 2)}"
     return f"{plural(len(names), 'workload')} with a single pod, or with pods that cannot move"

@@ -2,36 +2,27 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kschedctl.objects.phrases import change_phrase, count_of_total, format_names, plural
-from kschedctl.reports.compare.build import ABSENT, paired_balances
+from kschedctl.objects.phrases import (
+    change_phrase,
+)
+from kschedctl.reports.compare.build import paired_balances
 from kschedctl.reports.compare.charts import build_charts
 from kschedctl.reports.compare.model import Balance, MovedPod, SideBySide, WhyThere
-from kschedctl.reports.document import Block, DocumentContext, FactList, Headline, ReportDocument
-from kschedctl.reports.header import cluster_blocks
+from kschedctl.reports.compare.subject import compare_answer, compare_subject
+from kschedctl.reports.diagnostic.build import with_diagnostic
+from kschedctl.reports.document import DocumentContext, FactList, ReportDocument
+from kschedctl.reports.header import already_pending_facts
 from kschedctl.reports.key_figures import compare_key_figures
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.placeholders import node_placeholder
-from kschedctl.reports.suggest.sentences import question_rows
-from kschedctl.reports.summary import Problem, cause_facts
 from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
-from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import with_findings
-from kschedctl.scheduler.framework.fit_error import without_post_filter
 from kschedctl.scheduler.framework.registry import Registry
 from kschedctl.scheduler.plugins.registry import IN_TREE
 
 _MAX_PLUGINS: Final = 3
-_SINGULAR_PHRASES: Final = {
-    "can no longer be scheduled": "can no longer be scheduled",
-    "can now be scheduled": "can now be scheduled",
-    "change nodes": "changes nodes",
-    "differ in status": "differs in status",
-}
-"""Plural and singular phrases for each kind of difference, worst first."""
 
 
 def documents(reports: Iterable[SideBySide], context: DocumentContext) -> Iterator[ReportDocument]:
@@ -47,55 +38,25 @@ def names(reports: Iterable[SideBySide]) -> Iterator[str]:
 
 def document(report: SideBySide, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
-    has_regression = any(moved_pod.nodes[0] is not None and moved_pod.nodes[1] is None for moved_pod in report.moved)
-    tone = Tone.NO if has_regression or report.invalid else Tone.YES if report.same else Tone.MIXED
+    differences = [_differences_table(report, context.registry or IN_TREE)] if report.moved else []
+    totals = _totals_table(report)
+    answer = compare_answer(report)
     report_document = ReportDocument(
-        Headline(tone, _verdict_text(report)),
         header_line=_header_line(report),
         changes=report.changes,
         nodes=[NamedNode(name) for name in sorted({node for pod in report.moved for node in pod.nodes if node})],
         build_charts=lambda: build_charts(report),
         key_figures=compare_key_figures(report),
-        blocks=list(_blocks(report, context.registry or IN_TREE)),
-        fits_screen=True,
+        blocks=[*differences, totals, FactList.from_pairs(already_pending_facts(report.cluster))],
+        screen_blocks=differences if answer.blocked else [*differences, totals],
     )
-    return with_findings(report_document, report.cluster.caveats)
-
-
-def _verdict_text(report: SideBySide) -> str:
-    first_side, second_side = report.sides
-    if report.invalid:
-        workloads = format_names([entry.workload for entry in report.invalid], 2)
-        return f"{workloads} would be rejected by the API server on both sides"
-    if report.same:
-        text = f"No difference in the placement of {plural(first_side.wanted, 'pod')}"
-        unscheduled_count = first_side.wanted - first_side.placed
-        return f"{text}; {unscheduled_count:,} not scheduled on either side" if unscheduled_count else text
-    difference_counts = Counter(_difference_kind(moved_pod) for moved_pod in report.moved)
-    difference_phrases = [
-        f"{plural(difference_counts[kind], 'pod')} {_SINGULAR_PHRASES[kind] if difference_counts[kind] == 1 else kind}"
-        for kind in _SINGULAR_PHRASES
-        if difference_counts[kind]
-    ]
-    pending_count_text = count_of_total(second_side.wanted - second_side.placed, second_side.wanted, "pod")
-    return f"{', '.join(difference_phrases)}; {pending_count_text} pending"
-
-
-def _difference_kind(moved_pod: MovedPod) -> str:
-    first_side_node, second_side_node = moved_pod.nodes
-    if ABSENT in moved_pod.outcomes:
-        return "differ in status"
-    if first_side_node and second_side_node:
-        return "change nodes"
-    if first_side_node:
-        return "can no longer be scheduled"
-    return "can now be scheduled" if second_side_node else "differ in status"
+    return with_diagnostic(report_document, compare_subject(report), answer, context)
 
 
 def _header_line(report: SideBySide) -> str:
     side_headers = [
         f"kube-scheduler {side.scheduler.version}"
-        + (f", cluster {', '.join(side.cluster.source)}" if side.cluster.source else "")
+        + (f", {', '.join(side.cluster.source)}" if side.cluster.source else "")
         for side in report.sides
     ]
     if side_headers[0] == side_headers[1]:
@@ -103,37 +64,16 @@ def _header_line(report: SideBySide) -> str:
     return " | ".join(f"{side.label}: {header}" for side, header in zip(report.sides, side_headers, strict=True))
 
 
-def _problems(report: SideBySide) -> Iterator[Problem]:
-    """Say why differing pods are not scheduled, starting with the second side."""
-    for pod in report.invalid:
-        yield Problem([pod.message], pod.workload)
-    pod_count_by_cause = Counter(
-        (report.sides[side].label, pod.workload, without_post_filter(pod.messages[side]))
-        for side in (1, 0)
-        for pod in report.moved
-        if pod.messages[side]
-    )
-    for (side_label, workload, message), count in pod_count_by_cause.items():
-        subject = f"{plural(count, 'pod')} of {workload} ({side_label})"
-        yield Problem([message], subject, (side_label, message), name=workload, pods=count)
-
-
-def _blocks(report: SideBySide, registry: Registry) -> Iterator[Block]:
+def _differences_table(report: SideBySide, registry: Registry) -> Table:
+    """Tabulate the pods whose results differ, starting with those that lose their node."""
     side_labels = [side.label for side in report.sides]
-    yield FactList(cause_facts(_problems(report)))
-    yield FactList.from_pairs(question_rows(report.fixes))
-    if report.moved:
-        has_reasons = any(pod.why for pod in report.moved)
-        side_columns = [Column(side_label, CellKind.NAME_CUT, keep_title_case=True) for side_label in side_labels]
-        table = TableBuilder(report.moved)
-        table.add(Column("pod", CellKind.NAME_CUT), lambda pod: pod.pod)
-        table.add_several(side_columns, lambda pod: [_node_or_outcome(pod, 0), _node_or_outcome(pod, 1)])
-        table.add(Column("reason"), lambda pod: _placement_reasons_text(pod, side_labels, registry), when=has_reasons)
-        yield Table(table.columns, table.rows, row_noun="pod", is_essential=True)
-    yield _totals_table(report)
-    if report.anew:
-        yield FactList.from_pairs([("note", "Running pods were rescheduled on both sides, in order of age")])
-    yield from cluster_blocks(report.cluster)
+    has_reasons = any(pod.why for pod in report.moved)
+    side_columns = [Column(side_label, CellKind.NAME_CUT, keep_title_case=True) for side_label in side_labels]
+    table = TableBuilder(sorted(report.moved, key=lambda pod: not pod.is_regression))
+    table.add(Column("pod", CellKind.NAME_CUT), lambda pod: pod.pod)
+    table.add_several(side_columns, lambda pod: [_node_or_outcome(pod, 0), _node_or_outcome(pod, 1)])
+    table.add(Column("reason"), lambda pod: _placement_reasons_text(pod, side_labels, registry), when=has_reasons)
+    return Table(table.columns, table.rows, row_noun="pod")
 
 
 def _node_or_outcome(moved_pod: MovedPod, side_index: int) -> str:

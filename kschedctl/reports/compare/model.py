@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.model import (
+    Blocked,
     Caveat,
     ClusterSummary,
     ScaleUpReport,
@@ -64,6 +65,11 @@ class MovedPod(ReportObject, frozen=True, kw_only=True):
     messages: Annotated[list[str], doc("Why it is not scheduled, for each side. Empty if it is.")]
     why: Annotated[list[WhyThere], doc("Why each side chose its node. Only the first pods are explained.")]
 
+    @property
+    def is_regression(self) -> bool:
+        """Whether it fails to be scheduled on the second side only."""
+        return bool(self.messages[1]) and not self.messages[0]
+
 
 class InvalidWorkload(ReportObject, frozen=True, kw_only=True):
     """A workload whose pods are invalid on both sides, so that there is nothing to compare."""
@@ -84,6 +90,9 @@ class SideBySide(DiagnosedReport, frozen=True, kw_only=True):
     same: Annotated[bool, doc("Whether every pod has the same result on both sides.")]
     moved: Annotated[list[MovedPod], doc("Pods whose results differ, in order of arrival.")]
     invalid: Annotated[list[InvalidWorkload], doc("The workloads whose pods are invalid on both sides.")] = []
+    regressions: Annotated[
+        list[Blocked], doc("The workloads with pods that only the first side schedules, each with its cause.")
+    ] = []
 
     def simulated_answer(self) -> SimulatedAnswer:
         """Return yes unless a pod is invalid: differences are not failures. See `same`."""

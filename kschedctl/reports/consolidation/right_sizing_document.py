@@ -7,7 +7,7 @@ from typing import Final
 
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import format_total
-from kschedctl.reports.cause.chains import title_of
+from kschedctl.reports.check.model import workload_title
 from kschedctl.reports.consolidation.model import ClusterSize, Consolidation, ResizedWorkload, RightSizingReport
 from kschedctl.reports.document import Block, MediaSpecificBlock
 from kschedctl.reports.output_media import DEFAULT_MEDIA, NON_DEFAULT_MEDIA
@@ -73,7 +73,7 @@ def _sizes_table(comparison: RightSizingReport, *, has_prices: bool) -> Table:
     table.add(Column("nodes", CellKind.NUMBER), lambda title: sizes[title].nodes)
     table.add(Column("per hour", CellKind.NUMBER), lambda title: format_price(sizes[title].cost), when=has_prices)
     table.add(Column("limit of resized pools"), lambda title: _limit_text(sizes[title]))
-    return Table(table.columns, table.rows, is_essential=True, min_rows=len(sizes))
+    return Table(table.columns, table.rows, min_rows=len(sizes))
 
 
 def _limit_text(size: ClusterSize) -> str:
@@ -83,13 +83,13 @@ def _limit_text(size: ClusterSize) -> str:
 
 def _workloads_table(workloads: Sequence[ResizedWorkload]) -> Table:
     table = TableBuilder(workloads)
-    table.add(Column("workload", CellKind.NAME_CUT), lambda row: title_of(row.workload))
+    table.add(Column("workload", CellKind.NAME_CUT), lambda row: workload_title(row.workload))
     is_scaled = any(row.before.pods != row.after.pods for row in workloads)
     table.add(Column("pods", CellKind.NUMBER), lambda row: _change_text(row, "pods"), when=is_scaled)
     table.add(Column("total cpu", CellKind.NUMBER), lambda row: _change_text(row, "cpu"))
     table.add(Column("total memory", CellKind.NUMBER), lambda row: _change_text(row, "memory"))
     table.add(Column("of saving", CellKind.NUMBER), lambda row: f"{row.share_of_saving:.0%}")
-    return Table(table.columns, table.rows, row_noun="workload", is_essential=True, min_rows=_MAX_WORKLOADS)
+    return Table(table.columns, table.rows, row_noun="workload")
 
 
 def _change_text(row: ResizedWorkload, resource: str) -> str:
@@ -99,7 +99,7 @@ def _change_text(row: ResizedWorkload, resource: str) -> str:
 
 def _remarks_table(comparison: RightSizingReport) -> Table:
     table = TableBuilder(comparison.remarks)
-    table.add(Column("skipped or stale", CellKind.NAME_CUT), lambda remark: title_of(remark.workload))
+    table.add(Column("skipped or stale", CellKind.NAME_CUT), lambda remark: workload_title(remark.workload))
     table.add(Column("container", CellKind.NAME_CUT), lambda remark: remark.container or "")
     table.add(Column("reason"), lambda remark: remark.text)
     return Table(table.columns, table.rows, row_noun="recommendation")

@@ -60,6 +60,7 @@ class Statement(Struct, frozen=True):
         step: What to do about it.
         location: The responsible line in the manifests.
         scope: Whole sentences on what else it affects.
+        is_tabulated: Whether the command's own table lists it, so that the default view need not.
     """
 
     text: str
@@ -67,6 +68,7 @@ class Statement(Struct, frozen=True):
     step: NextStep | None = None
     location: str = ""
     scope: Sequence[str] = ()
+    is_tabulated: bool = False
 
     @property
     def located_step(self) -> NextStep | None:

@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from kschedctl.objects.phrases import count_of_total, format_names
 from kschedctl.objects.report_object import ReportObject, doc
-from kschedctl.reports.document import Block, FactList, ReasonsTable, wide_only
+from kschedctl.reports.document import Block, FactList, ReasonsTable
 from kschedctl.whatif.disruption.scale_down.blockers import NodeScaleDown
 
 BlockerName = Literal[
@@ -153,7 +153,7 @@ def scale_down_by_reason(reports: Sequence[ScaleDownReport]) -> Iterator[Block]:
     """Lay out a table of reasons for each autoscaler, the most common first. A node can be in several rows."""
     for autoscaler in dict.fromkeys(report.autoscaler for report in reports):
         if reason_rows := _reason_rows([report for report in reports if report.autoscaler == autoscaler]):
-            yield wide_only(ReasonsTable.single_group(f"why {autoscaler} keeps nodes", reason_rows))
+            yield ReasonsTable.single_group(f"why {autoscaler} keeps nodes", reason_rows)
     yield assumption_facts(reports)
 
 

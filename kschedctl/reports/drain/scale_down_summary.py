@@ -1,52 +1,77 @@
-"""What the cluster's autoscaler does with some nodes today, as a verdict, causes and next steps."""
+"""Add to a subject what the cluster's autoscaler does with the nodes."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Final
 
-from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
-from kschedctl.objects.phrases import format_names, lower_first, plural
-from kschedctl.reports.document import CAUSE_LABEL, NEXT_STEP_LABEL, Headline
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.reports.diagnostic.subject import Subject
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport, shared_message
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.drain.scale_down_wording import is_setting, reason_text, scale_down_step
+from kschedctl.reports.grouping import grouped
+from kschedctl.reports.sentences import join_names
 from kschedctl.whatif.disruption.scale_down.blockers import NOT_SIMULATED
 
-_STEPS: Final = {
-    "disabled": "change {field} of {subject}",
-    "node-annotation": "remove the node annotation {field} if it is no longer needed",
-    "minimum-size": "lower the minimum of {subject}",
-    "node-pool-budget": "wait until {field} of {subject} allows a disruption, or raise it",
-    "pod-annotation": "remove the annotation {field} from {owners} if eviction is safe",
-    "bare-pod": "run {owners} under a controller, or delete it when it is done",
-    "custom-controller": f'annotate the pods of {{owners}} {SAFE_TO_EVICT}: "true" if they are recreated',
-    "missing-controller": "delete the orphaned pods of {subject}",
-    "minimum-replicas": "give {subject} more replicas, or lower {field}",
-    "system-pod": "add a PDB that allows a disruption for {owners}",
-    "local-storage": f'give {{owners}} the pod annotation {SAFE_LOCAL_VOLUMES}: "{{values}}" if that data is '
-    "disposable (for all pods: --skip-nodes-with-local-storage=false)",
-    "pdb": "make PDB {subject} allow a disruption, with more ready replicas or a looser limit",
-    "several-pdbs": "let only one PDB select the pods of {owners}",
-    "spec.affinity.podAntiAffinity": "replace the anti-affinity of {owners} with a topology spread constraint over "
-    "zones, if its replicas may share a node",
-}
-"""By the blocker's code, or by the pod's field that pins it."""
-_MAX_ROWS: Final = 3
 
-
-def with_scale_down_verdict(by_hand: Headline, reports: Sequence[ScaleDownReport]) -> Headline:
-    """Put what the autoscalers do before the verdict on removing nodes by hand."""
+def with_scale_down(subject: Subject, reports: Sequence[ScaleDownReport], *, is_possible: bool = True) -> Subject:
+    """Extend the result of removing nodes by hand, which `is_possible` or not, with what the autoscalers do."""
     if not (managed := _managed(reports)):
-        return by_hand
-    clauses = [
-        _verdict(autoscaler, [report for report in managed if report.autoscaler == autoscaler])
-        for autoscaler in dict.fromkeys(report.autoscaler for report in managed)
-    ]
-    is_stuck = not any(map(_is_removable, managed)) and any(map(_is_held, managed))
-    is_doubted = any(report.recorded and not report.blockers for report in managed)
-    tone = Tone.MIXED if (is_stuck or is_doubted) and by_hand.tone is Tone.YES else by_hand.tone
-    return Headline(tone, f"{'; '.join(clauses)}. By hand: {by_hand.text}")
+        return subject
+    by_autoscaler = grouped(managed, lambda report: report.autoscaler)
+    outlook = ", and ".join(_verdict(own[0].autoscaler, own) for own in by_autoscaler)
+    removable = list(filter(_is_removable, managed))
+    records = list(_recorded_warnings(managed))
+    subject = replace(
+        subject, warnings=[*subject.warnings, *records], is_qualified=subject.is_qualified or bool(records)
+    )
+    result = f"{subject.result}, {'and' if bool(removable) == is_possible else 'but'} {outlook}"
+    groups = _kept_nodes(managed)
+    reasons = [_keeps_text(group) for group in groups]
+    if removable or not groups:
+        return replace(
+            subject,
+            result=result,
+            evidence=[*_removable_evidence(removable), *subject.evidence, *reasons],
+            warnings=[*subject.warnings, *_minimum_warnings(removable)],
+        )
+    first_node, blocker = groups[0][0]
+    if _is_busy(first_node) and is_possible:  # nobody expects an autoscaler to remove such a node
+        return replace(subject, evidence=[*subject.evidence, *reasons])
+    step = None if _is_busy(first_node) else scale_down_step(blocker, first_node.node)
+    if managed[1:]:
+        reasons[0] = f"That keeps {_kept_text(groups[0])}."
+    return replace(
+        subject,
+        result=f"{result if is_possible else outlook}: {reason_text(blocker)}",
+        evidence=[*(reasons if managed[1:] else reasons[1:]), *subject.evidence],
+        is_qualified=subject.is_qualified or _is_held(first_node),
+        steps=[*filter(None, [step]), *subject.steps],
+    )
+
+
+def _kept_nodes(managed: Sequence[ScaleDownReport]) -> list[list[tuple[ScaleDownReport, ScaleDownReason]]]:
+    """Group the nodes by blocker. Settings that keep the most nodes come first, and nodes that are in use last."""
+    pairs = (
+        (report, blocker)
+        for report in sorted(managed, key=lambda report: not _is_held(report))
+        for blocker in report.blockers
+        if blocker.code == "utilization" or not _is_busy(report)
+    )
+    groups = grouped(pairs, lambda pair: shared_message(pair[1]))
+    return sorted(groups, key=lambda group: (_is_busy(group[0][0]), not is_setting(group[0][1]), -len(group)))
+
+
+def _kept_text(group: Sequence[tuple[ScaleDownReport, ScaleDownReason]]) -> str:
+    first, *others = dict.fromkeys(report.node for report, _ in group)
+    return f"{first} (and {plural(len(others), 'similar node')})" if others else first
+
+
+def _keeps_text(group: Sequence[tuple[ScaleDownReport, ScaleDownReason]]) -> str:
+    report, blocker = group[0]
+    return f"{report.autoscaler} keeps {_kept_text(group)} because {reason_text(blocker)}."
 
 
 def _verdict(autoscaler: str, reports: Sequence[ScaleDownReport]) -> str:
@@ -55,7 +80,7 @@ def _verdict(autoscaler: str, reports: Sequence[ScaleDownReport]) -> str:
         if any(NOT_SIMULATED in report.assumptions for report in reports):
             return f"{autoscaler} removes none of the nodes that were checked"
         if any(all(blocker.condition for blocker in report.blockers) for report in reports if report.blockers):
-            return f"{autoscaler} keeps {'its nodes' if reports[1:] else reports[0].node} while the causes below apply"
+            return f"{autoscaler} keeps {'its nodes' if reports[1:] else reports[0].node} for now"
         return (
             f"{autoscaler} removes no node today"
             if reports[1:]
@@ -65,69 +90,27 @@ def _verdict(autoscaler: str, reports: Sequence[ScaleDownReport]) -> str:
     nodes = f"any of {len(removable)} nodes" if removable[1:] else removable[0].node
     if needed_count := sum(bool(report.needed_after_others) for report in removable):
         nodes = f"up to {plural(len(removable) - needed_count, 'node')}"
-    return f"{autoscaler} {'may' if any(report.recorded for report in removable) else 'can'} {verb} {nodes} today"
+    return f"{autoscaler} {'may' if any(report.recorded for report in removable) else 'can'} {verb} {nodes}"
 
 
-def scale_down_causes(reports: Sequence[ScaleDownReport]) -> Iterator[tuple[str, str]]:
-    """Yield why nodes can go and why others stay, then the steps. Nodes that are simply in use come last."""
-    managed = _managed(reports)
-    removable = [report for report in managed if _is_removable(report)]
-    yield from _removable_causes(removable)
-    groups = _blockers_by_text(managed)
-    steps = []
-    for text, members in list(groups.items())[:_MAX_ROWS]:
-        nodes = list(dict.fromkeys(node for node, _ in members))
-        blocker = members[0][1]
-        owners = format_names(list(dict.fromkeys(owner for _, blocker in members for owner in blocker.workloads)), 2)
-        yield CAUSE_LABEL, f"{_nodes_text(nodes)} stay{'s' * (len(nodes) == 1)}: {text}{owners and f' ({owners})'}"
-        if blocker.next_step and not _has_step(blocker):
-            steps.append(lower_first(blocker.next_step))
-        elif _has_step(blocker) and any(_is_held(report) for report in managed if report.node in nodes):
-            steps.append(_step(blocker, members, owners))
-    if len(groups) > _MAX_ROWS:
-        yield CAUSE_LABEL, f"{plural(len(groups) - _MAX_ROWS, 'more reason')} to keep nodes, see -o wide"
-    yield from _recorded_causes(managed)
-    if steps:
-        yield NEXT_STEP_LABEL, f"To allow scale-down, {'; '.join(dict.fromkeys(steps))}"
-    if managed[1:] and any(report.autoscaler == "Karpenter" for report in removable):
-        yield (
-            NEXT_STEP_LABEL,
-            'To stop Karpenter during some hours, add a budget with nodes: "0" and that schedule',
-        )
-
-
-def _removable_causes(removable: Sequence[ScaleDownReport]) -> Iterator[tuple[str, str]]:
-    for rule in dict.fromkeys(report.allowed_by for report in removable):
-        nodes = [report.node for report in removable if report.allowed_by == rule]
-        yield CAUSE_LABEL, f"{_nodes_text(nodes)} can go{', each considered alone' * (len(nodes) > 1)}: {rule}"
+def _removable_evidence(removable: Sequence[ScaleDownReport]) -> Iterator[str]:
+    for same in grouped((report for report in removable if report.allowed_by), lambda report: report.allowed_by):
+        nodes = _nodes_text([report.node for report in same])
+        yield f"{'Each of' if same[1:] else 'Node'} {nodes} can go because {same[0].allowed_by}."
     for reason, count in Counter(filter(None, (report.needed_after_others for report in removable))).items():
-        yield CAUSE_LABEL, f"{count} of them stay{'s' * (count == 1)}: {reason}"
+        yield f"{count} of them must stay: {reason}."
+
+
+def _minimum_warnings(removable: Sequence[ScaleDownReport]) -> Iterator[str]:
     if any(not report.pool for report in removable):
-        yield CAUSE_LABEL, "A minimum size may keep them: their node group is unknown (see --node-groups)"
+        yield "The node group is unknown, so its minimum size may prevent that (see --node-groups)."
 
 
-def _blockers_by_text(managed: Sequence[ScaleDownReport]) -> dict[str, list[tuple[str, ScaleDownReason]]]:
-    groups: dict[str, list[tuple[str, ScaleDownReason]]] = {}
-    for report in sorted(managed, key=lambda report: not _is_held(report)):
-        busy = [blocker for blocker in report.blockers if blocker.code == "utilization"]
-        for blocker in busy if busy and managed[1:] else report.blockers:
-            text = shared_message(blocker) if managed[1:] else blocker.message
-            groups.setdefault(text, []).append((report.node, blocker))
-    return groups
-
-
-def _step(blocker: ScaleDownReason, members: Sequence[tuple[str, ScaleDownReason]], owners: str) -> str:
-    values = ",".join(dict.fromkeys(value for _, blocker in members for value in blocker.value.split(",")))
-    return _STEPS[_step_key(blocker)].format(
-        field=blocker.field, subject=blocker.subject, owners=owners, values=values
-    )
-
-
-def _recorded_causes(managed: Sequence[ScaleDownReport]) -> Iterator[tuple[str, str]]:
+def _recorded_warnings(managed: Sequence[ScaleDownReport]) -> Iterator[str]:
     if recorded := [report for report in managed if report.recorded and not report.blockers]:
         nodes_text = _nodes_text([report.node for report in recorded])
         event = "an Event" + " from before the change" * recorded[0].recorded_before_change
-        yield CAUSE_LABEL, f"{nodes_text}: the simulation shows no blocker, but {event} says {recorded[0].recorded}"
+        yield as_sentence(f"the simulation shows no blocker for {nodes_text}, but {event} says {recorded[0].recorded}")
 
 
 def autoscaler_removes_nodes(reports: Sequence[ScaleDownReport]) -> bool:
@@ -146,18 +129,12 @@ def _is_removable(report: ScaleDownReport) -> bool:
 
 def _is_held(report: ScaleDownReport) -> bool:
     """Return whether a setting keeps a node that is not busy."""
-    codes = set(map(_step_key, report.blockers))
-    return "utilization" not in codes and not codes.isdisjoint(_STEPS)
+    return not _is_busy(report) and any(map(is_setting, report.blockers))
 
 
-def _step_key(blocker: ScaleDownReason) -> str:
-    return blocker.field if blocker.field in _STEPS else blocker.code
-
-
-def _has_step(blocker: ScaleDownReason) -> bool:
-    """Return whether a blocker needs a change. A kube-system pod that times out needs only patience."""
-    return _step_key(blocker) in _STEPS and not (blocker.code == "system-pod" and blocker.condition)
+def _is_busy(report: ScaleDownReport) -> bool:
+    return any(blocker.code == "utilization" for blocker in report.blockers)
 
 
 def _nodes_text(nodes: Sequence[str]) -> str:
-    return format_names(nodes, 2)
+    return join_names(nodes, 3)

@@ -9,24 +9,26 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.reasons import SHORTAGES
-from kschedctl.objects.phrases import change_phrase, format_names, plural
+from kschedctl.objects.phrases import (
+    change_phrase,
+    format_names,
+    plural,
+)
 from kschedctl.objects.units import format_total
 from kschedctl.reports.charts import Bar, BarChart, Chart, PoolChart, ShareChange
 from kschedctl.reports.check.model import workload_title
+from kschedctl.reports.diagnostic.build import with_diagnostic
+from kschedctl.reports.diagnostic.subject import Answer
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
     Fact,
     FactList,
-    Headline,
     KeyFigure,
-    MediaSpecificBlock,
     ReportDocument,
-    wide_only,
 )
-from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.grouping import grouped, taking_turns
-from kschedctl.reports.header import cluster_blocks, header_line
+from kschedctl.reports.header import already_pending_facts, header_line
 from kschedctl.reports.output_media import UNLIMITED, OutputMedium
 from kschedctl.reports.overview.model import (
     CapacityOverview,
@@ -37,17 +39,13 @@ from kschedctl.reports.overview.model import (
     PoolTrend,
     WorkloadTrend,
 )
+from kschedctl.reports.overview.subject import MAIN_RESOURCES, overview_subject, resource_title
 from kschedctl.reports.simulate.model import Load
-from kschedctl.reports.suggest.sentences import question_rows
 from kschedctl.reports.table import CellKind, Column, FractionCell, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import with_findings
 from kschedctl.whatif.changes.utilization import PODS
-from kschedctl.whatif.growth.pools import ATTACHMENTS
 
-_MAIN_RESOURCES: Final = ("cpu", "memory")
 _POOL: Final = Column("pool", CellKind.NAME_CUT)
-_HTML: Final = frozenset({OutputMedium.HTML})
 _POOL_ROWS: Final = {OutputMedium.TABLE: 20}
 _WORKLOAD_ROWS: Final = {OutputMedium.TABLE: 6}
 
@@ -55,17 +53,15 @@ _WORKLOAD_ROWS: Final = {OutputMedium.TABLE: 6}
 def documents(reports: Iterable[CapacityOverview], context: DocumentContext) -> Iterator[ReportDocument]:
     """Lay out each report."""
     for report in reports:
-        answer = report.simulated_answer()
-        verdict = f"{_verdict(report)}; {_trend_clause(report.since)}" if report.since else _verdict(report)
         document = ReportDocument(
-            Headline(Tone.NO if answer == "no" else Tone.YES, verdict),
             header_line=header_line(report, context.now),
             changes=report.changes,
             build_charts=partial(_charts, report),
             blocks=list(_blocks(report)),
+            screen_blocks=list(_screen_blocks(report)),
             key_figures=_key_figures(report),
         )
-        yield with_findings(document, report.cluster.caveats, answer)
+        yield with_diagnostic(document, overview_subject(report), Answer.of(report), context)
 
 
 def names(reports: Iterable[CapacityOverview]) -> Iterator[str]:
@@ -74,73 +70,36 @@ def names(reports: Iterable[CapacityOverview]) -> Iterator[str]:
         yield from (pool.pool for pool in report.pools if pool.pool)
 
 
-def _verdict(report: CapacityOverview) -> str:
-    growth = report.growth
-    if growth is None or not report.pools:
-        loads = [(load.share, name) for pool in report.pools for name, load in pool.resources.items()]
-        if not loads:
-            return "No node takes ordinary pods"
-        share, resource = max(loads)
-        return f"The fullest pool has {share:.0%} of its {_resource_title(resource)} requested"
-    subject = "growth"
-    if report.namespace:
-        subject += f" of namespace {report.namespace}"
-    elif growth.percent and report.growing_share < 1 / 2:  # the figure says little about the whole cluster
-        subject += f" of {plural(report.growing_workloads, 'workload')}"
-    if growth.limit is None:
-        return f"At least {growth.percent}% {subject} fits"
-    first = workload_title(growth.limit.first.workload)
-    if growth.limit.first.cause.code == "not-judged":
-        return f"More than {growth.percent}% {subject} cannot be evaluated for {first}"
-    if not report.changes_fit:
-        return f"The changes do not fit: {first} lacks pods"
-    return f"{f'{growth.percent}%' if growth.percent else 'No'} {subject} fits; {first} is blocked first"
-
-
-def _trend_clause(trend: CapacityTrend) -> str:
-    """State the larger relative change of cpu and memory requests, over all pools."""
-    relative_changes = {}
-    for resource in _MAIN_RESOURCES:
-        before = sum(pool.before[resource].requested for pool in trend.pools if resource in pool.before)
-        after = sum(pool.after[resource].requested for pool in trend.pools if resource in pool.after)
-        if after and not before:
-            return f"{resource} requests rose from 0"
-        relative_changes[resource] = after / before - 1 if before else 0.0
-    resource, change = max(relative_changes.items(), key=lambda pair: abs(pair[1]))
-    if not change:
-        return "cpu and memory requests are unchanged in total"
-    extent = f"{abs(change):.0%}" if abs(change) >= 0.01 else "less than 1%"
-    return f"{resource} requests {'rose' if change > 0 else 'fell'} {extent}"
+def _screen_blocks(report: CapacityOverview) -> Iterator[Block]:
+    if report.since is not None:
+        yield from _trend_blocks(report.since)
+    elif report.pools:
+        yield _usage_table(report.pools)
+        if report.changes_fit:
+            yield _growth_table(report.pools)
 
 
 def _blocks(report: CapacityOverview) -> Iterator[Block]:
-    limits = FactList(list(_limit_facts(report)), is_separate=True)
-    yield MediaSpecificBlock(_HTML, lambda: limits)  # a page shows its first facts above the charts
     if report.since is not None:
         yield from _trend_blocks(report.since)
     if report.pools:
         yield _usage_table(report.pools)
     if report.pools and report.changes_fit:
         yield _growth_table(report.pools)
-    yield MediaSpecificBlock(frozenset(OutputMedium) - _HTML, lambda: limits)
+    yield FactList(list(_limit_facts(report)), is_separate=True)
     losses = ((pool, pool.growth_after_node_loss) for pool in report.pools)
     for pool, limit in (
         (pool, growth.limit) for pool, growth in losses if growth and growth.limit and growth.limit.lost_node
     ):
-        facts = FactList([Fact("node loss", [_limit_text(limit, [pool])], [(0, limit.fact)])])
-        yield wide_only(facts) if limit.percent else facts
+        yield FactList([Fact("node loss", [_limit_text(limit, [pool])], [(0, limit.fact)])])
     yield FactList.from_pairs(_closing_rows(report))
-    yield from cluster_blocks(report.cluster)
+    yield FactList.from_pairs(already_pending_facts(report.cluster))
     if report.pools:
-        yield wide_only(_amount_table(report.pools))
+        yield _amount_table(report.pools)
 
 
 def _name(pool: PoolOverview | PoolTrend) -> str:
     return pool.pool or "<none>"
-
-
-def _resource_title(resource: str) -> str:
-    return "pod slots" if resource == PODS else "attachments" if resource.startswith(ATTACHMENTS) else resource
 
 
 def _usage_table(pools: Sequence[PoolOverview]) -> Table:
@@ -150,14 +109,14 @@ def _usage_table(pools: Sequence[PoolOverview]) -> Table:
 
     def runs_out(pool: PoolOverview) -> str:
         return ", ".join(
-            name if name in _MAIN_RESOURCES else f"{_resource_title(name)} {share(pool, name)}"
+            name if name in MAIN_RESOURCES else f"{resource_title(name)} {share(pool, name)}"
             for name in pool.runs_out_first
         )
 
     table = TableBuilder(pools)
     table.add(_POOL, _name)
     table.add(Column("nodes", CellKind.NUMBER), lambda pool: pool.nodes)
-    for resource in _MAIN_RESOURCES:
+    for resource in MAIN_RESOURCES:
         table.add(
             Column(resource, CellKind.SHARE, long_title=f"{resource} requested"), partial(share, resource=resource)
         )
@@ -209,7 +168,7 @@ def _limit_text(limit: GrowthLimit, pools: Sequence[PoolOverview] = ()) -> str:
     if any(pool.pool for pool in pools):
         when = f"{format_names(list(map(_name, pools)), 2)}, {when}"
     loss = f", without {limit.lost_node}" if limit.lost_node else ""
-    order = ", in some orders of events" if limit.depends_on_order else ""
+    order = ", depending on timing" if limit.depends_on_order else ""
     return f"{when}{loss}{order}: {format_names(list(map(workload_title, limit.workloads)), 1)}"
 
 
@@ -229,21 +188,7 @@ def _limit_facts(report: CapacityOverview) -> Iterator[Fact]:
         yield Fact("blocked", [_limit_text(limit, [pool for _, pool in same])], [(0, line) for line in lines])
 
 
-def _advice_rows(report: CapacityOverview) -> Iterator[tuple[str, str]]:
-    command = partial(follow_up_command, cluster=report.cluster, has_changes=bool(report.changes))
-    limit = report.growth.limit if report.growth else None
-    if not report.changes_fit:
-        yield "next step", f"List the pods that do not fit: {command(['simulate'])}"
-    elif limit and limit.first.cause.type in SHORTAGES:
-        selection = f"namespace/{report.namespace}=" if report.namespace else ""
-        growth = ["--grow", f"{selection}{limit.percent}%"]
-        yield "next step", f"Find the nodes for more growth: {command(['plan'], further_changes=growth)}"
-    elif limit and limit.next_step:
-        yield "next step", limit.next_step
-
-
 def _closing_rows(report: CapacityOverview) -> Iterator[tuple[str, str]]:
-    yield from question_rows(report.fixes) or _advice_rows(report)
     if not report.changes_fit:
         return
     if report.growth is not None:
@@ -268,16 +213,15 @@ def _trend_blocks(trend: CapacityTrend) -> Iterator[Block]:
     table = TableBuilder(trend.pools)
     table.add(_POOL, _name)
     table.add(Column("nodes", CellKind.NUMBER), lambda pool: change_phrase(pool.nodes_before, pool.nodes_after))
-    for resource in _MAIN_RESOURCES:
+    for resource in MAIN_RESOURCES:
         table.add(Column(f"{resource} requested"), partial(_share_trend, resource))
-    yield FactList.from_pairs([("since", trend.source)])
     yield Table(table.columns, table.rows, "pool", _POOL_ROWS)
     changed = [(pool, workload) for pool in trend.pools for workload in pool.workloads]
     if not changed:
         yield FactList.from_pairs([("workloads", "no requests have changed")])
         return
     rows = [_workload_row(*item) for item in taking_turns(changed, lambda item: item[0].pool)]
-    numbers = [Column(title, CellKind.NUMBER) for title in (PODS, *_MAIN_RESOURCES)]
+    numbers = [Column(title, CellKind.NUMBER) for title in (PODS, *MAIN_RESOURCES)]
     yield Table([Column("changed workload", CellKind.NAME_CUT), _POOL, *numbers], rows, "workload", _WORKLOAD_ROWS)
 
 
@@ -295,14 +239,14 @@ def _share_trend(resource: str, pool: PoolTrend) -> str:
 
 def _workload_row(pool: PoolTrend, trend: WorkloadTrend) -> Row:
     pods = change_phrase(trend.before.get(PODS, 0), trend.after.get(PODS, 0))
-    added = (_difference(name, trend.after.get(name, 0) - trend.before.get(name, 0)) for name in _MAIN_RESOURCES)
+    added = (_difference(name, trend.after.get(name, 0) - trend.before.get(name, 0)) for name in MAIN_RESOURCES)
     return Row([workload_title(trend.workload), _name(pool), pods, *added])
 
 
 def _key_figures(report: CapacityOverview) -> list[KeyFigure]:
     figures = [KeyFigure("Growth that fits", _growth_text(report.growth))] if report.growth else []
     figures.append(KeyFigure("Nodes", str(sum(pool.nodes for pool in report.pools))))
-    for resource, label in zip(_MAIN_RESOURCES, ("CPU requested", "Memory requested"), strict=True):
+    for resource, label in zip(MAIN_RESOURCES, ("CPU requested", "Memory requested"), strict=True):
         loads = [pool.resources[resource] for pool in report.pools if resource in pool.resources]
         requested = format_total(resource, sum(load.requested for load in loads))
         allocatable = format_total(resource, sum(load.allocatable for load in loads))
@@ -322,7 +266,7 @@ def _charts(report: CapacityOverview) -> list[Chart]:
     ]
     usage_bars = [
         Bar(
-            f"{_name(pool)}: {_resource_title(resource)}",
+            f"{_name(pool)}: {resource_title(resource)}",
             round(100 * load.share),
             f"({format_total(resource, load.requested)} of {format_total(resource, load.allocatable)})",
             Tone.MIXED if resource in pool.runs_out_first else Tone.PLAIN,
@@ -359,4 +303,4 @@ def _trend_chart(trend: CapacityTrend) -> PoolChart:
 
     resources = list(dict.fromkeys(name for pool in trend.pools for name in pool.after | pool.before))
     rows = [(_name(pool), [change(pool, name) for name in resources]) for pool in trend.pools]
-    return PoolChart("Requests by pool", list(map(_resource_title, resources)), rows)
+    return PoolChart("Requests by pool", list(map(resource_title, resources)), rows)

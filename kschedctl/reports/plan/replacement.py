@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from kschedctl.objects.phrases import format_names, plural
-from kschedctl.reports.document import CAUSE_LABEL, GIVES_UP_LABEL, Block, FactList, Headline, KeyFigure, wide_only
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.reports.diagnostic.model import Action, NextStep
+from kschedctl.reports.diagnostic.subject import Subject
+from kschedctl.reports.document import KeyFigure
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.plan.model import NodePlan, PoolOption, PoolReplacement
+from kschedctl.reports.plan.subject import cost_limit_step, state_in_plan
+from kschedctl.reports.plan.warnings import preemption_warnings
 from kschedctl.reports.prices import format_price
-from kschedctl.reports.suggest.sentences import question_rows
 from kschedctl.reports.table import CellKind, Column, Row, Table
-from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import capitalized
 
 
 def action_text(pool: PoolReplacement) -> str:
@@ -25,21 +28,69 @@ def action_text(pool: PoolReplacement) -> str:
     return f"{'Resize' if keeps_type else 'Move'} pool {pool.pool} to {target}"
 
 
-def headline(report: NodePlan, pool: PoolReplacement) -> Headline:
-    """State the best option and its cost, or that there is none."""
+def pool_subject(report: NodePlan, pool: PoolReplacement) -> Subject:
+    """State the best option, its cost and how to get there, or that there is none."""
     best = pool.options[0]
     target = _nodes_text(best.count, best.node_type)
-    if report.simulated_answer() == "undecided":
-        return Headline(Tone.MIXED, f"Cannot determine whether pool {pool.pool} fits on {target}")
-    if report.possible:
-        return Headline(Tone.YES, action_text(pool) + _saving_text(pool.cost_before, best.cost))
-    if best.fits:
-        return Headline(Tone.NO, f"Pool {pool.pool} on {target} exceeds the cost limit")
-    if pool.options[1:]:
-        return Headline(Tone.NO, f"None of {len(pool.options)} node types for pool {pool.pool} fits all pods")
+    failure = _failure_text(pool)
+    subject = Subject(
+        result=f"{failure}: {report.blocker}" if report.blocker else failure,
+        question=f"whether pool {pool.pool} fits on {target}",
+        failure=failure,
+        state=lambda entry: f"With {target} in pool {pool.pool}, {state_in_plan(report, entry)}",
+    )
+    if report.possible and report.verdict != "no":
+        return replace(
+            subject,
+            result=action_text(pool) + _saving_text(pool.cost_before, best.cost),
+            evidence=[f"Today it has {_today_text(pool)}."] if pool.options[1:] else [],
+            warnings=[*map(as_sentence, pool.gives_up), *preemption_warnings(report.evictions)],
+            steps=[_move_step(report, pool)] if pool.removed else [],
+        )
+    if best.fits and report.max_cost is not None and (best.cost or 0) > report.max_cost:
+        costs = f"{format_price(best.cost or 0)} per hour, over the limit of {format_price(report.max_cost)}"
+        result = f"Pool {pool.pool} on {target} costs {costs}"
+        return replace(subject, result=result, steps=[cost_limit_step(best.cost or 0)])
+    return replace(
+        subject,
+        warnings=[f"{failure}."] if pool.searched and report.blocked_workloads else [],
+        steps=[] if report.fixes_for_question else [_other_types_step(report, pool)],
+    )
+
+
+def _failure_text(pool: PoolReplacement) -> str:
+    best = pool.options[0]
+    if pool.options[1:] and not best.fits:
+        return f"None of {len(pool.options)} node types for pool {pool.pool} fits all pods"
     if pool.searched:
-        return Headline(Tone.NO, f"No plan found for pool {pool.pool} on {best.node_type or 'its node type'}")
-    return Headline(Tone.NO, f"Pool {pool.pool} does not fit on {target}")
+        return f"No plan found for pool {pool.pool} on {best.node_type or 'its node type'}"
+    return f"Pool {pool.pool} does not fit on {_nodes_text(best.count, best.node_type)}"
+
+
+def _other_types_step(report: NodePlan, pool: PoolReplacement) -> NextStep:
+    if pool.options[1:]:
+        return NextStep.untested(
+            f"If these pods can use pool {pool.pool}, add a node type that suits them to the catalog"
+        )
+    command = follow_up_command(["plan", "--replace-pool", pool.pool], report.cluster, has_changes=True)
+    return NextStep.untested(f"Compare other node types and counts, with --replace-pool {pool.pool}", command)
+
+
+def _move_step(report: NodePlan, pool: PoolReplacement) -> NextStep:
+    is_whole = len(pool.removed) == sum(pool.types_before.values())
+    nodes = "the old nodes" if is_whole else format_names(pool.removed, 4)
+    first = "Add the new nodes, cordon" if report.nodes else "Cordon"
+    others = [change for change in report.changes if not change.startswith("replace-pool")]
+    rollouts = f"roll out the other changes ({format_names(others)}), " if others else ""
+    elsewhere = f", {pool.moved_elsewhere} of them to other pools" if pool.moved_elsewhere else ""
+    instruction = f"{first} {nodes}, {rollouts}then drain and delete one node at a time"
+    price = f"The drains move {plural(pool.moved, 'pod')}{elsewhere}."
+    return NextStep([Action(instruction, [price])], "tested" if report.verdict == "yes" else "")
+
+
+def _today_text(pool: PoolReplacement) -> str:
+    nodes = " and ".join(_nodes_text(count, node_type) for node_type, count in pool.types_before.items())
+    return nodes + _cost_text(pool.cost_before)
 
 
 def key_figures(pool: PoolReplacement) -> list[KeyFigure]:
@@ -55,69 +106,39 @@ def key_figures(pool: PoolReplacement) -> list[KeyFigure]:
 
 
 def fact_rows(report: NodePlan, pool: PoolReplacement) -> Iterator[tuple[str, str]]:
-    """Yield why there is no plan, or else what the plan does."""
+    """Yield the pool before and after."""
     best = pool.options[0]
-    if report.simulated_answer() == "no":
-        yield from _failure_rows(report, pool)
-    today = " and ".join(_nodes_text(count, node_type) for node_type, count in pool.types_before.items())
-    yield "today", today + _cost_text(pool.cost_before)
-    yield "after" if report.possible else "tried", _nodes_text(best.count, best.node_type) + _cost_text(best.cost)
+    is_usable = report.possible and report.verdict != "no"
+    yield "today", _today_text(pool)
+    yield "after" if is_usable else "tried", _nodes_text(best.count, best.node_type) + _cost_text(best.cost)
     if len(pool.zones) > 1:
         yield "zones", ", ".join(f"{count} in {zone}" for zone, count in pool.zones.items())
-    if report.verdict == "no" or not report.possible:
-        return
-    if best.limited_by and not pool.options[1:]:
+    if is_usable and best.limited_by and not pool.options[1:]:
         yield "limited by", best.limited_by
-    yield from ((GIVES_UP_LABEL, margin) for margin in pool.gives_up)
-    if pool.removed:
-        is_whole = len(pool.removed) == sum(pool.types_before.values())
-        nodes = "the old nodes" if is_whole else format_names(pool.removed, 4)
-        first = "Add the new nodes, cordon" if report.nodes else "Cordon"
-        others = [change for change in report.changes if not change.startswith("replace-pool")]
-        rollouts = f"roll out the other changes ({format_names(others)}), " if others else ""
-        yield "steps", f"{first} {nodes}, {rollouts}then drain and delete one node at a time"
-        elsewhere = f", {pool.moved_elsewhere} of them to other pools" if pool.moved_elsewhere else ""
-        yield "moves", plural(pool.moved, "pod") + " by eviction" * bool(others) + elsewhere
 
 
-def comparison_blocks(pool: PoolReplacement) -> Iterator[Block]:
-    """Yield one row for each node type, if there are several."""
+def comparison_table(pool: PoolReplacement) -> Table:
+    """Tabulate the node types."""
     has_prices = any(option.cost is not None for option in pool.options)
     notes = [] if has_prices else ["No prices given: ranked by total cpu and memory"]
     if any(option.estimated for option in pool.options):
         notes.append("* Allocatable is estimated")
-    if pool.options[1:]:
-        columns = [Column("node type", CellKind.NAME), Column("nodes", CellKind.NUMBER)]
-        columns += [Column("hourly", CellKind.NUMBER)] if has_prices else []
-        columns += [Column("change", CellKind.NUMBER)] if pool.cost_before else []
-        rows = [_option_row(option, pool, has_prices=has_prices) for option in pool.options]
-        yield Table(
-            [*columns, Column("limited by")], rows, row_noun="node type", is_essential=True, min_rows=8, notes=notes
-        )
     if pool.not_compared:
-        text = f"{format_names(pool.not_compared, 3)}: not offered in the pool's zones, or beyond --trials"
-        yield FactList.from_pairs([("not tried", text)])
-    limits = (
-        f"With {_nodes_text(option.count - option.fits, option.node_type)}, {option.reason}"
-        for option in pool.options
-        if option.reason and pool.searched
-    )
-    yield wide_only(FactList.from_pairs(("limit", text) for text in limits))
+        notes.append(f"Not tried: {format_names(pool.not_compared, 3)}")
+    columns = [Column("node type", CellKind.NAME), Column("nodes", CellKind.NUMBER)]
+    columns += [Column("hourly", CellKind.NUMBER)] if has_prices else []
+    columns += [Column("change", CellKind.NUMBER)] if pool.cost_before else []
+    rows = [_option_row(option, pool, has_prices=has_prices) for option in pool.options]
+    return Table([*columns, Column("limited by")], rows, row_noun="node type", notes=notes)
 
 
-def _failure_rows(report: NodePlan, pool: PoolReplacement) -> Iterator[tuple[str, str]]:
-    if report.blocker:
-        yield CAUSE_LABEL, capitalized(report.blocker)
-    if pool.options[0].fits:
-        yield CAUSE_LABEL, f"It costs more than {format_price(report.max_cost or 0)} per hour"
-        yield "next step", "Raise --max-cost, or add cheaper node types to the catalog"
-    elif rows := question_rows(report.fixes_for_question):
-        yield from rows
-    elif pool.options[1:]:
-        yield "next step", f"If these pods can use pool {pool.pool}, add a node type that suits them to the catalog"
-    else:
-        command = follow_up_command(["plan", "--replace-pool", pool.pool], report.cluster, has_changes=True)
-        yield "next step", f"Compare other node types and counts: {command}"
+def search_rows(pool: PoolReplacement) -> Iterator[tuple[str, str]]:
+    """Yield the types that were not tried, and why each of the others needs its nodes."""
+    if pool.not_compared:
+        yield "not tried", f"{format_names(pool.not_compared, 3)}: not offered in the pool's zones, or beyond --trials"
+    for option in pool.options:
+        if option.reason and pool.searched:
+            yield "limit", f"With {_nodes_text(option.count - option.fits, option.node_type)}, {option.reason}"
 
 
 def _option_row(option: PoolOption, pool: PoolReplacement, *, has_prices: bool) -> Row:

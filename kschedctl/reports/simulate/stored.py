@@ -28,12 +28,15 @@ def blocked_of_groups(
         return list(stored)
     entries = list(_pending_entries(pending))
     entries += (
-        _entry(group.workload, "start", group.count, sentences.kubelet_rejection_facts(group)) for group in refused
+        stored_entry(group.workload, "start", group.count, sentences.kubelet_rejection_facts(group))
+        for group in refused
     )
     for group in not_created:
         advice = group.blocked_by.advice() if group.blocked_by else ""
-        entries.append(_entry(group.workload, "create", group.count, [sentences.waiting_text(group)], advice))
-    entries += (_entry(rollout.workload, "start", None, [rollout.stuck]) for rollout in rollouts if rollout.stuck)
+        entries.append(stored_entry(group.workload, "create", group.count, [sentences.waiting_text(group)], advice))
+    entries += (
+        stored_entry(rollout.workload, "start", None, [rollout.stuck]) for rollout in rollouts if rollout.stuck
+    )
     stored_by_workload = {entry.workload: entry for entry in stored}
     for index, entry in enumerate(entries):
         if same := stored_by_workload.get(entry.workload):
@@ -52,10 +55,11 @@ def _pending_entries(groups: Iterable[PendingGroup]) -> Iterator[Blocked]:
         stage: StageName = "create" if group.outcome == "Invalid" else "schedule"
         names = [group.workload, *group.other_workloads]
         for name, count in zip(names, group.workload_pods or [group.count], strict=False):
-            yield _entry(name, stage, count, facts, advice)
+            yield stored_entry(name, stage, count, facts, advice)
 
 
-def _entry(workload: str, stage: StageName, pods: int | None, facts: Sequence[str], advice: str = "") -> Blocked:
+def stored_entry(workload: str, stage: StageName, pods: int | None, facts: Sequence[str], advice: str = "") -> Blocked:
+    """Return a blocked workload whose cause is known only as clauses, the main one first."""
     evidence = list(map(as_sentence, facts[1:]))
     cause = BlockedCause(code=stage, text=facts[0], reason=facts[0], evidence=evidence, next_step=advice)
     return Blocked(workload=named_workload(workload), stage=stage, pods=pods, cause=cause)

@@ -1,4 +1,4 @@
-"""Lay out a `sweep` report: verdict, causes, then the heat map."""
+"""Lay out a `sweep` report: the diagnostic, then the heat map."""
 
 from __future__ import annotations
 
@@ -7,28 +7,32 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final
 
-from kschedctl.objects.phrases import format_names, join_with_remainder, plural
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import (
+    format_names,
+    join_with_remainder,
+    plural,
+)
+from kschedctl.reports.diagnostic.build import with_diagnostic
+from kschedctl.reports.diagnostic.subject import Answer
 from kschedctl.reports.document import (
-    CAUSE_LABEL,
-    NEXT_STEP_LABEL,
     Block,
     DocumentContext,
     FactList,
-    Headline,
     HeatCell,
     HeatMap,
     MediaSpecificBlock,
     ReportDocument,
 )
-from kschedctl.reports.header import cluster_blocks, header_line
+from kschedctl.reports.header import already_pending_facts, header_line
 from kschedctl.reports.key_figures import sweep_key_figures
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.output_media import FULL_MEDIA, OutputMedium
-from kschedctl.reports.suggest.sentences import fix_rows, with_leading_clause
 from kschedctl.reports.sweep.model import SweepAxis, SweepReport, SweepTrial
+from kschedctl.reports.sweep.subject import failure_text, sweep_subject, worst_first
 from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import with_findings
 
 _PENDING: Final = "pending"
 _EVICTIONS: Final = "evictions"
@@ -57,16 +61,28 @@ def names(reports: Iterable[SweepReport]) -> Iterator[str]:
 def document(report: SweepReport, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
     report_document = ReportDocument(
-        Headline(_tone(report), _verdict_text(report)),
-        lead_lines=[report.description] if report.description else [],
         header_line=header_line(report, context.now),
         key_figures=sweep_key_figures(report),
         blocks=list(_blocks(report)),
+        screen_blocks=list(_screen_blocks(report)),
         min_width=120,
-        fits_screen=True,
         nodes=_lost_nodes(report),
     )
-    return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
+    report_document = with_diagnostic(report_document, sweep_subject(report), Answer.of(report), context)
+    if report.passed or report.failed:
+        return report_document
+    # No scenario has failed, but some or all were not run.
+    tone = Tone.PLAIN if report.passed is None else Tone.MIXED
+    return replace(report_document, verdict=replace(report_document.verdict, tone=tone))
+
+
+def _screen_blocks(report: SweepReport) -> Iterator[Block]:
+    if report.trials and (heat_map_block := heat_map(report)) is not None:
+        yield heat_map_block
+    elif failed_trials := worst_first(report):
+        yield _scenarios_table(report, failed_trials, with_findings=False)
+    if report.passed is not False:
+        yield FactList.from_pairs(_note_rows(report), is_separate=True)
 
 
 def _lost_nodes(report: SweepReport) -> list[NamedNode]:
@@ -74,62 +90,19 @@ def _lost_nodes(report: SweepReport) -> list[NamedNode]:
     return [NamedNode(name) for name in sorted({name for value in values for name in _NODE_NAME.findall(value)})]
 
 
-def _tone(report: SweepReport) -> Tone:
-    if report.passed is None:
-        return Tone.PLAIN
-    if report.passed:
-        return Tone.YES
-    return Tone.NO if report.failed else Tone.MIXED
-
-
-def _verdict_text(report: SweepReport) -> str:
-    scenario_count_text = plural(report.scenarios, "scenario")
-    if report.passed is None:
-        remaining_count = report.scenarios - report.resumed
-        remaining_text = f", {remaining_count} left to run" if report.resumed else ""
-        return f"{report.name}: {scenario_count_text}{remaining_text}"
-    if report.passed:
-        passed_text = "1 scenario passed" if report.scenarios == 1 else f"all {scenario_count_text} passed"
-        return f"{report.name}: {passed_text}"
-    outcome_phrases = []
-    if failed_count := len(report.failed) - len(report.unevaluated):
-        outcome_phrases.append(f"{failed_count} of {scenario_count_text} failed")
-    if report.unevaluated:
-        outcome_phrases.append(f"{len(report.unevaluated)} of {scenario_count_text} could not be evaluated")
-    if error_count := len(report.errors):
-        outcome_phrases.append(f"{error_count} of {scenario_count_text} could not be run")
-    return f"{report.name}: {', '.join(outcome_phrases)}"
-
-
 def _blocks(report: SweepReport) -> Iterator[Block]:
-    failed_trials = sorted((trial for trial in report.trials if not trial.passed), key=_severity_key)
-    is_only_cause = bool(failed_trials) and all(trial.only_already_pending for trial in failed_trials)
-    if max_nodes := max((trial.new_nodes or 0 for trial in report.trials), default=0):
-        yield FactList.from_pairs([("new nodes", f"Autoscaling adds up to {plural(max_nodes, 'node')} in a scenario")])
-    yield FactList.from_pairs(_cause_rows(report, failed_trials))
-    if rows := list(fix_rows(report.fixes[:1])):
-        yield FactList.from_pairs(with_leading_clause(rows, f"For the worst scenario ({report.fixes[0].scenario})"))
-    elif failed_trials and failed_trials[0].error is None and not is_only_cause:
-        values_text = ", ".join(
-            f"{axis.name} {value}" for axis, value in zip(report.axes, failed_trials[0].values, strict=True)
-        )
-        step_text = f"Repeat the worst scenario ({values_text}) with kschedctl simulate to get a fix"
-        yield FactList.from_pairs([(NEXT_STEP_LABEL, step_text)])
-    yield from cluster_blocks(report.cluster, is_only_cause=is_only_cause)
+    failed_trials = worst_first(report)
+    yield FactList.from_pairs([*_failure_rows(report, failed_trials), *already_pending_facts(report.cluster)])
     if report.trials:
         if (heat_map_block := heat_map(report)) is not None:
             yield heat_map_block
-        yield MediaSpecificBlock(FULL_MEDIA, lambda: _scenarios_table(report))
+        yield MediaSpecificBlock(FULL_MEDIA, lambda: _scenarios_table(report, report.trials))
         yield from _failures_by_axis_value(report, failed_trials)
     yield FactList.from_pairs(_note_rows(report), is_separate=True)
 
 
-def _severity_key(trial: SweepTrial) -> tuple[bool, int, int]:
-    return trial.error is None, -trial.left, -trial.evictions
-
-
-def _cause_rows(report: SweepReport, failed_trials: Sequence[SweepTrial]) -> Iterator[tuple[str, str]]:
-    """Yield the causes and their scenarios, worst first. Findings that differ only in numbers count as one cause."""
+def _failure_rows(report: SweepReport, failed_trials: Sequence[SweepTrial]) -> Iterator[tuple[str, str]]:
+    """Yield the findings and their scenarios, worst first. Those that differ only in numbers count as one."""
     trials_by_cause: dict[tuple[str, ...], list[SweepTrial]] = {}
     for trial in failed_trials:
         # kube-scheduler sorts reasons by their counts, so the order of the words is ignored as well.
@@ -141,7 +114,7 @@ def _cause_rows(report: SweepReport, failed_trials: Sequence[SweepTrial]) -> Ite
             for index, axis in enumerate(report.axes)
         ]
         affected_text = f"{plural(len(trials), 'scenario')} ({'; '.join(affected_axis_texts)})"
-        yield CAUSE_LABEL, f"{_failure_text(trials[0])}. Affects {affected_text}"
+        yield "failure", f"{failure_text(trials[0])}. Affects {affected_text}"
 
 
 def _axis_values_text(axis: SweepAxis, selected_values: Collection[str]) -> str:
@@ -151,18 +124,10 @@ def _axis_values_text(axis: SweepAxis, selected_values: Collection[str]) -> str:
     return format_names([value for value in axis.values if value in selected_values], _MAX_VALUES)
 
 
-def _failure_text(trial: SweepTrial) -> str:
-    """Return the error or the first finding."""
-    if trial.error is not None:
-        return trial.error
-    other_findings = len(trial.findings) - 1
-    return trial.findings[0] + (f" (and {plural(other_findings, 'more finding')})" if other_findings else "")
-
-
-def _scenarios_table(report: SweepReport) -> Table:
+def _scenarios_table(report: SweepReport, trials: Sequence[SweepTrial], *, with_findings: bool = True) -> Table:
     is_autoscaled = any(trial.new_nodes is not None for trial in report.trials)
     axis_columns = [Column(axis.name, CellKind.NAME_CUT, optional=len(axis.values) == 1) for axis in report.axes]
-    table = TableBuilder(report.trials)
+    table = TableBuilder(trials)
     table.add_several(axis_columns, lambda trial: trial.values)
     table.add(Column("pods", CellKind.NUMBER), lambda trial: trial.wanted)
     table.add(Column("pending", CellKind.NUMBER, highlight_nonzero=True), lambda trial: trial.left)
@@ -172,7 +137,7 @@ def _scenarios_table(report: SweepReport) -> Table:
         [Column("cpu", CellKind.NUMBER), Column("memory", CellKind.NUMBER)],
         lambda trial: [f"{trial.load[name]:.0%}" if name in trial.load else "" for name in ("cpu", "memory")],
     )
-    table.add(Column("findings"), lambda trial: trial.error or "; ".join(trial.findings))
+    table.add(Column("findings"), lambda trial: trial.error or "; ".join(trial.findings), when=with_findings)
     return Table(table.columns, table.rows, row_noun="scenario")
 
 

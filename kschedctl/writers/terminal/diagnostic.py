@@ -78,7 +78,8 @@ def _step_within_rows(step: NextStep, width: int, wide_command: str) -> list[Par
 
 
 def _statements(diagnostic: Diagnostic, max_entries: int) -> Iterator[Paragraph]:
-    for label, statements in paragraphs.labeled_statements(diagnostic):
+    for label, all_statements in paragraphs.labeled_statements(diagnostic):
+        statements = [statement for statement in all_statements if not statement.is_tabulated]
         for statement in statements[:max_entries]:
             yield paragraphs.brief_statement(label, replace(statement, text=clipped(statement.text)))
             if label == paragraphs.NOTE and statement is statements[0] and statement.step and not diagnostic.steps:

@@ -1,0 +1,78 @@
+"""What `capacity` adds to its diagnostic: how many more fit, and what ends the count."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import as_sentence
+from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.capacity import sentences
+from kschedctl.reports.capacity.model import Capacity
+from kschedctl.reports.cause.build import cause_of_reasons
+from kschedctl.reports.diagnostic.model import NextStep
+from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state
+from kschedctl.reports.model import Blocked
+from kschedctl.reports.scale_up.document import with_new_nodes_subject
+from kschedctl.reports.simulate.stored import stored_entry
+
+
+def capacity_answer(report: Capacity) -> Answer:
+    """Return the cause and the fixes. An early report has no blocked workload, but the reasons of the next pod."""
+    answer = Answer.of(report, report.fixes_for_question or report.fixes)
+    if answer.blocked or answer.simulated != "no" or not report.blocking or report.is_refusal_reported:
+        return answer
+    entry = stored_entry(report.blocking, "schedule", None, [_limit_text(report)])
+    return replace(answer, blocked=[entry])
+
+
+def capacity_subject(report: Capacity) -> Subject:
+    """Return the question and the count."""
+    result = sentences.verdict(report)
+    falls_short = report.simulated_answer() == "no"
+    target = report.target
+    warnings = list(sentences.assumptions(report))
+    if target and target.missing and target.shapes and not (target.nodes and report.fixes):
+        warnings.insert(0, as_sentence(sentences.target_text(target)))
+    if falls_short and report.sets:
+        warnings.insert(0, f"The figures include the {report.sets} that would fit.")
+    steps = []
+    if target and target.missing and not (target.shapes or report.blocked_by or report.fixes):
+        steps = [
+            NextStep.untested(f"Add --shape like={node.name} to see how many such nodes the target needs")
+            for node in report.nodes[:1]
+        ]
+
+    def state(entry: Blocked) -> str:
+        is_counted = any(named_workload(pod.source) == entry.workload for pod in report.pods)
+        return result if falls_short and is_counted else predicted_state(entry)
+
+    subject = Subject(
+        result=result,
+        question=f"how many more {sentences.counted_unit_text(replace(report, sets=0))} fit",
+        failure=result if falls_short else "",
+        state=state,
+        evidence=[] if report.verdict == "no" else list(_success_evidence(report)),
+        warnings=warnings,
+        steps=steps,
+    )
+    # The count always ends at a pod that gets no new node. That is a shortfall only if too few fit.
+    cluster = report.cluster
+    if cluster.scale_up and cluster.scale_up.counted and not falls_short:
+        cluster = replace(cluster, scale_up=replace(cluster.scale_up, verdict="fits-with-new-nodes"))
+    return with_new_nodes_subject(subject, cluster)
+
+
+def _success_evidence(report: Capacity) -> Iterator[str]:
+    if report.target:
+        yield as_sentence(sentences.target_text(report.target))
+    if report.message:
+        yield as_sentence(f"the next pod does not fit: {_limit_text(report)}")
+
+
+def _limit_text(report: Capacity) -> str:
+    """Say what stops the next pod."""
+    if cause := report.cause or cause_of_reasons(report.reasons):
+        return cause.lines()[0]
+    return report.message + (", counting the pods that fit" if report.sets and report.blocked_by_quota else "")

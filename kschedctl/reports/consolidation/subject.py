@@ -1,0 +1,148 @@
+"""What `plan --shrink` adds to its diagnostic: the saving, what it gives up, and how to carry it out."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import as_sentence, count_of_total, format_names, lower_first, plural
+from kschedctl.reports.blocked import short_title
+from kschedctl.reports.consolidation.model import Consolidation
+from kschedctl.reports.consolidation.right_sizing_document import right_sizing_step, saving_lines
+from kschedctl.reports.diagnostic.model import Action, NextStep
+from kschedctl.reports.diagnostic.subject import Answer, Subject
+from kschedctl.reports.drain.scale_down_summary import autoscaler_removes_nodes, with_scale_down
+from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
+from kschedctl.reports.next_steps import failure_step
+from kschedctl.reports.node_names import failure_phrase
+from kschedctl.reports.plan.subject import state_in_plan
+from kschedctl.reports.plan.warnings import already_pending_warnings
+from kschedctl.reports.prices import format_price
+from kschedctl.reports.sentences import join_names
+from kschedctl.reports.simulate.stored import blocked_of_groups
+
+_NO_REMOVAL: Final = "No node can be removed"
+_KEEP_REASONS: Final = {
+    "room": "node {node} is needed, because {text}",
+    "restart": "node {node} is needed, because {text}",
+    "drain": "node {node} must stay, because {text}",
+    "return": "node {node} must stay, because {text}",
+    "bare-pod": "node {node} runs {pod}, which has no controller",
+    "budget": "{text}",
+}
+_DRAIN_BLOCKERS: Final = ("bare-pod", "budget", "admission", "return")
+"""The reasons to keep a node for which `drain` finds a fix."""
+
+
+def shrink_answer(report: Consolidation) -> Answer:
+    """Return what fails even with all nodes, and its fixes."""
+    entries = report.blocked_workloads
+    if report.verdict == "no":
+        entries = blocked_of_groups(entries, report.lacking, report.not_created)
+    return replace(Answer.of(report, [fix for fix in report.fixes if fix.scope == "question"]), blocked=entries)
+
+
+def shrink_subject(report: Consolidation) -> Subject:
+    """Return the question and the result of a plan that removes nodes."""
+    subject = Subject(
+        result=_NO_REMOVAL,
+        question="which nodes can be removed",
+        failure=_NO_REMOVAL,
+        state=lambda entry: f"Even with all nodes, {state_in_plan(report, entry)}",
+        # Whoever removes nodes must know that pods are waiting for one.
+        warnings=list(already_pending_warnings(report.cluster)),
+    )
+    has_blocker = report.blocker or any(caveat.blocks for caveat in report.cluster.caveats)
+    if has_blocker or report.failed or report.lacking or report.not_created:
+        return _failing_with_all_nodes(subject, report)
+    subject = replace(subject, evidence=list(_evidence(report)))
+    if not report.nodes:
+        with_autoscaler = with_scale_down(subject, report.scale_down, is_possible=False)
+        return _without_removals(subject, report) if with_autoscaler is subject else with_autoscaler
+    result = f"{count_of_total(len(report.nodes), report.total, 'node')} can be removed"
+    if report.priced:
+        result += f", saving {format_price(report.cost - report.cost_after)} of {format_price(report.cost)} per hour"
+    warnings = [*map(as_sentence, saving_lines(report)), *_lost_margins(report), *subject.warnings]
+    subject = replace(subject, result=result, warnings=warnings, steps=[_removal_step(report)])
+    return with_scale_down(subject, report.scale_down)
+
+
+def _failing_with_all_nodes(subject: Subject, report: Consolidation) -> Subject:
+    reason = report.blocker
+    steps = []
+    if report.failed:
+        reason = (
+            reason or f"the cluster cannot survive the loss of {failure_phrase(report.failed, report.rooms)} today"
+        )
+        steps = [failure_step(report.failed, {node.zone for node in report.rooms}, report.cluster, report.fail_mode)]
+    elif report.blocker and report.right_sizing:
+        command = follow_up_command(["check"], report.cluster, has_changes=True)
+        steps = [NextStep.untested("Leave that recommendation out, or search for a fix", command)]
+    result = f"{_NO_REMOVAL}: {reason}" if reason else _NO_REMOVAL
+    return replace(subject, result=result, steps=[] if shrink_answer(report).fixes else steps)
+
+
+def _without_removals(subject: Subject, report: Consolidation) -> Subject:
+    """Lead with the reason that keeps the most workers. The table has the others."""
+    if not report.stays:
+        return subject
+    main = min(report.stays, key=lambda group: group.hold in ("asked", "control-plane"))
+    steps = []
+    if main.hold in _DRAIN_BLOCKERS:
+        command = follow_up_command(["drain", main.nodes[0]], report.cluster, has_changes=bool(report.changes))
+        steps = [NextStep.untested(f"Find out how to drain {main.nodes[0]}", command)]
+    template = _KEEP_REASONS.get(main.hold, "node {node} must stay ({text})")
+    reason = template.format(node=main.nodes[0], text=lower_first(main.text), pod=next(iter(main.pods), "a pod"))
+    return replace(subject, result=f"{_NO_REMOVAL}: {reason}", steps=steps)
+
+
+def _evidence(report: Consolidation) -> Iterator[str]:
+    if (drainable := report.drainable or 0) > len(report.nodes):
+        # The lower bound counts protected nodes as needed, so it says nothing here.
+        yield f"Without the scale-down rules, {count_of_total(drainable, report.total, 'node')} could be drained."
+    elif report.right_sizing:
+        yield from () if report.nodes else map(as_sentence, saving_lines(report))
+    elif report.bound is not None and report.nodes:
+        gap = gap_to_lower_bound_text(report.cost_after, report.bound, report.survives, has_prices=report.priced)
+        remaining = lower_bound_text(report.cost_after, has_prices=report.priced)
+        if gap is not None:
+            yield f"That leaves {remaining}, which is {gap}."
+        elif all(group.hold != "trials" for group in report.stays):  # or else a further node could be emptied
+            yield f"That leaves {remaining}, which matches the lower bound."
+
+
+def _removal_step(report: Consolidation) -> NextStep:
+    nodes = "all nodes to be removed" if report.rounds == 1 else "all nodes of a round"
+    instruction = f"Cordon {nodes}, then drain them one at a time in the order shown"
+    if not report.nodes[1:]:
+        instruction = f"Drain and delete {report.nodes[0].name}"
+    if report.right_sizing and report.right_sizing.workloads:
+        instruction = right_sizing_step(report)
+    elif autoscaler_removes_nodes(report.scale_down):
+        wait = "Apply the changes and wait" if report.changes else "Wait"
+        instruction = f"{wait} for the autoscaler, or {lower_first(instruction)}"
+    evictions = f" in {report.moves} evictions" if report.moves > report.moved else ""
+    return NextStep([Action(instruction, [f"That moves {plural(report.moved, 'pod')}{evictions}."])])
+
+
+def _lost_margins(report: Consolidation) -> Iterator[str]:
+    if failures := report.no_longer_survives:
+        losses = " or ".join(f"{loss.kind} {loss.name} ({plural(loss.pods, 'pod')} pending)" for loss in failures)
+        workloads = sorted({short_title(name) for failure in failures for name in failure.workloads})
+        victims = format_names(workloads, 1) or "The cluster"
+        yield f"{victims} would no longer survive the loss of {losses}. --survive prevents that."
+    if report.on_one_node:
+        yield f"All replicas of {join_names(list(map(short_title, report.on_one_node)), 2)} would share one node."
+    shares = [
+        (load.resource, *(f"{1 - side.requested / side.allocatable:.0%}" for side in (load.before, load.after)))
+        for load in report.worker_load or report.load
+        if load.resource in ("cpu", "memory") and load.before and load.after
+        if load.before.allocatable and load.after.allocatable
+    ]
+    if texts := [f"{resource} from {before} to {after}" for resource, before, after in shares if before != after]:
+        yield f"Free capacity falls: {', '.join(texts)}."
+    if not (report.failures_compared or any(report.survives.values())):
+        yield "Node and zone failures were not compared in a cluster of this size (see --survive)."

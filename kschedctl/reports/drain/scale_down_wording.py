@@ -1,0 +1,101 @@
+"""Word one reason why an autoscaler keeps nodes, and the step that removes it."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+from typing import Final
+
+from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
+from kschedctl.reports.blocked import key_of_title, short_title
+from kschedctl.reports.diagnostic.model import NextStep
+from kschedctl.reports.drain.scale_down import ScaleDownReason
+
+_ANTI_AFFINITY: Final = "spec.affinity.podAntiAffinity"
+_REASONS: Final = {
+    "not-initialized": "the node is not initialized",
+    "node-annotation": "the node is annotated {field}: {value}",
+    "minimum-size": "{subject} would fall below its minimum of {limit}",
+    "node-pool-budget": "{subject} allows no disruption, as {field} is {limit}",
+    "utilization": "pods request {value} of the {subject}, and the threshold is {limit}",
+    "pod-annotation": "a pod of {owner} is annotated {field}: {value}",
+    "bare-pod": "{owner} is a pod without a controller",
+    "custom-controller": "a pod belongs to the custom controller {subject}",
+    "missing-controller": "a pod belongs to the controller {subject}, which was not found",
+    "system-pod": "{owner} runs a kube-system pod that has no PDB",
+    "local-storage": "{owner} has local storage ({value}){origin}",
+    "pdb": "PDB {subject} allows no disruption ({value})",
+    "several-pdbs": "several PDBs select the pods of {owner} ({subject})",
+    "no-other-node": "a pod of {owner} fits on no other node{cause}",
+    "several-new-nodes": "the pods would need {value} new nodes{cause}",
+    "no-cheaper-node": "a pod of {owner} fits on no other node, nor on a cheaper new one{cause}",
+    "spot-to-spot": "spot cannot replace spot, and a pod of {owner} fits on no other node{cause}",
+}
+"""By code. The messages of the other blockers are whole clauses already."""
+_STEPS: Final = {
+    "disabled": "Change {field} of {subject}, if its nodes may be removed",
+    "node-annotation": "Remove that annotation, if the node may be removed",
+    "minimum-size": "Lower the minimum of {subject}, if it may have fewer nodes",
+    "node-pool-budget": "Raise {field} of {subject}, or wait until it allows a disruption",
+    "pod-annotation": "Remove the annotation {field} from the pods of {owner}, if they may be evicted",
+    "bare-pod": "Run {owner} under a controller, or delete it when it is done",
+    "custom-controller": f'Annotate the pods of {{owner}} {SAFE_TO_EVICT}: "true", if they are recreated',
+    "missing-controller": "Delete the orphaned pods of {subject}",
+    "minimum-replicas": "Give {subject} more replicas, or lower {field}",
+    "system-pod": "Add a PDB with maxUnavailable: 1 for {owner}",
+    "local-storage": f'Give {{owner}} the pod annotation {SAFE_LOCAL_VOLUMES}: "{{value}}", if that data may be lost',
+    "pdb": "Make PDB {subject} allow a disruption, with more ready replicas or a looser limit",
+    "several-pdbs": "Let only one PDB select the pods of {owner}",
+    _ANTI_AFFINITY: "Replace the anti-affinity of {owner} with a topology spread constraint over zones, "
+    "if its replicas may share a node",
+}
+"""By the blocker's code, or by the pod's field that pins it."""
+_TEMPLATE_STEPS: Final = ("pod-annotation", "local-storage", _ANTI_AFFINITY)
+
+
+def reason_text(blocker: ScaleDownReason) -> str:
+    """Return the clause that follows "keeps n3 because"."""
+    template = _REASONS.get(blocker.code)
+    if template is None or ("{owner}" in template and not blocker.pods):
+        return blocker.message
+    text = _filled(template, blocker)
+    return f"{text} ({blocker.condition})" if blocker.condition else text
+
+
+def is_setting(blocker: ScaleDownReason) -> bool:
+    """Return whether a setting keeps the node, and not the need for its capacity."""
+    return _step_key(blocker) in _STEPS
+
+
+def scale_down_step(blocker: ScaleDownReason, node: str) -> NextStep | None:
+    """Return what lets the autoscaler go on. A kube-system pod that times out needs only patience."""
+    if not is_setting(blocker) or (blocker.code == "system-pod" and blocker.condition):
+        return NextStep.untested(blocker.next_step) if blocker.next_step else None
+    return NextStep.untested(_filled(_STEPS[_step_key(blocker)], blocker), *map(shlex.join, _commands(blocker, node)))
+
+
+def _commands(blocker: ScaleDownReason, node: str) -> Iterator[list[str]]:
+    if blocker.code == "node-annotation":
+        yield ["kubectl", "annotate", "node", node, f"{blocker.field}-"]
+    elif blocker.subject.startswith("NodePool "):
+        yield ["kubectl", "edit", "nodepool", blocker.subject.removeprefix("NodePool ")]
+    elif _step_key(blocker) in _TEMPLATE_STEPS and blocker.workloads:
+        owner = key_of_title(blocker.workloads[0])
+        if owner.kind in ("Deployment", "StatefulSet"):
+            yield ["kubectl", "edit", owner.kind.lower(), owner.name, "-n", owner.namespace]
+
+
+def _step_key(blocker: ScaleDownReason) -> str:
+    return blocker.field if blocker.field in _STEPS else blocker.code
+
+
+def _filled(template: str, blocker: ScaleDownReason) -> str:
+    return template.format(
+        owner=next(iter([*map(short_title, blocker.workloads), *blocker.pods]), "its workload"),
+        subject=blocker.subject,
+        cause=blocker.subject and f" ({blocker.subject})",
+        origin=blocker.subject and f" that {blocker.subject} adds",
+        field=blocker.field,
+        value=blocker.value,
+        limit=blocker.limit,
+    )

@@ -1,0 +1,134 @@
+"""What `drain` adds to its diagnostic: the result, what the drain loses, and other ways to drain."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from msgspec.structs import replace
+
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.objects.phrases import nodes_phrase, plural
+from kschedctl.reports.blocked import named_workload, short_title
+from kschedctl.reports.diagnostic.model import Action, NextStep
+from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state
+from kschedctl.reports.drain import sentences
+from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.drain.scale_down_summary import with_scale_down
+from kschedctl.reports.drain.stored import drain_entries
+from kschedctl.reports.grouping import grouped
+from kschedctl.reports.model import Blocked
+from kschedctl.reports.plan.warnings import preemption_warnings
+from kschedctl.reports.scale_up.document import with_new_nodes_subject
+from kschedctl.reports.sentences import join_names
+from kschedctl.reports.upgrade.subject import with_upgrade_subject
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+
+
+def drain_answer(report: Drain) -> Answer:
+    """Return the causes and fixes. What blocks evictions comes before what stops replacement pods."""
+    entries = sorted(drain_entries(report), key=lambda entry: entry.stage != "evict")
+    if report.upgrade and report.upgrade.smallest_surge is not None:
+        # The surge was tested, so it replaces the advice that was not.
+        entries = [replace(entry, cause=replace(entry.cause, next_step="")) for entry in entries]
+    fixes = report.fixes or report.fixes_for_question
+    if not (fixes and fixes[0].is_complete):
+        fixes = [
+            *fixes,
+            *report.fixes_for_pdbs,
+            *(fix for group in report.pending for fix in group.fixes_for_workload),
+        ]
+    distinct_fixes = [same[0] for same in grouped(fixes, lambda fix: fix.text)]
+    return replace(Answer.of(report, distinct_fixes), blocked=entries)
+
+
+def drain_subject(report: Drain, answer: Answer) -> Subject:
+    """Return the question and the result of a drain or an upgrade."""
+    nodes = nodes_phrase(report.nodes)
+    subject = Subject(
+        result=sentences.verdict(report),
+        question=f"whether {nodes} can be drained",
+        failure=f"{nodes} cannot be {'drained' if _cannot_evict(report) else 'safely drained'}",
+        state=partial(_state, report),
+        evidence=list(_evidence(report)),
+        warnings=[*_stall_warnings(report, answer.blocked), *_loss_warnings(report)],
+        is_qualified=bool(sentences.lost_pods(report)),
+        steps=list(_steps(report)),
+    )
+    if report.upgrade:
+        subject = with_upgrade_subject(subject, report, report.upgrade)
+    subject = with_new_nodes_subject(subject, report.cluster)
+    # What makes a drain fail matters more than what the autoscaler does.
+    is_safe = report.possible and report.verdict != "no"
+    return with_scale_down(subject, report.scale_down) if is_safe else subject
+
+
+def _cannot_evict(report: Drain) -> bool:
+    return report.blocked or any(caveat.blocks and caveat.stage == "evict" for caveat in report.cluster.caveats)
+
+
+def _state(report: Drain, entry: Blocked) -> str:
+    if entry.stage == "evict":
+        own_pods = (pod for pod in report.pods if named_workload(pod.workload) == entry.workload)
+        nodes = sorted({pod.node for pod in own_pods if pod.wave is None}) or report.nodes
+        return f"{nodes_phrase(nodes)} cannot be drained"
+    if outcome := sentences.workload_outcome(entry):
+        return f"Draining {nodes_phrase(report.nodes)} {outcome}"
+    return predicted_state(entry)
+
+
+def _evidence(report: Drain) -> Iterator[str]:
+    if report.possible and report.verdict != "no" and not report.upgrade:
+        count = len(report.evicted)
+        evicted = f"{plural(count, 'pod')} {'is' if count == 1 else 'are'} evicted in {plural(report.waves, 'wave')}."
+        yield evicted if count else "There are no pods to evict."
+
+
+def _stall_warnings(report: Drain, entries: Sequence[Blocked]) -> Iterator[str]:
+    """Say how long the pods wait, and which PDBs stop the drain as a consequence of the causes."""
+    stated = {entry.workload for entry in entries if entry.stage == "evict"}
+    stated_pods = {pod.full_name for pod in report.pods if named_workload(pod.workload) in stated}
+    if pdbs := [pdb.budget for pdb in report.deadlocks if stated_pods.isdisjoint(pdb.pods)]:
+        noun, verb = ("PDBs", "allow") if pdbs[1:] else ("PDB", "allows")
+        yield f"{noun} {join_names(pdbs, 2)} then {verb} no more evictions, so the drain never finishes."
+    if report.waits_for_removal and report.blocked:
+        yield "Do not delete a node that still runs blocked pods."
+    elif report.waits_for_removal and not (report.cluster.scale_up and report.cluster.scale_up.count):
+        pods = join_names([waiting.pod for waiting in report.waits_for_removal], 2)
+        nodes = "nodes are" if report.nodes[1:] else "node is"
+        yield f"The drain finishes, but {pods} must wait until the {nodes} deleted or uncordoned."
+
+
+def _loss_warnings(report: Drain) -> Iterator[str]:
+    if pods := sentences.lost_pods(report):
+        yield f"--force permanently deletes {join_names(pods)}, which no controller recreates."
+    yield from preemption_warnings(report.evictions)
+
+
+def _steps(report: Drain) -> Iterator[NextStep]:
+    """Yield the advice that is about the drain and not about a workload."""
+    if report.waits_for_removal and not report.blocked:
+        yield NextStep.untested("Delete the drained nodes once they are empty, or uncordon them if they stay")
+        is_offered = any(FixKind.SPREAD_RELAX in fix.kinds for fix in report.fixes_for_question)
+        if not is_offered and all(pod.avoided_by_honor for pod in report.waits_for_removal):
+            instruction = "Set nodeTaintsPolicy: Honor in the spread constraint before draining"
+            yield NextStep([Action(instruction, ["That can restart the pods."])], "tested for this cause")
+    if report.upgrade or not report.nodes[1:]:
+        return
+    if report.deadlocks and any(group.cause and group.cause.code == CauseCode.CORDONED for group in report.pending):
+        yield NextStep.untested("Try one node at a time, with --replace --max-surge 0 --max-unavailable 1")
+    yield from _nodes_to_keep(report)
+
+
+def _nodes_to_keep(report: Drain) -> Iterator[NextStep]:
+    """Name the nodes whose pods cannot leave because of their volumes, if the drain has other nodes."""
+    workloads = {
+        group.workload
+        for group in report.pending
+        if any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in group.reasons)
+        and not group.fixes_for_workload
+    }
+    nodes = sorted({pod.node for pod in report.pods if pod.workload in workloads and pod.placed_on is None})
+    if 0 < len(nodes) < len(report.nodes):
+        names = join_names(sorted(map(short_title, workloads)), 2)
+        yield NextStep.untested(f"Leave {join_names(nodes, 5)} out of the drain to keep {names} running")

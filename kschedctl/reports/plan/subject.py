@@ -1,0 +1,140 @@
+"""What `plan` adds to its diagnostic: the nodes to add and why, or why no mix of nodes is enough."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from msgspec.structs import replace
+
+from kschedctl.causes.reasons import SHORTAGES
+from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.reports.consolidation.model import Consolidation
+from kschedctl.reports.diagnostic.model import NextStep
+from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state, short_name
+from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
+from kschedctl.reports.model import Blocked
+from kschedctl.reports.next_steps import failure_step
+from kschedctl.reports.node_names import failure_phrase
+from kschedctl.reports.plan.model import BoughtNodes, NodePlan, UselessShape
+from kschedctl.reports.plan.warnings import already_pending_warnings, preemption_warnings
+from kschedctl.reports.prices import format_price
+from kschedctl.reports.scale_up.document import with_new_nodes_subject
+from kschedctl.reports.sentences import join_names
+from kschedctl.reports.simulate.model import PendingGroup
+from kschedctl.reports.simulate.stored import blocked_of_groups
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+
+
+def plan_answer(report: NodePlan) -> Answer:
+    """Return the causes and fixes. The plan has tried more nodes already, so a shortage gets no such advice."""
+    entries = report.blocked_workloads
+    if report.verdict == "no":
+        entries = blocked_of_groups(entries, [*report.homeless, *report.pending], report.not_created)
+    entries = [
+        replace(entry, cause=replace(entry.cause, next_step="")) if entry.cause.type in SHORTAGES else entry
+        for entry in entries
+    ]
+    return replace(Answer.of(report, report.fixes_for_question), blocked=entries)
+
+
+def plan_subject(report: NodePlan) -> Subject:
+    """Return the question and the result of a plan that adds nodes."""
+    subject = Subject(
+        result=_result(report),
+        question="which nodes to add",
+        failure="No plan found",
+        state=lambda entry: f"Even with new nodes, {state_in_plan(report, entry)}",
+        evidence=[] if report.verdict == "no" else list(_success_evidence(report)),
+        warnings=[*_warnings(report), *preemption_warnings(report.evictions)],
+        steps=list(_steps(report)),
+    )
+    return with_new_nodes_subject(subject, report.cluster)
+
+
+def state_in_plan(report: NodePlan | Consolidation, entry: Blocked) -> str:
+    """Say what happens to a workload, and after which failure if `--survive` brings it out."""
+    if entry.during and report.failed:
+        outcome = "pending" if entry.stage == "schedule" else "short of pods"
+        return f"losing {failure_phrase(report.failed, report.rooms)} leaves {short_name(entry.workload)} {outcome}"
+    return predicted_state(entry)
+
+
+def cost_limit_step(cost: float) -> NextStep:
+    """Return the step for a plan that is too expensive."""
+    return NextStep.untested(f"Raise --max-cost to {cost}, or add cheaper node types to the catalog")
+
+
+def _result(report: NodePlan) -> str:
+    added = _added_nodes_text(report)
+    pods = plural(report.pods, "pod")
+    if report.blocker:
+        return f"No plan found: {report.blocker}"
+    if report.failed:
+        return f"No plan found that survives the loss of {failure_phrase(report.failed, report.rooms)}"
+    if unscheduled_count := report.pods - report.placed:
+        return f"{unscheduled_count} of {pods} cannot be scheduled even with new nodes"
+    if not report.nodes:
+        return f"{'No nodes to add by hand' if report.cluster.scale_up else 'No new nodes needed'}: {pods} scheduled"
+    if not report.possible:
+        return f"Scheduling {pods} takes {added}, over the limit of {format_price(report.max_cost or 0)}"
+    if report.failed_without and not report.pending_without:
+        return f"Add {added} to survive the loss of {failure_phrase(report.failed_without, report.rooms)}"
+    return f"Add {added} to schedule {pods}"
+
+
+def _added_nodes_text(report: NodePlan) -> str:
+    node_count_text = plural(sum(added_nodes.count for added_nodes in report.nodes), "node")
+    return f"{node_count_text} ({format_price(report.cost)} per hour)" if report.priced else node_count_text
+
+
+def _success_evidence(report: NodePlan) -> Iterator[str]:
+    """Say why the plan needs nodes, and how close to the optimum it is."""
+    if not report.nodes:
+        return
+    for entry in blocked_of_groups((), report.pending_without)[:1]:
+        pods = plural(sum(group.count for group in report.pending_without), "pod")
+        yield f"Without new nodes, {pods} cannot be scheduled."
+        yield as_sentence(f"for {short_name(entry.workload)}, {entry.cause.reason}")
+    if report.bound is not None:
+        gap = gap_to_lower_bound_text(report.cost, report.bound, report.survives, has_prices=report.priced)
+        bound = lower_bound_text(report.bound, has_prices=report.priced)
+        yield f"This plan matches the lower bound of {bound}." if gap is None else f"This plan is {gap}."
+
+
+def _warnings(report: NodePlan) -> Iterator[str]:
+    offers: list[BoughtNodes | UselessShape] = [*report.nodes, *report.not_bought]
+    if offers and any(not group.already_pending for group in report.homeless):
+        types = [f"{offer.shape} in zone {offer.zone}" if offer.zone else offer.shape for offer in offers]
+        yield f"The {'catalog only offers' if report.catalogue else 'cluster only has nodes of type'} {join_names(types)}."
+    if report.nodes and report.failed:
+        yield "The nodes below were tried, and are not enough."
+    elif report.nodes and report.placed < report.pods:
+        yield f"The other pods need {_added_nodes_text(report)}."
+    elif report.nodes and not report.priced:
+        yield "No prices were given, so the plan has the fewest nodes, and then the smallest."
+    yield from already_pending_warnings(report.cluster)
+
+
+def _steps(report: NodePlan) -> Iterator[NextStep]:
+    if report.possible:
+        return
+    if report.max_cost is not None and report.cost > report.max_cost:
+        yield cost_limit_step(report.cost)
+    if not report.fixes_for_question:
+        if report.failed:
+            yield failure_step(report.failed, {node.zone for node in report.rooms}, report.cluster, report.fail_mode)
+        elif pending := [group for group in (*report.homeless, *report.pending) if group.reasons]:
+            yield NextStep.untested(_catalog_advice(report, pending))
+    groups = [*report.homeless, *report.pending]
+    if groups and all(group.already_pending for group in groups) and not (report.failed or report.not_created):
+        yield NextStep.untested("Plan without the pods that are already pending, with --ignore-pending")
+
+
+def _catalog_advice(report: NodePlan, unplaceable_groups: Iterable[PendingGroup]) -> str:
+    needs_volume_zone = any(
+        reason_group.cause.code == CauseCode.VOLUME_TOPOLOGY
+        for pending_group in unplaceable_groups
+        for reason_group in pending_group.reasons
+    )
+    advice_ending = ", in a zone that can reach their volumes" if needs_volume_zone else ""
+    return f"Add a node type that suits these pods to {report.catalogue or 'the cluster'}{advice_ending}"

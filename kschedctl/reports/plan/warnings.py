@@ -1,0 +1,26 @@
+"""What the reader must know before draining, adding or removing nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from kschedctl.objects.phrases import plural
+from kschedctl.reports.blocked import short_title
+from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.sentences import join_names
+from kschedctl.reports.simulate.model import EvictedVictim
+
+
+def preemption_warnings(victims: Sequence[EvictedVictim]) -> Iterator[str]:
+    """Name the running pods that are preempted, and those of them that do not come back."""
+    if victims:
+        workloads = join_names(list(dict.fromkeys(short_title(victim.workload) for victim in victims)), 2)
+        yield f"{plural(len(victims), 'running pod')} of {workloads} would be preempted."
+    if lost := [victim.pod for victim in victims if not (victim.recreated or victim.rolled)]:
+        yield f"No controller recreates {join_names(lost, 2)}."
+
+
+def already_pending_warnings(cluster: ClusterSummary) -> Iterator[str]:
+    """Name the pods that were pending before any change, and still are."""
+    if pods := cluster.already_pending:
+        yield f"{join_names(pods, 2)} {'are' if pods[1:] else 'is'} already pending."
