@@ -27,7 +27,8 @@ from kschedctl.operations.pod_selection import (
     requests_for_resizes,
     requests_from_manifests,
 )
-from kschedctl.reports.document import DocumentContext, ReportDocument
+from kschedctl.reports.document import ReportDocument
+from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.explain.pending_overview import HeadlineBuilder, no_pending_pods_document, overview_document
 from kschedctl.reports.model import Caveat, Report
@@ -53,7 +54,6 @@ if TYPE_CHECKING:
     from kschedctl.observer import Observer
     from kschedctl.operations.cluster import Cluster
     from kschedctl.operations.shortfalls import StuckWorkloads
-    from kschedctl.reports.explain.model import Explanation
     from kschedctl.reports.versions.model import ExplanationVersions
     from kschedctl.scheduler.cache.pod_table import PodRecord
     from kschedctl.scheduler.framework.timings import Timings
@@ -379,7 +379,8 @@ def print_pod_results(
     The default view is one screen, unless `has_details` says that an option asks for more. In other views, a list of
     several pending pods or stuck workloads starts with an overview. `fix_file` gets the first fix.
     """
-    outcome_recorder = _OutcomeRecorder(pod_reports, ReportedAnswers(caveats=selection.caveats))
+    named_reports = [] if selection.pending else list(pod_reports)
+    outcome_recorder = _OutcomeRecorder(named_reports or pod_reports, ReportedAnswers(caveats=selection.caveats))
     display = display_options(report)
     shared_fixes = cache(selection.shared_fixes)
     report_list = ReportList(outcome_recorder, shared_fixes, selection.caveats)
@@ -399,27 +400,36 @@ def print_pod_results(
         ]
         chunks = one_screen(write_report, reports, display, find_fixes)
     else:
-        chunks = write_report(report_list, display, _overviews(selection, headline, report, document_context(display)))
+        overviews = _overviews(selection, named_reports, headline, report, shared_fixes)
+        chunks = write_report(report_list, display, overviews)
     emit_chunks(chunks, report)
     save_first_fix(fix_file, report_list.summary.fixes if fix_file else ())
     return outcome_recorder.verdicts.exit_code(report)
 
 
 def _overviews(
-    selection: SelectedPods, headline: HeadlineBuilder, report: ReportOptions, context: DocumentContext
+    selection: SelectedPods,
+    named_reports: Sequence[Report],
+    headline: HeadlineBuilder,
+    report: ReportOptions,
+    find_fixes: Callable[[], Sequence[FixReport]],
 ) -> list[ReportDocument]:
     """Return what precedes the reports. Building an overview raises any error before output starts."""
     stuck = selection.stuck
-    if stuck is not None and stuck.has_several_causes:
-        if report.output in (Format.WIDE, Format.MARKDOWN, Format.HTML) or (
-            report.output is Format.TABLE and not report.quiet
-        ):
-            from kschedctl.reports.explain import several
-
-            return [several.overview_document(stuck.outlines(), context)]
-        overview_of(selection.requests)  # only for its errors
+    failures = [named for named in named_reports if isinstance(named, Explanation) and named.verdict == "no"]
+    if not (failures[1:] or (stuck is not None and stuck.has_several_causes)):
+        return (
+            [_pending_overview(selection.requests, headline)] if selection.pending and selection.requests[1:] else []
+        )
+    is_quiet_terminal = report.quiet and report.output in (Format.TABLE, Format.WIDE)
+    if is_quiet_terminal or report.output in (Format.JSON, Format.YAML, Format.NAME):
+        if stuck is not None:
+            overview_of(selection.requests)  # only for its errors
         return []
-    return [_pending_overview(selection.requests, headline)] if selection.pending and selection.requests[1:] else []
+    from kschedctl.reports.explain.several import overview_documents
+
+    context = document_context(display_options(report))
+    return overview_documents(stuck.outlines() if stuck else failures, context, find_fixes)
 
 
 def _pending_overview(requests: Sequence[PodEvaluationRequest], headline: HeadlineBuilder) -> ReportDocument:

@@ -120,6 +120,7 @@ class ReasonsTable(Struct, frozen=True):
         nodes: Pools and zones for summarizing long node lists. Filled in from the document.
         limits: How many groups the terminal shows.
         max_reasons: How many reasons of each group the default terminal view shows.
+        is_compact: Whether the nodes of a reason get one row, even if they are in several pools.
     """
 
     title: str
@@ -128,6 +129,7 @@ class ReasonsTable(Struct, frozen=True):
     nodes: Sequence[LocatedNode] = ()
     limits: RowLimits = MappingProxyType({OutputMedium.TABLE: 20})
     max_reasons: int = 6
+    is_compact: bool = False
 
     @classmethod
     def single_group(cls, title: str, reasons: Sequence[NodeReason], total_nodes: int | None = None) -> ReasonsTable:

@@ -25,7 +25,7 @@ from kschedctl.reports.document import (
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation, Holder, NodeReport, PreemptionCandidate
 from kschedctl.reports.explain.node_details import node_detail_blocks
-from kschedctl.reports.explain.not_started import not_started_rows, not_started_table
+from kschedctl.reports.explain.not_started import not_started_rows
 from kschedctl.reports.explain.notes import event_notes, notes
 from kschedctl.reports.explain.plugin_context import BackgroundReport, cell_text
 from kschedctl.reports.explain.pod_group_report import GroupReport
@@ -155,10 +155,8 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
     yield from kueue_blocks(report.kueue, is_brief=True)
     if is_held(report.kueue):
         return
-    if report.shortfall and report.not_started:
-        yield not_started_table([report])
     if report.scored and report.nodes:
-        yield replace(_scores_table(report, registry), notes=())
+        yield replace(_scores_table(report, registry), notes=(), min_rows=2)
     if report.reasons:
         yield MediaSpecificBlock(DEFAULT_MEDIA, partial(_short_reasons_table, report))
     if report.verdict != "no":
@@ -166,7 +164,8 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
 
 
 def _short_reasons_table(report: Explanation) -> ReasonsTable:
-    return ReasonsTable.single_group("filtered out", short_reasons(report.reasons), report.cluster.nodes)
+    table = ReasonsTable.single_group("filtered out", short_reasons(report.reasons), report.cluster.nodes)
+    return replace(table, is_compact=True)
 
 
 def _state_rows(report: Explanation) -> Iterator[tuple[str, str]]:

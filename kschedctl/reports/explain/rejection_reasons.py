@@ -90,7 +90,7 @@ def eligible_first(reasons: Sequence[ReasonGroup]) -> list[ReasonGroup]:
         return list(reasons)
     taint_reasons = [reason for reason in excluding_reasons if reason.cause.code == CauseCode.UNTOLERATED_TAINT]
     if len(taint_reasons) > _MAX_TAINT_ROWS:
-        taint_keys_text = format_names(list(dict.fromkeys(reason.cause.key for reason in taint_reasons)), 2)
+        taint_keys_text = format_names(list(dict.fromkeys(reason.cause.key for reason in taint_reasons)), 1)
         nodes = sorted({node for reason in taint_reasons for node in reason.nodes}, key=natural_key)
         excluding_reasons = [reason for reason in excluding_reasons if reason not in taint_reasons]
         text = f"Untolerated taints {taint_keys_text}"

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.causes import cause_key
 from kschedctl.reports.diagnostic.subject import Answer, Subject, short_name
@@ -96,7 +96,7 @@ def summary_document(
     first = reports[0]
     subject, answer = merged_diagnosis([(explain_subject(report), explain_answer(report)) for report in reports])
     if any(report.verdict == "no" for report in reports[1:]) or not answer.fixes:
-        answer = replace(answer, fixes=fixes)
+        answer = replace(answer, fixes=[fix for fix in fixes if fix.is_complete] or fixes)
     fitting = list(filter(_fits, reports))
     if first.not_started and first.not_started.starting:
         activity = starting_activity([report.not_started for report in reports if report.not_started])
@@ -106,7 +106,9 @@ def summary_document(
         subject = _fitting_subject(fitting)
         tables = [_nodes_table(fitting), together_block([report.pod for report in fitting], first.cluster)]
     else:
-        subject = replace(subject, warnings=[*subject.warnings, *_other_pods_text(reports[1:])])
+        subject = replace(
+            subject, warnings=[*subject.warnings, *_total_shortfall(reports, answer), *_other_pods_text(reports[1:])]
+        )
         tables = _failure_tables(reports, answer, context)
     document = ReportDocument(
         header_line=header_line(first, context.now),
@@ -118,9 +120,15 @@ def summary_document(
     return with_diagnostic(document, subject, answer, context)
 
 
-def overview_document(reports: Sequence[Explanation], context: DocumentContext) -> ReportDocument:
-    """Sum up the reports that follow it, which have the steps."""
-    return replace(without_steps(summary_document(reports, context)), header_line="", changes=(), is_summary=True)
+def overview_documents(
+    reports: Sequence[Explanation], context: DocumentContext, find_fixes: Callable[[], Sequence[FixReport]]
+) -> list[ReportDocument]:
+    """Sum up the reports that follow, unless one of them has the only cause. The step is that for all of them."""
+    if len(_without_consequences(reports)) < 2 or root_report(reports) is not None:
+        return []
+    fixes = find_fixes() if sum(report.verdict == "no" for report in reports) > 1 else ()
+    document = summary_document(reports, context, fixes)
+    return [replace(document if fixes else without_steps(document), header_line="", changes=(), is_summary=True)]
 
 
 def _fits(report: Explanation) -> bool:
@@ -172,6 +180,15 @@ def _fitting_subject(reports: Sequence[Explanation]) -> Subject:
     return with_kueue_subject(subject, next(decisions, None))
 
 
+def _total_shortfall(reports: Sequence[Explanation], answer: Answer) -> Iterator[str]:
+    """Count what a cluster lacks, if no single cause has the total."""
+    statuses = [status for report in reports if report.verdict == "no" for status in _statuses(report)]
+    workloads = {status.workload for status in statuses if status.lacking}
+    if len(workloads) > 2 and len(set(map(cause_key, answer.blocked))) > 1:
+        pods = plural(sum(status.lacking for status in statuses), "pod")
+        yield f"Over all causes, {len(workloads):,} workloads are short of {pods}."
+
+
 def _other_pods_text(reports: Sequence[Explanation]) -> Iterator[str]:
     """Mention the pods that are neither a cause nor a doubt."""
     if fitting := [pod_title(report.pod) for report in reports if _fits(report)]:
@@ -187,10 +204,9 @@ def _other_pods_text(reports: Sequence[Explanation]) -> Iterator[str]:
 
 def _failure_tables(reports: Sequence[Explanation], answer: Answer, context: DocumentContext) -> list[Block]:
     """Return the tables for the only cause. Several causes need those rows for themselves."""
-    if reports[0].not_started:
-        return [
-            not_started_table([report for report in reports if report.not_started and not report.not_started.starting])
-        ]
+    bound = [report for report in reports if report.not_started and not report.not_started.starting]
+    if reports[0].not_started and bound[1:]:
+        return [not_started_table(bound)]
     if len(set(map(cause_key, answer.blocked))) > 1:
         return []
     return list(screen_blocks(reports[0], context.registry or IN_TREE))

@@ -7,12 +7,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.reasons import ReasonGroup
+from kschedctl.causes.reasons import ReasonGroup, main_reason
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.reports.explain.node_rejections import DAEMON_SET_PIN
 from kschedctl.reports.explain.rejection_reasons import eligible_first, natural_key
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
-_MAX_WIDTH: Final = 54
+_MAX_WIDTH: Final = 48
 _TAINT_TITLES: Final = {
     "node.kubernetes.io/not-ready": "Node is NotReady",
     "node.kubernetes.io/unreachable": "Node is unreachable",
@@ -21,8 +22,8 @@ _TAINT_TITLES: Final = {
 _TITLES: Final[dict[str, str]] = {
     CauseCode.INSUFFICIENT_RESOURCE: "Insufficient {key}",
     CauseCode.UNTOLERATED_TAINT: "Untolerated taint {key}",
-    CauseCode.NODE_SELECTOR: "nodeSelector on {key}",
-    CauseCode.NODE_AFFINITY: "Node affinity on {key}",
+    CauseCode.NODE_SELECTOR: "Fails nodeSelector {key}",
+    CauseCode.NODE_AFFINITY: "Fails node affinity {key}",
     CauseCode.PROFILE_NODE_AFFINITY: "Node affinity of the scheduler profile",
     CauseCode.HOST_PORT: "Host port {key} is in use",
     CauseCode.POD_AFFINITY: "Pod affinity finds no pod in this {domain}",
@@ -44,8 +45,10 @@ _TITLES: Final[dict[str, str]] = {
 
 
 def short_reasons(reasons: Sequence[ReasonGroup]) -> list[ReasonGroup]:
-    """Shorten the reasons, and merge those that then read the same."""
-    groups = group_pairs((short_text(reason.text, reason.cause), reason) for reason in eligible_first(reasons))
+    """Shorten the reasons, and merge those that then read the same. What stops the pod where it belongs is first."""
+    main_cause = main_reason(reasons).cause
+    ordered = sorted(eligible_first(reasons), key=lambda reason: reason.cause != main_cause)
+    groups = group_pairs((short_text(reason.text, reason.cause), reason) for reason in ordered)
     return [replace(same[0], text=text, nodes=_all_nodes(same)) for text, same in groups.items()]
 
 
@@ -53,6 +56,10 @@ def short_text(text: str, cause: Cause) -> str:
     """Return a reason's text if it fits on a row, or else its title. One without a title stays whole."""
     if cause.code == CauseCode.UNTOLERATED_TAINT and cause.key in _TAINT_TITLES:
         return _TAINT_TITLES[cause.key]
+    if text.startswith(DAEMON_SET_PIN):
+        return "Not the node of this DaemonSet pod"
+    if len(text) > _MAX_WIDTH:
+        text = text.partition("; ")[0]  # the requirement, without what the node has
     title = _TITLES.get(cause.code, "")
     domain = cause.key.rpartition("/")[2].replace("hostname", "node")
     fields = {"key": cause.key, "name": cause.name, "domain": domain}

@@ -45,8 +45,11 @@ def explain_subject(report: Explanation) -> Subject:
             warnings=list(map(as_sentence, _warnings(report))),
             failures=unevaluated_failures(report, report.advice),
         )
-    if report.verdict == "no" and report.scheduled:
-        subject = replace(subject, evidence=())  # they would read as a pass
+        if report.verdict == "no" and report.scheduled:
+            # Another stage stops the pod, so the reasons for the scheduler's choice would read as a pass.
+            return replace(
+                subject, evidence=(), warnings=[f"Apart from that, the pod fits on {report.selected_node}."]
+            )
     return with_new_nodes_subject(with_kueue_subject(subject, report.kueue), report.cluster)
 
 

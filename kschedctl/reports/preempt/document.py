@@ -83,7 +83,7 @@ def screen_blocks(report: Preemption) -> Iterator[Block]:
     elif report.no_candidates:
         title = "preemption does not help" + (" elsewhere" if report.candidates else "")
         reasons = [replace(reason, text=sentences.short_obstacle(reason)) for reason in report.no_candidates]
-        yield ReasonsTable.single_group(title, reasons, report.cluster.nodes)
+        yield replace(ReasonsTable.single_group(title, reasons, report.cluster.nodes), is_compact=True)
 
 
 def _node_names(report: Preemption) -> set[str]:

@@ -129,4 +129,5 @@ def _summarize_nodes(node_names: Sequence[str], reasons: ReasonsTable) -> tuple[
         return ()
     if len(node_names) == reasons.total_nodes:
         return (_ALL,)
-    return tuple(map(safe_text, count_by_pool_or_zone(node_names, reasons.nodes, _MAX_NODE_LINES)))
+    lines = count_by_pool_or_zone(node_names, reasons.nodes, _MAX_NODE_LINES)
+    return () if lines[1:] and reasons.is_compact else tuple(map(safe_text, lines))
