@@ -82,5 +82,6 @@ REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
     node_selection.near_nodes,
     node_selection.labels_of_own_nodes,
     shortages.disabled_preemption,
+    node_selection.default_selector_override,
 ]
 """Describe the surroundings of a filter's cause. Each sees the remarks of those before it."""

@@ -18,7 +18,7 @@ from kschedctl.causes.filter_wording import (
     shortage_clause,
     wording_of,
 )
-from kschedctl.causes.naming import NamedNodes, alternatives, kubectl_command
+from kschedctl.causes.naming import NamedNodes, alternatives, kubectl_command, listed
 from kschedctl.causes.reasons import SELECTING_CAUSES, SHORTAGES, STATUS_TAINTS, Narrowing, narrow
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.steps.kinds import FixKind

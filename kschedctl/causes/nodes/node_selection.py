@@ -42,6 +42,7 @@ _RESERVING_TAINTS: Final = (*STATUS_TAINTS, "node-role.", "CriticalAddonsOnly")
 """Nodes with these taints are no spare capacity, however empty."""
 _NETWORK_FAULT: Final = "NetworkPluginNotReady"
 """The reason that the kubelet passes on from the container runtime in its Ready condition."""
+_SELECTOR_OFF: Final = "That turns the default selector off for all its new pods"
 _MAX_QUOTE_LENGTH: Final = 200
 _NODE_CHECKS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY, CauseCode.UNTOLERATED_TAINT)
 _HIDE_MISLABELING: Final = frozenset(
@@ -82,22 +83,34 @@ def _default_selector(key: str, label: str, pod: AdmittedPod, objects: ObjectSto
         return
     owner = NamedObject(kind="Namespace", name=pod.namespace)
     instruction = f'Annotate namespace {pod.namespace} with {annotation}=""'
-    effect = "turns the default selector off for all its new pods"
     remark = Remark("DefaultSelector", f"the selector {label} comes from {platform.default_selector_setting}")
-    if namespace:
-        operation = add_with_parents(to_document(namespace), "", "metadata", "annotations", annotation)
-        remark = replace(remark, candidates=(patch_step(FixKind.SETTING, instruction, owner, operation, effect),))
     if pod.metadata.creation_timestamp:
         instruction += ", and delete the pending pods"
     yield Origin(
         f"nodeSelector {label}",
         owner,
         "metadata.annotations",
-        f"{instruction}. That {effect}",
+        f"{instruction}. {_SELECTOR_OFF}",
         (remark,),
         demand=f"the cluster's default node selector adds {label}",
         commands=(kubectl_command("annotate", "namespace", pod.namespace, f"{annotation}="),),
     )
+
+
+def default_selector_override(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Offer to turn a platform's default node selector off for the pod's namespace."""
+    objects = attempt.cluster.objects
+    for cause, origin in attempt.origins.by_cause.items():
+        if origin.owner is None or origin.owner.kind != "Namespace" or attempt.main.cause.code not in SELECTING_CAUSES:
+            continue
+        platform = platform_with_default_label(cause.key, (attempt.spec.node_selector or {})[cause.key], objects)
+        if platform and (namespace := objects.find(Namespace, origin.owner.name)):
+            annotation = platform.selector_annotation
+            operation = add_with_parents(to_document(namespace), "", "metadata", "annotations", annotation)
+            text = f'Annotate namespace {namespace.name} with {annotation}=""'
+            step = patch_step(FixKind.SETTING, text, origin.owner, operation, f"{_SELECTOR_OFF}.")
+            yield Remark("DefaultSelector", "", candidates=(step,))
+            return
 
 
 def affinity_origin(cause: Cause, pod: AdmittedPod, _: ObjectStore) -> Iterator[Origin]:

@@ -12,7 +12,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.refused_fields import resource_setting
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable, pods_by_owner
-from kschedctl.causes.naming import kubectl_command, title
+from kschedctl.causes.naming import kubectl_command, listed, title
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.resources.request_parts import quantity_text, request_parts, request_parts_text, request_setters
 from kschedctl.objects.core import LimitRange
