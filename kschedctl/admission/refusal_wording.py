@@ -12,6 +12,7 @@ from kschedctl.objects.wording import Wording, describe_command, quotation
 _NAME: Final = r"[\w.-]{1,253}"
 _AMOUNT: Final = r"\d+(?:\.\d+)?\w*"
 _MAX_INLINE: Final = 60
+_MAX_VIOLATIONS: Final = 180
 _REQUEST_PREFIX: Final = re.compile(r'^(?:FailedCreate: )?(?:Error creating: )?(?:pods "[^"]*" is )?(?:forbidden: )?')
 
 
@@ -39,7 +40,7 @@ def _broken_bound(match: re.Match[str], namespace: str) -> Wording:
         subject = "its PVC"
     actual = f"has a {resource} {side} of {match['amount']}" if match["amount"] else f"sets no {resource} {side}"
     return Wording(
-        f"{subject} {actual}, but {rule} requires {bound}",
+        f"{subject} {actual}, but {rule} {'allows' if is_maximum else 'requires'} {bound}",
         (f"That is the {match['bound']} {resource} usage per {match['type']}, which the API server enforces.",),
         f"Set resources.{side}s.{resource} to {bound}, or ask the owner of the LimitRange to change it",
     )
@@ -80,9 +81,13 @@ def _request_above_limit(match: re.Match[str], namespace: str) -> Wording:
 
 def _pod_security(match: re.Match[str], namespace: str) -> Wording:
     level, version, violations = match.groups()
+    # Each control is `name (details)`. The details of several would fill the screen.
+    controls = re.findall(r"(?:^|, )([^()]+) \(([^()]*)\)", violations)
+    if len(violations) > _MAX_VIOLATIONS and controls[1:]:
+        violations = ", ".join(name for name, _ in controls)
     return Wording(
         f'its pods do not meet the Pod Security level "{level}" that {namespace} enforces',
-        quotation(f'Each violates PodSecurity "{level}:{version}"', violations),
+        quotation(f'The template violates PodSecurity "{level}:{version}"', violations),
         f"Correct those fields in the pod template, or use a namespace whose {ENFORCE_LABEL} label allows them",
     )
 
@@ -152,6 +157,8 @@ def _failed_webhook(match: re.Match[str], _namespace: str) -> Wording:
 
 
 def _invalid_field(match: re.Match[str], _namespace: str) -> Wording:
+    if match[2] == "Required value":
+        return Wording(f"its pods lack {match[1]}, which is required", advice=f"Set {match[1]} in the pod's manifest")
     return Wording(
         f"the API server rejects its {match[1]}",
         quotation("It says", match[2].removesuffix("]") if match.string.startswith("[") else match[2]),

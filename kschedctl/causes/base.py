@@ -101,6 +101,10 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         """Return whole sentences that support the reason. A screen shows the first three."""
         return [as_sentence(fact.text) for fact in self.facts()[1:]]
 
+    def message(self) -> str:
+        """Return the component's own message with Kubernetes' exact words, if it has one."""
+        return ""
+
     def hint_commands(self) -> list[str]:
         """Return the shell commands that go with `hint`."""
         return []

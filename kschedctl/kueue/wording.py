@@ -10,7 +10,7 @@ from kschedctl.kueue.waiting import FlavorMismatch, FlavorProblem, WaitCode
 from kschedctl.kueue.workload_info import WorkloadInfo
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.units import format_distinct_amounts
-from kschedctl.objects.wording import Wording, describe_command, object_title
+from kschedctl.objects.wording import Wording, describe_command
 
 _INVALID: Final = ("Kueue rejects its requests, as {detail}", "Correct those requests, and recreate the workload")
 _REASON_AND_ADVICE: Final = {
@@ -80,16 +80,16 @@ def wait_wording(manager: QueueManager, workload: WorkloadInfo) -> Wording:
     rival = workload.preemptions[-1].by if workload.preemptions else None
     evidence = list(map(as_sentence, problems[1:]))
     if rival is not None and workload not in manager.endless:
-        evidence.insert(0, f"It is preempted by {object_title(*owner_key(rival.source))}.")
+        evidence.insert(0, f"It is preempted by {owner_key(rival.source).in_words}.")
     if waiting.code is WaitCode.BEHIND_HEAD and (node := manager.queues.get(workload.cluster_queue)):
         rival = manager.pending[node].head
     slots = {
         "queue": queue,
-        "local": object_title("LocalQueue", source.namespace, source.spec.queue_name),
+        "local": f"LocalQueue {source.namespace}/{source.spec.queue_name}",
         "namespace": source.namespace,
         "detail": waiting.detail,
         "problem": problems[0] if problems else f"no flavor of {queue} suits it",
-        "rival": object_title(*owner_key(rival.source)) if rival else "an earlier workload",
+        "rival": owner_key(rival.source).in_words if rival else "an earlier workload",
     }
     reason, advice = (text.format_map(slots) for text in _REASON_AND_ADVICE.get(waiting.code, _INVALID))
     commands = (describe_command(*blocking_object(workload)),) if waiting.code in _NEEDS_INSPECTION else ()

@@ -18,11 +18,6 @@ class Wording(ReportObject, frozen=True):
     names_workload: Annotated[bool, doc("Whether `reason` itself says what happens to which workload.")] = False
 
 
-def object_title(kind: str, namespace: str, name: str) -> str:
-    """Name an object in a sentence, as `Deployment shop/web`."""
-    return f"{kind} {namespace}/{name}" if namespace else f"{kind} {name}"
-
-
 def describe_command(kind: str, namespace: str, name: str = "") -> str:
     """Return the command that describes an object, or all objects of a kind."""
     return join(

@@ -127,6 +127,9 @@ def _with_checks(entry: BlockedWorkload, blockers: Sequence[Caveat]) -> BlockedW
             cause.reason, text=same.message, next_step=same.next_step, wording=wording_of(same) or cause.reason.wording
         )
         return replace(entry, cause=replace(cause, reason=reason))
+    if same := next((blocker for blocker in blockers if blocker.code == cause.reason.rule), None):
+        reason = replace(cause.reason, next_step=same.next_step, wording=wording_of(same))
+        return replace(entry, cause=replace(cause, reason=reason))
     other = blocked_by_finding(blockers[0], entry.workload)
     if isinstance(cause, RolloutStuck):
         return replace(entry, stage=other.stage, cause=other.cause, general_code=cause.code)

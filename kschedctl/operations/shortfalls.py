@@ -15,9 +15,7 @@ from kschedctl.findings.checks.recorded_failures import WORKLOAD_WAITING
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.kueue import KueueWorkload, is_queued
-from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import pod_requests
-from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain import explain_bound, explain_request
@@ -27,7 +25,7 @@ from kschedctl.reports.explain.model import Explanation, ShortfallReport
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, record_report, shortfall_report
 from kschedctl.reports.model import WorkloadStatus
-from kschedctl.reports.quota_increases import defaults_remark, recorded_increases
+from kschedctl.reports.quota_increases import quota_advice, recorded_increases
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
@@ -259,7 +257,10 @@ class StuckWorkloads:
 
         key = WorkloadKey(shortfall.workload.kind, shortfall.workload.namespace or "", shortfall.workload.name)
         pod = self._blocked_pod(key, is_missing=shortfall.blocked_by.stage == "create")
-        return cause_of_reason(shortfall.blocked_by.reason, key).entry(shortfall.count, pod)
+        reason = shortfall.blocked_by.reason
+        if shortfall.quota_increases and not shortfall.too_large:  # they include the pods of other workloads
+            reason = replace(reason, next_step=quota_advice(shortfall.quota_increases))
+        return cause_of_reason(reason, key).entry(shortfall.count, pod)
 
     def _blocked_pod(self, key: WorkloadKey, *, is_missing: bool) -> Pod | None:
         store = self._records.store
@@ -291,6 +292,8 @@ class StuckWorkloads:
             return report
         if not (shortfalls[0].record and shortfalls[0].reason.exceeds_quota):
             return replace(report, remedies=self._search_fixes(workload, [workload]))
+        from kschedctl.causes.stages.quota import defaults_text, excess_requests  # only a failure needs them
+
         # Workloads compete for a quota, so a limit that covers only one of them may admit another's pods instead.
         rivals = self._shortfalls
         if self._workload is not None:
@@ -308,9 +311,10 @@ class StuckWorkloads:
             limit_ranges = [
                 limit_range for limit_range in store.all(LimitRange) if limit_range.namespace == workload.namespace
             ]
-            remark = defaults_remark(increases, pod_template(owner).spec, limit_ranges)
-            for resource, requested, largest in self._excess_requests(pod_template(owner).spec):
-                _, allocatable = format_distinct_amounts(resource, (requested, largest))
+            remark = defaults_text(
+                [increase.resource for increase in increases], pod_template(owner).spec, limit_ranges
+            )
+            for resource, allocatable in excess_requests(pod_template(owner).spec, self.cluster.session):
                 remark = f"its {resource} request is also too large for every node ({allocatable} allocatable)"
                 return replace(report, quota_increases=increases, remark=remark, too_large=resource, remedies=remedies)
         return replace(report, quota_increases=increases, remark=remark, remedies=remedies)
@@ -331,16 +335,6 @@ class StuckWorkloads:
             fix_report(fix) for fix in cached_fixes[keys] if workload not in fix.remaining
         ]
         return remedy_reports(self._fixes_by_workload[workload])
-
-    def _excess_requests(self, spec: PodSpec) -> Iterator[tuple[str, int, int]]:
-        """Yield each request that no node could hold, with the largest allocatable amount. No quota helps it."""
-        session = self.cluster.session
-        for resource, quantity in () if session.has_autoscaler else pod_requests(spec).items():
-            if (column := session.cluster.resources.column(resource)) is not None:
-                largest = int(session.cluster.nodes.allocatable[:, column].max(initial=0))
-                requested = quantity.milli_value() if resource == "cpu" else quantity.value()
-                if 0 < largest < requested:
-                    yield resource, requested, largest
 
     def _explanation(self, shortfalls: Sequence[Shortfall]) -> Explanation:
         cluster = self.cluster

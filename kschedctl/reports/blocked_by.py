@@ -36,6 +36,7 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
     settings: Annotated[list[Setting], doc("The fields behind a refusal, if they are known.")] = []
     rule: Annotated[str, doc("The admission rule, such as limit-range-rejected, if `code` does not tell.")] = ""
     next_step: Annotated[str, doc("What to do, if the rule's usual advice does not apply.")] = ""
+    unset_in: Annotated[str, doc("The containers that lack `unsetFields`, in words.")] = ""
     wording: Annotated[Wording | None, doc("The reason as a diagnostic words it, if `message` does not tell.")] = None
 
     @property
@@ -52,6 +53,7 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
             self.rule,
             self.next_step,
             wording=self.wording,
+            unset_in=self.unset_in,
         )
 
     def advice(self, increases: Sequence[QuotaIncrease] = (), *, in_rollout: bool = False) -> str:
@@ -90,6 +92,7 @@ def blocked_by(block_reason: BlockReason | None) -> BlockedBy | None:
         rule=block_reason.rule,
         next_step=block_reason.next_step,
         wording=block_reason.wording,
+        unset_in=block_reason.unset_in,
     )
 
 

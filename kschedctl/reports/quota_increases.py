@@ -7,19 +7,14 @@ from collections.abc import Iterable, Sequence
 from itertools import groupby
 from typing import TYPE_CHECKING, Annotated, Final
 
-from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.report_object import ReportObject, doc
-from kschedctl.objects.units import format_quantity
 from kschedctl.simulation.tracked_pod import quota_blocked_pods
 
 if TYPE_CHECKING:
-    from kschedctl.objects.core import LimitRange
-    from kschedctl.objects.pod import PodSpec
     from kschedctl.simulation.quota import ExceededLimit, QuotaLedger
     from kschedctl.simulation.tracked_pod import TrackedPod
 
-_Amounts = dict[str, Quantity]
-_EXCEEDED_QUOTA: Final = re.compile(r"exceeded quota: (\S+), requested: (\S+), used: (\S+), limited: (\S+)$")
+_EXCEEDED_QUOTA: Final = re.compile(r"exceeded quota: (\S+),")
 
 
 class QuotaIncrease(ReportObject, frozen=True):
@@ -49,69 +44,30 @@ def recorded_increases(message: str, namespace: str, refusals: Iterable[tuple[st
 
     `refusals` are the message and pod count of each workload in the namespace that lacks pods, including this one.
     """
-    from kschedctl.simulation.quota import multiply
+    from kschedctl.causes.refusals import recorded_shortages  # only a failure needs these
+    from kschedctl.causes.stages.quota import for_pods
 
-    if (own := _parse_refusal(message)) is None:
+    if (quota := _EXCEEDED_QUOTA.search(message)) is None:
         return []
-    quota, _, used, hard = own
-    needed = dict(used)
-    for other_message, pod_count in refusals:
-        if (other := _parse_refusal(other_message)) is not None and other[0] == quota:
-            for name in needed.keys() & other[1].keys():
-                needed[name] += multiply(other[1][name], 1 if name.endswith((".apps", ".batch")) else pod_count)
-    return [QuotaIncrease(f"{namespace}/{quota}", name, str(limit), str(needed[name])) for name, limit in hard.items()]
-
-
-def quota_refusal_facts(message: str) -> list[str]:
-    """Replace the three lists of amounts in an API server's message with what the pod needs and what is left."""
-    if (refusal := _parse_refusal(message)) is None:
-        return [message]
-    _, requested, used, hard = refusal
-    names_by_amounts: dict[str, list[str]] = {}
-    for name, limit in hard.items():
-        needed_text, used_text, hard_text = (
-            format_quantity(name, str(amount)) for amount in (requested[name], used[name], limit)
-        )
-        names_by_amounts.setdefault(f"{needed_text} ({used_text} of {hard_text} used)", []).append(name)
-    needs = "; ".join(f"{' and '.join(names)}: {amounts}" for amounts, names in names_by_amounts.items())
-    return [message.partition(", requested: ")[0], f"a new pod needs {needs}"]
-
-
-def defaults_remark(increases: Iterable[QuotaIncrease], spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> str:
-    """Name the LimitRange default that counts toward an exceeded limit, since the template does not show it."""
-    from kschedctl.causes.stages.quota import defaults_text  # only a failure needs it
-
-    return defaults_text([increase.resource for increase in increases], spec, limit_ranges)
-
-
-def _parse_refusal(message: str) -> tuple[str, _Amounts, _Amounts, _Amounts] | None:
-    """Return the quota's name, and what is requested, used and allowed."""
-    if (match := _EXCEEDED_QUOTA.search(message)) is None:
-        return None
-    try:
-        requested, used, hard = (
-            {name: parse_quantity(amount) for name, _, amount in (entry.partition("=") for entry in text.split(","))}
-            for text in match.groups()[1:]
-        )
-    except ValueError:
-        return None
-    return (match[1], requested, used, hard) if requested.keys() == used.keys() == hard.keys() else None
+    demands = [
+        for_pods(limit, pod_count)
+        for other, pod_count in refusals
+        if quota[0] in other
+        for limit in recorded_shortages(other)
+    ]
+    increases = []
+    for limit in recorded_shortages(message):
+        needed = sum((demand.requested for demand in demands if demand.name == limit.name), limit.used)
+        increases.append(QuotaIncrease(f"{namespace}/{quota[1]}", limit.name, str(limit.hard), str(needed)))
+    return increases
 
 
 def quota_advice(increases: Sequence[QuotaIncrease], *, in_rollout: bool = False) -> str:
     """Return the next step for some limits that are too low."""
-    quota_texts = [
-        f"ResourceQuota {quota} to at least "
-        + " and ".join(
-            f"{limit_increase.resource}: {format_quantity(limit_increase.resource, limit_increase.needed)} "
-            f"(now {format_quantity(limit_increase.resource, limit_increase.hard)})"
-            for limit_increase in limit_increases
-        )
-        for quota, limit_increases in groupby(increases, lambda increase: increase.quota)
+    from kschedctl.causes.stages.quota import increase_advice  # only a failure needs it
+
+    steps = [
+        increase_advice(f"ResourceQuota {quota}", {increase.resource: increase.needed for increase in own})
+        for quota, own in groupby(increases, lambda increase: increase.quota)
     ]
-    rollout_note = ". Later steps of the rollout can need more, so simulate the change first" if in_rollout else ""
-    counts_objects = any(
-        increase.resource.endswith(("persistentvolumeclaims", ".apps", ".batch")) for increase in increases
-    )
-    alternative = "" if counts_objects else ", or change the pods to use less"
-    return f"Ask the quota's owner to raise {', and '.join(quota_texts)}{alternative}{rollout_note}"
+    return ". ".join([*steps, "Later steps of the rollout can need more"] if in_rollout else steps)

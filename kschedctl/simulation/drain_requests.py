@@ -10,7 +10,7 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.request import AdmissionRequest, AdmissionResponse, Admitted, Refused
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.wording import Wording, object_title, quotation
+from kschedctl.objects.wording import Wording, quotation
 from kschedctl.products.node_upgrades import drain_controller
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.node_edits import with_cordon
@@ -49,9 +49,9 @@ def refused_write(response: Refused, action: str, stage: Stage) -> BlockReason:
     rejection = AdmissionRejection(response.reasons)
     culprit = WorkloadKey(*violation.culprit) if violation.culprit else None
     text = f"admission refuses the {action}: {rejection}"
-    rule = object_title(*culprit) if culprit else "admission"
+    rule = culprit.in_words if culprit else "admission"
     verb = action.partition(" of ")[0]
-    target = object_title(*(response.request.workload or response.request.key))
+    target = (response.request.workload or response.request.key).in_words
     message = str(rejection).rpartition("denied request: ")[2]
     wording = Wording(f"{rule} refuses the {verb} of {target}", quotation("It says", message))
     return BlockReason(

@@ -12,7 +12,7 @@ from kschedctl.admission.quota import QuotaShortage
 from kschedctl.admission.rejection import AdmissionRejection, RequiredValues, RuleViolation
 from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.report_object import Setting
-from kschedctl.objects.wording import Wording, object_title
+from kschedctl.objects.wording import Wording
 from kschedctl.workloads import WorkloadKey
 
 REFUSED_REQUEST: Final = "Ask the owner of that admission rule for an exception"
@@ -159,10 +159,10 @@ def _refusal_wording(error: RuleViolation, message: str) -> Wording:
 
     kind, namespace, name = error.culprit or ("", "", "")
     if error.rule == "service-account-missing":
-        return Wording(f"it uses {object_title(kind, namespace, name)}, which does not exist")
+        return Wording(f"it uses {WorkloadKey(kind, namespace, name).in_words}, which does not exist")
     if kind in ("PriorityClass", "RuntimeClass") and not error.rule:  # the cluster may have it
         advice = f"Add the manifest of {kind} {name}, or take the snapshot with that kind"
         return Wording(f"it uses {kind} {name}, which is not in the input", advice=advice)
     wording = refusal_wording(message, name if kind == "Namespace" else namespace)
-    has_own_advice = error.hint and (not error.limit_range or error.path)
+    has_own_advice = error.hint and error.path and not error.rule.endswith("-missing")
     return replace(wording, advice=str(error.hint).rstrip("."), commands=()) if has_own_advice else wording

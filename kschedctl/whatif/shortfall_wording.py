@@ -36,8 +36,8 @@ _JOB_FAILURES: Final = {
 
 def start_wording(pod: Pod, record: Record) -> Wording:
     """Word why a bound pod does not run."""
-    evidence = quotation(f"Pod {pod.name} on {pod.spec.node_name} shows {record.reason}", record.message)
-    evidence = evidence or (f"Pod {pod.name} on {pod.spec.node_name} shows {record.reason}.",)
+    state = f"Pod {pod.name} on {pod.spec.node_name} shows {record.reason}"
+    evidence = quotation(state, record.message.removeprefix(f"Error: {record.reason}")) or (f"{state}.",)
     if failure := start_failure_of(record.reason, record.message):
         command = failure.command.format(node=join([pod.spec.node_name]))
         return Wording(failure.cause, evidence, failure.next_step, (command,) if command else ())

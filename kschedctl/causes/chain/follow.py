@@ -12,7 +12,6 @@ from kschedctl.causes.base import BlockedWorkload, WaitChain, WaitLink
 from kschedctl.causes.blocked_cluster import BlockedCluster
 from kschedctl.causes.chain.links import LINKS
 from kschedctl.causes.chain.states import WorkloadStates
-from kschedctl.workloads import WorkloadKey
 
 _MAX_LINKS: Final = 20
 
@@ -58,13 +57,9 @@ class _Walk:
                     candidate.workload, entry.during, candidate.node
                 ):
                     text = Template(candidate.text).safe_substitute(
-                        waiter=_name(entry.workload), awaited=_name(candidate.workload)
+                        waiter=entry.workload.full_name, awaited=candidate.workload.full_name
                     )
                     yield awaited, WaitLink(entry.workload, candidate.workload, candidate.code, text)
-
-
-def _name(key: WorkloadKey) -> str:
-    return f"{key.namespace}/{key.name}" if key.namespace else key.name
 
 
 def _root_order(entry: BlockedWorkload) -> tuple[object, ...]:

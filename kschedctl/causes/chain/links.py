@@ -74,7 +74,7 @@ def _from_diagnosis(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[
     """Yield the workloads that the cause of an unschedulable pod names."""
     cause = entry.cause
     if isinstance(cause, AgentFault) and cause.fault.node:
-        text = f"$waiter needs DaemonSet $awaited on its nodes, and without it, {cause.need}."
+        text = f"$waiter waits for DaemonSet $awaited, because {cause.need}."
         yield LinkCandidate(key_of(cause.fault.agent), "NodeAgent", text, cause.fault.node)
     if awaited := states.awaited_pods(entry):
         keys = (key for key in awaited.workloads if key != entry.workload)
@@ -92,8 +92,9 @@ def _release_order(entry: BlockedWorkload, _: WorkloadStates) -> Iterator[LinkCa
     reason = entry.cause.reason if isinstance(entry.cause, StageCause) else None
     if reason and reason.blocker and reason.code in (BlockCode.HELM_HOOK, BlockCode.SYNC_WAVE):
         text = "$waiter is applied only after $awaited, which is in an earlier sync wave or dependency."
-        if reason.code == BlockCode.HELM_HOOK:
-            text = "$waiter is applied only after the Helm hook $awaited has finished."
+        tool, is_hook, _ = reason.text.rpartition("waits for ")[2].partition(" hook ")
+        if is_hook:
+            text = f"$waiter is applied only after the {tool} hook $awaited has finished."
         yield LinkCandidate(reason.blocker, "ReleaseOrder", text)
 
 

@@ -16,7 +16,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.wording import Wording, object_title
+from kschedctl.objects.wording import Wording
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.api_state import TERMINATION_GRACE
 from kschedctl.simulation.nodes import is_unreachable
@@ -44,7 +44,7 @@ class ScaledToZero(BlockCause, frozen=True, kw_only=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        return f"Scale {object_title(*self.workload)} up. If it is retired, remove what depends on it"
+        return f"Scale {self.workload.in_words} up. If it is retired, remove what depends on it"
 
 
 class StuckTerminating(BlockCause, frozen=True, kw_only=True):

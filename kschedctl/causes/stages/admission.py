@@ -17,7 +17,7 @@ from kschedctl.causes.suspect import value_text
 from kschedctl.objects.json_patch import pointer, split_pointer
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import Setting
-from kschedctl.objects.wording import Wording, object_title
+from kschedctl.objects.wording import Wording
 from kschedctl.whatif.changes.object_changes import AddObject
 
 _FIELD_BY_MISSING_KIND: Final = {
@@ -104,7 +104,7 @@ class MissingReference(AdmissionDenied, frozen=True, kw_only=True):
     def own_words(self) -> Wording:
         """See `StageCause.own_words`."""
         missing = self.reason.blocker
-        return Wording(f"it uses {object_title(*missing)}, which does not exist") if missing else super().own_words()
+        return Wording(f"it uses {missing.in_words}, which does not exist") if missing else super().own_words()
 
     def _rule_hint(self) -> str:
         kind = self.reason.blocker.kind if self.reason.blocker else "object"

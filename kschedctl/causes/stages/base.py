@@ -64,9 +64,13 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
         """Word a reason that its component has not worded."""
         return Wording(self.reason.text.replace("not created: waits for", "it waits for", 1))
 
+    def message(self) -> str:
+        """See `BlockCause.message`."""
+        return "; ".join(fact.text for fact in self.facts())
+
     def facts(self) -> list[Remark]:
         """Start with the component's message, which has Kubernetes' exact words."""
-        return [Remark(self.code, self.reason.text), *self.details(), *self.remarks]
+        return [Remark(self.code, self.reason.text), *self.supporting_facts()]
 
     @property
     def names_workload(self) -> bool:
@@ -83,7 +87,7 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
 
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""
-        return list(self.words.commands) if self.advice() == self.words.advice else []
+        return list(self.words.commands) if self.hint() == self.words.advice else []
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""

@@ -15,7 +15,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.mismatch import REPLICAS, field_of
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import Setting
-from kschedctl.objects.wording import Wording, object_title
+from kschedctl.objects.wording import Wording
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.disruption_budgets import PdbState, is_healthy
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
@@ -64,7 +64,7 @@ class ReturnsToNode(StageCause, frozen=True, kw_only=True):
         return Wording(
             f"its pods return to a drained node because of {self.setting}",
             ("That setting bypasses the cordon, so the node never becomes empty.",),
-            f"Remove {self.setting} from the template of {object_title(*self.workload)}{keep}",
+            f"Remove {self.setting} from the template of {self.workload.in_words}{keep}",
         )
 
     def key(self) -> str:

@@ -21,7 +21,6 @@ from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.selectors import parse_label_selector
-from kschedctl.objects.wording import object_title
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
@@ -186,7 +185,7 @@ def _narrowed_selector(api_state: ApiState, pdb: PdbState) -> Iterator[ChangeSte
         key = WorkloadKey("PodDisruptionBudget", *object_key(pdb.source))
         yield ChangeStep(
             FixKind.PDB,
-            f"Narrow the selector of PDB {pdb.name} to the pods of {object_title(*workload_key(workload))}",
+            f"Narrow the selector of PDB {pdb.name} to the pods of {workload_key(workload).in_words}",
             changes=(
                 JsonPatch(Reference(*key).path, (add_op(to_document(workload.spec.selector), "spec", "selector"),)),
             ),

@@ -8,7 +8,7 @@ from math import ceil
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.wording import Wording, describe_command, object_title
+from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.disruption_budgets import PdbState, is_healthy, split_by_scale
 from kschedctl.simulation.store import Store
@@ -141,12 +141,12 @@ def overlap_wording(store: Store, pod: PodOnDrainedNode) -> Wording:
     others_by_pdb = {}
     for pdb in pdbs:
         if others := set(map(store.workload_of, selected_pods(store, pdb))) - {pod.workload}:
-            others_by_pdb[pdb.name] = sorted(object_title(*key) for key in others)
+            others_by_pdb[pdb.name] = sorted(key.in_words for key in others)
     advice = f"Change PDBs {names} so that only one selects each pod"
     if len(pdbs) == 2 and len(others_by_pdb) == 1:
         ((name, other_workloads),) = others_by_pdb.items()
         advice = (
-            f"Narrow the selector of PDB {name} to exclude {object_title(*pod.workload)}, which has its own PDB. "
+            f"Narrow the selector of PDB {name} to exclude {pod.workload.in_words}, which has its own PDB. "
             f"Do not delete it, since it also protects {format_names(other_workloads, 2)}"
         )
     return Wording(

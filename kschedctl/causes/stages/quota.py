@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
 from typing import TYPE_CHECKING, Self
 
@@ -19,7 +19,7 @@ from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.units import format_distinct_amounts, format_quantity
-from kschedctl.objects.wording import Wording, describe_command, object_title
+from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.products.sidecar_injectors import injector_of
 from kschedctl.simulation.quota import multiply
 from kschedctl.simulation.session import Session
@@ -51,7 +51,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     def in_cluster(self, entry: BlockedWorkload, cluster: BlockedCluster) -> Self:
         """Add how much the pods need together, and why."""
         if self.reason.unset_fields:
-            return self
+            return super().in_cluster(entry, cluster)
         shortages = self._shortages or _current_shortages(entry, cluster.session)
         cause = replace(self, reason=replace(self.reason, shortages=shortages))
         totals = cause._totals(entry, cluster)
@@ -64,10 +64,10 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
                 background.insert(0, f"{defaults}.")
             if excess := next(excess_requests(entry.pod.spec, cluster.session), None):
                 too_large, allocatable = excess
-                background.insert(
-                    0,
-                    f"Its {too_large} request is also too large for every node, with at most {allocatable}.",
-                )
+                background = [
+                    "The pod is also too large for every node.",
+                    f"The largest has {allocatable} {too_large}.",
+                ]
         return replace(cause, totals=totals, background=tuple(background), too_large=too_large)
 
     @property
@@ -83,21 +83,13 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
             key = self.reason.blocker[1:]
             if own := [limit for quota, limit in cluster.cache["quota"] if (quota.namespace, quota.name) == key]:
                 return tuple(own)
-        count = max(entry.pod_count, 1)
-        return tuple(
-            limit if _counts_controllers(limit) else replace(limit, requested=multiply(limit.requested, count))
-            for limit in self._shortages
-        )
+        return tuple(for_pods(limit, max(entry.pod_count, 1)) for limit in self._shortages)
 
     @property
     def _quota(self) -> str:
         blocker = self.reason.blocker
         is_known = blocker and blocker.kind == self.rule_kind
-        return (
-            object_title(*blocker)
-            if blocker and is_known
-            else f"a ResourceQuota in namespace {self.workload.namespace}"
-        )
+        return blocker.in_words if blocker and is_known else f"a ResourceQuota in namespace {self.workload.namespace}"
 
     @property
     def words(self) -> Wording:
@@ -112,25 +104,27 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
             advice = "Find the limit that is reached, and ask the quota's owner to raise it"
             return Wording(f"its new pods exceed {self._quota}", self.background, advice, (command,))
         totals = self.totals or shortages
-        others = [
-            f"{limit.name} is short too, with {limit.formatted_amounts[1]} of {limit.formatted_amounts[0]} used."
-            for limit in totals
-            if limit.name != shortages[0].name
-        ]
-        needs = " and ".join(
-            f"{limit.name} to at least {format_quantity(limit.name, limit.used + limit.requested)}" for limit in totals
-        )
-        advice = f"Ask the owner of {self._quota} to raise {needs}"
+        first = next((limit for limit in shortages if limit.name == f"requests.{self.too_large}"), shortages[0])
+        others = []
+        for limit in totals:
+            hard, used, requested = limit.formatted_amounts
+            if limit.name != first.name:
+                others.append(f"The quota is also short of {limit.name}, with {used} of {hard} used.")
+            elif limit.requested != first.requested:
+                others.append(f"Together, the rejected pods need {requested} more.")
+        advice = increase_advice(self._quota, {limit.name: str(limit.used + limit.requested) for limit in totals})
         if self.too_large:
             advice = (
                 f"Lower the {self.too_large} request. If it is right, the pod needs a larger node and a higher quota"
             )
-        return Wording(self._shortage_text(shortages[0]), (*self.background, *others), advice)
+        return Wording(self._shortage_text(first), (*self.background, *others), advice)
 
     def _shortage_text(self, limit: QuotaShortage) -> str:
         hard, used, requested = limit.formatted_amounts
         if limit.hard.is_zero:
             return f"{self._quota} allows no {limit.name}, and a new pod needs {requested}"
+        if limit.requested > limit.hard:
+            return f"a new pod needs {requested} {limit.name}, but {self._quota} allows {hard} in total"
         if limit.name in ("pods", "count/pods"):
             return f"{self._quota} is full, with {used} of {hard} pods used"
         subject = "it" if _counts_controllers(limit) else "a new pod"
@@ -142,21 +136,28 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         containers = self.reason.unset_in or "a container"
         step = f"Set {fields} on every container and init container"
         evidence: tuple[str, ...] = ("Every container must specify what a quota counts, however much of it is free.",)
-        if container := self._injected_container:
+        if container := self._injected_container or self._injected_sidecar():
             containers = f"the injected container {container}"
-            evidence = self.reason.wording.evidence[:1] if self.reason.wording else ()
+            evidence = self.reason.wording.evidence[:1] if self.reason.wording else evidence
             step = f"Set requests and limits for {container} in its injector's settings"
             if injector := injector_of(container):
                 keys = ", ".join([*injector.request_annotations.values(), *injector.limit_annotations.values()])
                 step = f"Annotate the pod template with {keys}"
         if len(set(self.reason.unset_fields)) > 2:
-            evidence = (f"The missing fields are {fields}.", *evidence)
+            evidence = (f"Every container must specify {fields}.", *(evidence if container else ()))
+            step = step.replace(fields, "those fields")
             fields = "requests and limits"
         return Wording(
             f"{self._quota} requires {fields.replace(', ', ' and ')}, missing in {containers}",
             evidence,
             f"{step}, or add a LimitRange with defaults to the namespace",
         )
+
+    def _injected_sidecar(self) -> str:
+        """Return the container that lacks the fields, if it is the only one and a simulated injector adds it."""
+        name = self.reason.unset_in.partition("container ")[2]
+        is_own = self.pod is None or any(container.name == name for container in self.pod.spec.all_containers)
+        return name if injector_of(name) and not is_own else ""
 
     def key(self) -> str:
         """See `BlockCause.key`."""
@@ -165,6 +166,17 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         return self.reason.next_step or self.words.advice
+
+
+def increase_advice(quota: str, needed: Mapping[str, str]) -> str:
+    """Ask for exact limits, because a rounded one might not be enough."""
+    limits = " and ".join(f"{name} to at least {format_quantity(name, amount)}" for name, amount in needed.items())
+    return f"Ask the owner of {quota} to raise {limits}"
+
+
+def for_pods(limit: QuotaShortage, pod_count: int) -> QuotaShortage:
+    """Scale what one pod requests. All the pods share their ReplicaSet or Job."""
+    return limit if _counts_controllers(limit) else replace(limit, requested=multiply(limit.requested, pod_count))
 
 
 def _counts_controllers(limit: QuotaShortage) -> bool:
@@ -205,7 +217,7 @@ def _demand(entry: BlockedWorkload, cluster: BlockedCluster) -> Iterator[str]:
         is_rolling = not (workload.spec.strategy and workload.spec.strategy.type == "Recreate")
         if is_rolling and (is_simulated or is_surging):
             yield (
-                "The rollout needs quota for a surge pod, because maxUnavailable comes to 0 and no old pod stops "
+                "The rollout needs quota for a surge pod, because with maxUnavailable at 0, no old pod stops "
                 "until a new one is ready."
             )
 

@@ -14,7 +14,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.objects.wording import Wording, object_title
+from kschedctl.objects.wording import Wording
 from kschedctl.products.deploy_tools import FLUX, Phase
 from kschedctl.simulation.api_state import ApiState, AppliedWorkload
 from kschedctl.simulation.apply import apply_object, delete_old_pods, delete_workload
@@ -292,6 +292,15 @@ def _block_reason(step: ReleaseStep, key: WorkloadKey, obj: TopLevel) -> BlockRe
     code = BlockCode.HELM_HOOK if is_hook(obj) and not step.tool.has_waves else BlockCode.SYNC_WAVE
     group = "a Flux dependency" if step.tool is FLUX else f"{step.tool.name} sync wave {step.wave}"
     text = f"{step.tool.name} hook {key}" if is_hook(obj) else f"{key} in {group}"
-    title = object_title(*key)
+    title = key.in_words
     awaited = f"{step.tool.name} hook {title}, which does not finish" if is_hook(obj) else f"{title} in {group}"
-    return BlockReason(Stage.APPLY, code, key, text, wording=Wording(f"it waits for {awaited}"))
+    wording = Wording(f"it waits for {awaited}", advice=f"Find out why {title} does not become healthy")
+    spec = getattr(obj, "spec", None)
+    for field, state in (("suspend", "suspended"), ("paused", "paused")):
+        if getattr(spec, field, False):
+            wording = Wording(
+                f"it waits for {title}, which is {state} and so never becomes healthy",
+                (f"That {key.kind} comes first, " + ("as a hook." if is_hook(obj) else f"in {group}."),),
+                f"Set spec.{field} to false in {title}, or apply it last",
+            )
+    return BlockReason(Stage.APPLY, code, key, text, wording=wording)

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.request import Refused
 from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.wording import Wording, object_title
+from kschedctl.objects.wording import Wording
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
@@ -61,10 +61,8 @@ def _bounds_reason(workload: GrowingWorkload, percent: float) -> BlockReason:
         autoscaler,
         text,
         settings=(Setting(object=NamedObject(**autoscaler._asdict()), path=f"/spec/{field}"),),
-        next_step=f"Raise {field} of {object_title(*autoscaler)} to {replicas}",
-        wording=Wording(
-            f"it needs {replicas} replicas, but {object_title(*autoscaler)} allows {workload.bounds.maximum}"
-        ),
+        next_step=f"Raise {field} of {autoscaler.in_words} to {replicas}",
+        wording=Wording(f"it needs {replicas} replicas, but {autoscaler.in_words} allows {workload.bounds.maximum}"),
     )
 
 
