@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from kschedctl.causes.suspect import REQUIRED, WITNESSES
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import split_pointer
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.reports.document import CHANGED_LABEL, SETTING_LABEL
 from kschedctl.reports.model import Blocked, Caveat
@@ -20,6 +21,7 @@ _MAX_SETTINGS: Final = 12
 _MAX_CHANGE_ROWS: Final = 2
 _MAX_CAUSES: Final = 2
 _SIDES: Final = 2
+_MAX_VALUE_LENGTH: Final = 48
 _EMPTY_IF_UNKNOWN: Final = ("source", "label", "side")
 
 
@@ -180,5 +182,20 @@ def _change_text(label: str, setting: Setting) -> str:
 
 
 def change_sentences(blocked: Sequence[Blocked]) -> list[str]:
-    """Say what has changed about the first of some workloads with one cause."""
-    return [f"{text}." for _, text in _change_rows(blocked[:1])[:1]]
+    """Say what was different when the first of some workloads with one cause last worked."""
+    changed = [setting for entry in blocked[:1] for setting in entry.cause.settings if setting.source]
+    return list(map(_change_sentence, changed[:1]))
+
+
+def _change_sentence(setting: Setting) -> str:
+    label = setting.label or _subject(setting)
+    if setting.before is None or not setting.path:
+        return as_sentence(_change_text(label, setting))
+    before = setting.before if len(setting.before) <= _MAX_VALUE_LENGTH else "different"
+    if setting.source == WITNESSES:
+        return f"When the running pods were scheduled, {label} was {before or 'not set'}."
+    if not before:
+        return f"The {label} setting is new since {setting.source}."
+    if not setting.value or max(len(setting.value), len(setting.before)) > _MAX_VALUE_LENGTH:
+        return f"In {setting.source}, {label} was {before}."
+    return f"Since {setting.source}, {label} has changed from {before} to {setting.value}."

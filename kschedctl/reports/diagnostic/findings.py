@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import re
-import shlex
 from collections.abc import Iterable, Sequence
 from typing import Final
 
 from kschedctl.reports.diagnostic.model import NextStep, Statement
+from kschedctl.reports.follow_up import with_context
 from kschedctl.reports.grouping import taking_turns
 from kschedctl.reports.model import Caveat, ClusterSummary
 
-_KUBECTL: Final = re.compile(r"(?:^|(?<=&& )|(?<=\| ))kubectl ")
 _BACKGROUND_NOTES: Final = frozenset(
     {
         "all-candidates-compared",
@@ -43,9 +41,7 @@ def untested_step(instruction: str, commands: Sequence[str], cluster: ClusterSum
     """Return advice that cannot be simulated. Its commands go to the live cluster that was asked about."""
     if not instruction:
         return None
-    if cluster is not None and cluster.live_context:
-        kubectl = f"kubectl --context {shlex.quote(cluster.live_context)} "
-        commands = [_KUBECTL.sub(lambda _: kubectl, command) for command in commands]
+    commands = [with_context(command, cluster) for command in commands]
     return NextStep.untested(instruction.removesuffix("."), *commands)
 
 

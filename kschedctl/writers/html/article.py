@@ -28,7 +28,7 @@ from kschedctl.reports.document import (
 from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.table import Table
 from kschedctl.writers.html.blocks import render_block, render_facts, render_mark
-from kschedctl.writers.html.elements import Markup, element
+from kschedctl.writers.html.elements import Markup, element, preformatted
 from kschedctl.writers.html.figures.render_chart import render_chart
 
 _MAX_VISIBLE: Final = 2
@@ -92,10 +92,10 @@ def _passage(paragraphs: Sequence[Paragraph]) -> Markup:
         lead = [element("b", paragraph.lead), " "] if paragraph.lead else []
         children.append(element("p", *lead, paragraph.text))
         for edit in paragraph.edits:
-            lines = (element("span", f"\n{line}", class_=_EDIT_CLASSES[line[0]]) for line in edit_lines(edit))
-            children.append(element("pre", edit.location, *lines))
+            lines = (element("span", line, class_=_EDIT_CLASSES[line[0]]) for line in edit_lines(edit))
+            children.append(preformatted([edit.location, *lines]))
         if paragraph.commands:
-            children.append(element("pre", "\n".join(paragraph.commands)))
+            children.append(preformatted(paragraph.commands))
     return element("div", *children, class_="passage")
 
 

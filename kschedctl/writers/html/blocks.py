@@ -26,7 +26,7 @@ from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.table import Cell, CellKind, Column, FractionCell, NodeNames, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.writers.headings import sentence_case
-from kschedctl.writers.html.elements import Markup, element, text
+from kschedctl.writers.html.elements import Markup, element, preformatted, text
 from kschedctl.writers.html.figures.fraction_bar import fraction_bar
 
 _MAX_NAMES_WIDTH: Final = 50
@@ -115,7 +115,7 @@ def _render_nested_list(lines: Sequence[tuple[int, str]]) -> Markup:
 def _text_lines(text_lines: TextLines) -> Markup:
     heading_elements = [element("p", text_lines.heading)] if text_lines.heading else []
     if text_lines.no_wrap:
-        return Markup("".join([*heading_elements, element("pre", "\n".join(text_lines.lines))]))
+        return Markup("".join([*heading_elements, preformatted(text_lines.lines)]))
     css_class = "dim" if text_lines.dim else None
     return Markup("".join([*heading_elements, *(element("p", line, class_=css_class) for line in text_lines.lines)]))
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from html import escape
 
 from kschedctl.safe_text import safe_text
@@ -44,3 +45,8 @@ def stretched_svg(*shapes: Markup, width: int, height: int, label: str | None = 
     """Build a picture that stretches to fill its box. Screen readers skip it unless it has a label."""
     accessibility = {"aria_hidden": "true"} if label is None else {"role": "img", "aria_label": label}
     return element("svg", *shapes, viewBox=f"0 0 {width} {height}", preserveAspectRatio="none", **accessibility)
+
+
+def preformatted(lines: Iterable[str]) -> Markup:
+    """Build a block that keeps its lines. A line break inside one of them is escaped, as in any text."""
+    return element("pre", Markup("\n".join(line if isinstance(line, Markup) else text(line) for line in lines)))

@@ -147,7 +147,8 @@ def _screen_parts(document: ReportDocument, display: DisplayOptions, max_entries
     changes = document.changes
     if changes[1:] and len("; ".join(changes)) > _MAX_CHANGES_LINES * width:
         changes = [plural(len(changes), "change")]
-    yield from _footer(document, changes, "More: -o wide")
+    # Commands and -o wide have the full node names, so the one row of the footer need not explain the short ones.
+    yield from _footer(replace(document, node_suffix=""), changes, "More: -o wide")
 
 
 def _shortened(block: RenderableBlock, max_entries: int) -> RenderableBlock:

@@ -24,7 +24,7 @@ def shell_lines(command: str, width: int) -> list[str]:
     lines = [first]
     for number, argument in enumerate(arguments, 1):
         max_length = width if number == len(arguments) else width - len(_CONTINUATION)
-        if len(lines[-1]) + 1 + len(argument) <= max_length:
+        if argument not in ("&&", "|") and len(lines[-1]) + 1 + len(argument) <= max_length:
             lines[-1] += f" {argument}"
         else:
             lines[-1] += _CONTINUATION
