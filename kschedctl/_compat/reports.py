@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from kschedctl.objects.json_patch import pointer
-from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.reports.cause.chains import title_of
+from kschedctl.reports.blocked import DiagnosedReport, title_of
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.model import BlockedCause, Setting
 

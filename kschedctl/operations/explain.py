@@ -40,7 +40,6 @@ from kschedctl.operations.pod_selection import (
 )
 from kschedctl.operations.spread_policies import spread_policy_notes
 from kschedctl.reports.cause.build import cause_report
-from kschedctl.reports.cause.chains import only_root
 from kschedctl.reports.explain.build import (
     ReportHeader,
     bound_explanation,
@@ -262,7 +261,7 @@ def _with_fixes(
     fixes = fixes_for_pod(request, report, cause, preview, search_limits, fix_costs) if is_rejected else []
     if is_refused and not fixes:
         fixes = fixes_for_refused_pod(request, report)
-    elif is_rejected and (root := only_root(report.blocked_workloads)):
+    elif is_rejected and (root := next((entry.root for entry in report.blocked_workloads), None)):
         from kschedctl.operations.root_fixes import fixes_at_root
 
         fixes[:0] = fixes_at_root(request, root)

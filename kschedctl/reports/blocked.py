@@ -50,6 +50,11 @@ def key_of_title(title: str) -> WorkloadKey:
     return WorkloadKey(kind, namespace or "default", name)
 
 
+def title_of(workload: NamedObject) -> str:
+    """Return `NAMESPACE/KIND/NAME`."""
+    return str(WorkloadKey(workload.kind, workload.namespace or "", workload.name))
+
+
 def merged_entries(lists: Iterable[Iterable[Blocked]]) -> list[Blocked]:
     """Return the first entry of each workload."""
     entries: dict[NamedObject, Blocked] = {}

@@ -11,7 +11,6 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, Protocol
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from kschedctl.reports.diagnostic.model import Diagnostic
 from kschedctl.reports.node_names import LocatedNode
@@ -29,14 +28,9 @@ if TYPE_CHECKING:
     from kschedctl.reports.charts import Chart
     from kschedctl.scheduler.framework.registry import Registry
 
-CAUSE_LABEL: Final = "cause"
 SETTING_LABEL: Final = "setting"
 CHANGED_LABEL: Final = "changed"
-NEXT_STEP_LABEL: Final = "next step"
-GIVES_UP_LABEL: Final = "gives up"
-"""Label of a margin that a plan loses. The terminal shows them all, even if they exceed the screen."""
 CAVEAT_LABEL: Final = "caveat"
-"""Label of a caveat. The terminal prints each caveat once across several reports."""
 
 
 EVENT_LABEL: Final = "event"
@@ -141,8 +135,7 @@ class Fact(Struct, frozen=True):
     """A short label with one line per text.
 
     `nested_lines` holds nested lines as (depth, text), and `limits` caps how many of those are shown. A `table`
-    follows them. `essential_lines` are the nested lines to keep if space is short. A fact that `is_required`
-    is never left to `-o wide`.
+    follows them.
     """
 
     label: str
@@ -150,8 +143,6 @@ class Fact(Struct, frozen=True):
     nested_lines: Sequence[tuple[int, str]] = ()
     limits: RowLimits = UNLIMITED
     table: Table | None = None
-    essential_lines: Sequence[tuple[int, str]] = ()
-    is_required: bool = False
 
     @property
     def has_details(self) -> bool:
@@ -290,7 +281,6 @@ class ReportDocument(Struct, frozen=True):
         nodes: The cluster's nodes. Writers use them to shorten names and to group by pool and zone.
         key_figures: The numbers that an HTML page shows below the verdict.
         max_characters: The size at which Markdown leaves out the remaining blocks, if any.
-        fits_screen: Whether the default terminal view leaves the blocks that exceed one screen to `-o wide`.
         diagnostic: The evidence, next steps and doubts that follow the verdict.
         screen_blocks: The command's own tables, which the default terminal view shows in place of `blocks`.
     """
@@ -308,26 +298,8 @@ class ReportDocument(Struct, frozen=True):
     nodes: Sequence[LocatedNode] = ()
     key_figures: Sequence[KeyFigure] = ()
     max_characters: int | None = None
-    fits_screen: bool = False
     diagnostic: Diagnostic | None = None
     screen_blocks: Sequence[Block] | None = None
-
-
-def with_cause_first(document: ReportDocument, rows: Iterable[tuple[str, str]] = ()) -> ReportDocument:
-    """Gather the causes and next steps of `rows` and of all fact lists in the first block, each of them once."""
-    labels = (CAUSE_LABEL, SETTING_LABEL, CHANGED_LABEL, NEXT_STEP_LABEL)
-    leading: dict[str, dict[object, Fact]] = {label: {} for label in labels}
-    blocks: list[Block] = []
-    for block in (FactList.from_pairs(rows), *document.blocks):
-        if not isinstance(block, FactList) or block.title:
-            blocks.append(block)
-            continue
-        for fact in block.facts:
-            leading.get(fact.label, {})[*fact.texts, *fact.nested_lines] = fact
-        if other_facts := [fact for fact in block.facts if fact.label not in leading]:
-            blocks.append(replace(block, facts=other_facts))
-    facts = [fact for same_label in leading.values() for fact in same_label.values()]
-    return replace(document, blocks=[FactList(facts), FactList([], is_separate=True), *blocks])
 
 
 def default_only(block: Block) -> Block:

@@ -6,10 +6,8 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from kschedctl.objects.phrases import format_names
-from kschedctl.reports.document import Block, FactList
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.sentences import snapshot_age_text
-from kschedctl.reports.verdicts import caveat_blocks, caveat_facts
 
 if TYPE_CHECKING:
     from kschedctl.reports.capacity.model import Capacity
@@ -49,17 +47,6 @@ def header_line(report: _Report, now: datetime | None = None) -> str:
 def cluster_text(report: _Report, now: datetime | None = None) -> str:
     """Name the cluster and its age. Empty if neither is known."""
     return ", ".join(filter(None, (*report.cluster.source, snapshot_age_text(report, now))))
-
-
-def cluster_facts(cluster: ClusterSummary, *, is_only_cause: bool = False) -> list[tuple[str, str]]:
-    """Return the rows that follow the fixes: the pods that were already pending, and the caveats."""
-    return [*already_pending_facts(cluster, is_only_cause=is_only_cause), *caveat_facts(cluster.caveats)]
-
-
-def cluster_blocks(cluster: ClusterSummary, *, is_only_cause: bool = False) -> list[Block]:
-    """Like `cluster_facts`, but leave the notes that need no action to `-o wide`."""
-    pending_rows = already_pending_facts(cluster, is_only_cause=is_only_cause)
-    return [FactList.from_pairs(pending_rows), *caveat_blocks(cluster.caveats)]
 
 
 def already_pending_facts(cluster: ClusterSummary, *, is_only_cause: bool = False) -> list[tuple[str, str]]:

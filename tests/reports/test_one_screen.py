@@ -6,11 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.reports.document import FactList, Headline, ReportDocument, TextLines, with_cause_first
-from kschedctl.reports.table import Column, Row, Table
-from kschedctl.reports.tone import Tone
-from kschedctl.writers.formats import DisplayOptions
-from kschedctl.writers.terminal.document import table_pieces, wide_pieces
 from tests.support import cli
 from tests.support.builders import ZONE, node, pod
 from tests.support.own_formats import catalogue, scenario
@@ -132,23 +127,3 @@ def test_a_pod_that_no_node_could_hold_is_not_grouped_with_pods_that_lack_free_m
     assert {too_large["workload"], short["workload"]} == {"shop/ReplicaSet/llm", None}
     assert too_large["cause"] != short["cause"]
     assert re.search(r"same\s+cause:\s+shop/ReplicaSet/b\s+\(", causes)
-
-
-@pytest.mark.slow(keep=3)
-@pytest.mark.parametrize("tone", [Tone.YES, Tone.NO])
-@pytest.mark.parametrize("count", [1, 4, 9, 60])
-def test_entries_are_shown_whole_or_counted(tone, count):
-    labels = ("cause", "next step", "caveat")
-    rows = [(label, f"{label}-{index} {'word ' * 15}end") for label in labels for index in range(count)]
-    table = Table([Column("pod")], [Row([f"pod-{index}"]) for index in range(12)])
-    blocks = [TextLines(["detail"]), FactList.from_pairs(rows), table]
-    document = with_cause_first(ReportDocument(Headline(tone, "Verdict"), blocks=blocks, fits_screen=True))
-
-    text, wide_text = ("".join(pieces([document], DisplayOptions())) for pieces in (table_pieces, wide_pieces))
-
-    assert len(text.splitlines()) <= (24 if tone is Tone.YES else 40)
-    for label in labels:
-        omitted = re.search(rf"(\d+) more {label.split()[-1]}", text)
-        assert text.count(f"{label}-") + (int(omitted[1]) if omitted else 0) == count == wide_text.count(f"{label}-")
-    assert text.count("word") == 15 * text.count("end")
-    assert text.count("pod-") == 12 or (text.count("pod-") == 0 and "-o wide" in text)
