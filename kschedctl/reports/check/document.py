@@ -60,7 +60,7 @@ def names(reports: Iterable[Check]) -> Iterator[str]:
 def _screen_blocks(report: Check) -> Iterator[Block]:
     """Yield the risks. If there are none, say what the pass rests on."""
     if groups := risks_by_cause(report):
-        yield _cause_table(report, groups)
+        yield _cause_table(report, groups) if groups[1:] or report.verdict == "unknown" else _event_table(groups[0])
         return
     yield from _uncounted_blocks(report)
     if report.pools:
@@ -116,6 +116,16 @@ def _cause_table(report: Check, groups: Sequence[Sequence[WorkloadRisk]]) -> Tab
         rows.append(Row([effect, f"{first} +{len(others)}" if others else first, event, cause]))
     columns = [Column("effect", CellKind.NAME), Column("workloads"), Column("event", CellKind.NAME), Column("cause")]
     return Table(columns, rows, "cause", {OutputMedium.TABLE: _MAX_ROWS}, [f"{sentences.verdict(report)}."])
+
+
+def _event_table(risks: Sequence[WorkloadRisk]) -> Table:
+    """Tabulate the risks of the only cause, which the headline states."""
+    columns = [Column("workload", CellKind.NAME_CUT, merge_repeats=True), Column("effect"), Column("when")]
+    rows = [
+        Row([short_name(risk.workload), sentences.EFFECT_LABELS[risk.effect], sentences.risk_text(risk)])
+        for risk in risks
+    ]
+    return Table(columns, rows, row_noun="risk")
 
 
 def _risk_table(report: Check) -> Table:

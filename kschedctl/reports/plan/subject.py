@@ -105,7 +105,7 @@ def _warnings(report: NodePlan) -> Iterator[str]:
     offers: list[BoughtNodes | UselessShape] = [*report.nodes, *report.not_bought]
     if offers and any(not group.already_pending for group in report.homeless):
         types = [f"{offer.shape} in zone {offer.zone}" if offer.zone else offer.shape for offer in offers]
-        yield f"The {'catalog only offers' if report.catalogue else 'cluster only has nodes of type'} {join_names(types)}."
+        yield f"The {'catalog only offers' if report.catalogue else 'only node types are'} {join_names(types)}."
     if report.nodes and report.failed:
         yield "The nodes below were tried, and are not enough."
     elif report.nodes and report.placed < report.pods:
