@@ -66,8 +66,10 @@ def shrink_subject(report: Consolidation) -> Subject:
     if report.priced:
         result += f", saving {format_price(report.cost - report.cost_after)} of {format_price(report.cost)} per hour"
     warnings = [*map(as_sentence, saving_lines(report)), *_lost_margins(report), *subject.warnings]
-    subject = replace(subject, result=result, warnings=warnings, steps=[_removal_step(report)])
-    return with_scale_down(subject, report.scale_down)
+    subject = replace(subject, result=result, warnings=warnings)
+    if any(caveat.code == "right-size-placement" and caveat.is_open for caveat in report.cluster.caveats):
+        return subject  # which nodes can go is in doubt, and that finding has the step
+    return with_scale_down(replace(subject, steps=[_removal_step(report)]), report.scale_down)
 
 
 def _failing_with_all_nodes(subject: Subject, report: Consolidation) -> Subject:
@@ -130,10 +132,11 @@ def _removal_step(report: Consolidation) -> NextStep:
 
 def _lost_margins(report: Consolidation) -> Iterator[str]:
     if failures := report.no_longer_survives:
-        losses = " or ".join(f"{loss.kind} {loss.name} ({plural(loss.pods, 'pod')} pending)" for loss in failures)
+        losses = " or ".join(f"{loss.kind} {loss.name}" for loss in failures)
+        pods = f"{'up to ' if failures[1:] else ''}{plural(max(loss.pods for loss in failures), 'pod')}"
         workloads = sorted({short_title(name) for failure in failures for name in failure.workloads})
-        victims = format_names(workloads, 1) or "The cluster"
-        yield f"{victims} would no longer survive the loss of {losses}. --survive prevents that."
+        victims = f" of {format_names(workloads, 1)}" if workloads else ""
+        yield f"Afterward, the loss of {losses} leaves {pods}{victims} pending (see --survive)."
     if report.on_one_node:
         yield f"All replicas of {join_names(list(map(short_title, report.on_one_node)), 2)} would share one node."
     shares = [

@@ -42,7 +42,7 @@ def with_scale_down(subject: Subject, reports: Sequence[ScaleDownReport], *, is_
         return replace(subject, evidence=[*subject.evidence, *reasons])
     step = None if _is_busy(first_node) else scale_down_step(blocker, first_node.node)
     if managed[1:]:
-        reasons[0] = f"That keeps {_kept_text(groups[0])}."
+        reasons[0] = f"That applies to {_kept_text(groups[0])}."
     return replace(
         subject,
         result=f"{result if is_possible else outlook}: {reason_text(blocker)}",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -32,6 +33,8 @@ from kschedctl.reports.simulate.failures import pending_reasons, reasons_table
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.simulation.modes import FailMode
+
+_RARELY_LIMITING: Final = ("pods", "ephemeral-storage")
 
 
 def documents(reports: Iterable[NodePlan], context: DocumentContext) -> Iterator[ReportDocument]:
@@ -134,7 +137,9 @@ def _added_nodes_table(report: NodePlan) -> Table:
 
     def added_nodes_row(added_nodes: BoughtNodes) -> Row:
         unused = sorted(added_nodes.stranded.items(), key=lambda resource_and_fraction: -resource_and_fraction[1])
-        unused_text = ", ".join(f"{resource} {fraction:.0%}" for resource, fraction in unused if resource != "pods")
+        unused_text = ", ".join(
+            f"{resource} {fraction:.0%}" for resource, fraction in unused if resource not in _RARELY_LIMITING
+        )
         cells: list[str | int] = [added_nodes.count, added_nodes.shape]
         cells += [added_nodes.zone or added_nodes.node_zone or "<none>"] if has_zones else []
         cells += [format_price(added_nodes.cost)] if report.priced else []
