@@ -120,6 +120,6 @@ def test_view_shows_the_edit_without_the_manifest():
     Path("report.json").write_text(Case("gate", [m.node("a1")], [web(nodeSelector={"pool": "genral"})]).run().stdout)
     Path("release.json").unlink()
 
-    step = first_step(cli.run("view", "report.json").stdout)
+    step = first_step(cli.run("view", "report.json", "-o", "table").stdout)
     assert [(edit.removed, edit.added) for edit in step.edits] == [(['"pool": "genral"'], ['"pool": "general"'])]
     assert not step.script
