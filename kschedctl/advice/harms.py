@@ -104,7 +104,7 @@ def _doubts_about_nodes(additions: Iterable[AddNode], pods: Iterable[Pod], clust
     """Say why a pool may not create copies of its node today. Its newest node shows what it does create."""
     for source in _nodes(cluster, (addition.like for addition in additions)):
         if (name := source.metadata.labels.get(NODE_POOL)) and cluster.find(NodePool, name) is None:
-            yield f"NodePool {name} was not found, so the test assumes that it creates such nodes"
+            yield f"NodePool {name} was not found"
         if (pool := node_pool(source)) is None:
             continue
         siblings = [node for node in cluster.nodes if node_pool(node) == pool]

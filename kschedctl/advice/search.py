@@ -144,6 +144,8 @@ class FixSearch:
         # A change that looks meant may rank too low for the list, but the cause names it.
         fixes = _distinct([*blocked.screen.run(confirmation.confirm, [*candidates, *own]), *candidates], confirmation)
         slips = [fix for fix in fixes[:1] if fix.steps[0].kind in (FixKind.REVERT, FixKind.TYPO)]
+        if slips:  # removing the whole setting is no alternative to correcting it
+            fixes = [fix for fix in fixes if fix.steps[0].kind is not FixKind.UNDO]
         for candidate in self._autoscaler_candidates(confirmation, scale_up):
             if (fix := confirmation.confirm(candidate)) and not fix.verification.unscheduled_replicas:
                 fix = replace(fix, cost=fix_cost(fix.steps))
@@ -247,7 +249,7 @@ class FixSearch:
         if not self._is_only_refused(failures):
             generators = [pdb_steps, *([] if fix.steps[0].kind is FixKind.REVERT else [limit_range_steps])]
             generators += [node_steps] if FixKind.NEW_NODE not in tried and nodes_may_help(trials, failures) else []
-            generators += [] if fix.steps[0].evidence else [undo_steps]
+            generators += [] if fix.steps[0].evidence or fix.steps[0].kind is FixKind.TYPO else [undo_steps]
             generators += [workload_steps, surge_steps] if len(failures.workloads) == 1 else [surge_steps]
         elif fix.steps[0].kind != FixKind.UNDO:  # a slip needs no alternative
             return

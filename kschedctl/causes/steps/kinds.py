@@ -101,7 +101,7 @@ class FixKind(StrEnum):
         "node-repair",
         1.5,
         Risk.SAFE,
-        "The test assumes that the node recovers.",
+        "Its taint then goes away.",
         Trait.ASSUMED | Trait.MANUAL,
     )
     GATE = (
@@ -115,7 +115,7 @@ class FixKind(StrEnum):
         "device-plugin",
         1.5,
         Risk.SAFE,
-        "The test assumes that a node has the hardware.",
+        "The nodes then advertise the resource.",
         Trait.ASSUMED | Trait.MANUAL,
     )
     RESERVATION = (
@@ -182,7 +182,7 @@ class FixKind(StrEnum):
         "The volume starts empty, and needs a disk on that node.",
         Trait.MANUAL,
     )
-    NEW_CLASS = ("new-class", 4, Risk.SAFE, "It needs a working provisioner.", Trait.ASSUMED | Trait.MANUAL)
+    NEW_CLASS = ("new-class", 4, Risk.SAFE, "It needs a provisioner.", Trait.ASSUMED | Trait.MANUAL)
     DEVICES = ("devices", 4, Risk.DISRUPTIVE, "The pod gets fewer or different devices.")
     UNDO = ("undo", 4.5, Risk.TRADE_OFF, "That undoes a change that may be intended.")
     SCALE_DOWN = (

@@ -101,7 +101,7 @@ def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> Chang
         f"Create StorageClass {class_name}",
         (ObjectCreation((storage_class,)),),
         cost_factor=1.1 if provisioning_classes(catalog) else 0.5,  # a class that exists is known to work
-        consequence="The test assumes a working provisioner and WaitForFirstConsumer.",
+        consequence="Give it volumeBindingMode: WaitForFirstConsumer.",
     )
 
 

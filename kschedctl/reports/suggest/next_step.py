@@ -7,15 +7,25 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.kinds import Trait, has_trait
+from kschedctl.causes.steps.kinds import FixKind, Trait, has_trait
 from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.reports.diagnostic.model import Action, NextStep, ShownEdit
+from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.follow_up import with_context
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.suggest.fixes import FixReport, ManifestEdit, RemedyChange, without_kind
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 
 _PIPES: Final = ("/dev/", "/proc/")
+_ASSUMPTIONS: Final = {
+    FixKind.NODE_REPAIR: "the node recovers",
+    FixKind.GATE: "the gate is removed",
+    FixKind.DEVICE_PLUGIN: "a node has the hardware",
+    FixKind.NEW_CLASS: "its provisioner works",
+    FixKind.NEW_NODE: "the pool creates such nodes",
+    FixKind.POOL_LIMIT: "the new nodes launch",
+    FixKind.AUTOSCALE: "the new nodes launch",
+}
 
 
 def step_of_fix(fix: FixReport, cluster: ClusterSummary | None) -> NextStep:
@@ -29,20 +39,29 @@ def proof_label(fix: FixReport) -> str:
     if fix.proof == "assumed" or fix.may_be_refused or _assumes_repair(fix):
         return "partly tested"
     if fix.proof == "partial" and fix.removes_cause and not fix.remaining:
-        return "tested for this cause"
+        return f"tested for {short_name(fix.helps[0])}" if len(fix.helps) == 1 else "tested for this cause"
     return "tested for one pod" if fix.proof == "one-pod" else "tested"
 
 
 def proof_limits(fix: FixReport) -> Iterator[str]:
-    """Yield what the test of a fix leaves open, unless the consequences of its steps say so."""
+    """Yield what the test of a fix leaves open."""
     if fix.may_be_refused:
         yield "An admission policy or webhook may refuse the change."
+    elif fix.proof == "assumed" or _assumes_repair(fix):
+        yield from _assumptions(fix)
     if fix.remaining and fix.scope != "workload":
         yield f"That does not help {format_names(list(map(without_kind, fix.remaining)), 2)}."
     elif fix.proof == "partial" and not (fix.remaining or fix.removes_cause):
         yield "That solves only a part of the problem."
     if fix.depends_on_order or fix.proof == "some-orders":
         yield "Depending on timing, it may not be enough."
+
+
+def _assumptions(fix: FixReport) -> Iterator[str]:
+    if assumptions := [assumption for kind, assumption in _ASSUMPTIONS.items() if kind in fix.kinds]:
+        yield f"The test assumes that {assumptions[0]}."
+    else:
+        yield "The test assumes that the new pods start."
 
 
 def _assumes_repair(fix: FixReport) -> bool:
@@ -99,7 +118,6 @@ def _shown_edit(edit: ManifestEdit) -> ShownEdit:
     if needs_path and not edit.template:
         location += f", {edit.object.kind} {edit.object.name}"
     if edit.parent and (needs_path or not edit.removed):
-        # The full names of the two affinity lists would fill half a row.
-        parent = edit.parent.removeprefix("spec.template.spec.").replace("DuringSchedulingIgnoredDuringExecution", "*")
+        parent = edit.parent.removeprefix("spec.template.spec.")
         location += f", under {parent}"
     return ShownEdit(location, edit.removed, edit.added)
