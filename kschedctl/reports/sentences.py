@@ -111,11 +111,12 @@ def _other_replicas_hint(pod: PodSummary, workload: WorkloadSummary, cluster: Cl
     return f"Only one replica was evaluated. To schedule all of them: {command}"
 
 
-def together_block(pods: Sequence[PodSummary], cluster: ClusterSummary) -> TextLines:
+def together_block(pods: Sequence[PodSummary], cluster: ClusterSummary, *, has_groups: bool = False) -> TextLines:
     """Say how to schedule pods together that were evaluated alone."""
     files = {pod.source.file: None for pod in pods if pod.source and pod.source.file != ", ".join(cluster.source)}
     command = follow_up_command(["simulate"], cluster, manifests=list(filter(None, files)))
-    return TextLines([command], heading="Each was evaluated alone. To schedule them together:", no_wrap=True)
+    unit = "pod or pod group" if has_groups else "pod"
+    return TextLines([command], heading=f"Each {unit} was evaluated alone. To schedule them together:", no_wrap=True)
 
 
 def schedulable_count_text(schedulable_count: int, pod_count: int) -> str:

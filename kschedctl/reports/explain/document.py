@@ -155,6 +155,10 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
     yield from kueue_blocks(report.kueue, is_brief=True)
     if is_held(report.kueue):
         return
+    if report.group is not None and report.group.members and report.group.outcome != "Gated":
+        from kschedctl.reports.explain.pod_group_document import members_table
+
+        yield members_table(report.group, is_brief=True)
     if report.scored and report.nodes:
         yield replace(_scores_table(report, registry), notes=(), min_rows=2)
     if report.reasons:

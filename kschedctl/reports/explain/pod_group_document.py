@@ -6,7 +6,7 @@ from types import MappingProxyType
 from typing import Final
 
 from kschedctl.reports.document import Block, Section, TextLines
-from kschedctl.reports.explain.pod_group_report import GroupReport
+from kschedctl.reports.explain.pod_group_report import GroupMember, GroupReport
 from kschedctl.reports.explain.pod_group_sentences import (
     group_headline,
     placement_score_text,
@@ -25,7 +25,7 @@ def group_block(pod_group: GroupReport) -> Block:
     if pod_group.topology_key is not None and pod_group.placements:
         blocks.append(_placements_table(pod_group, pod_group.topology_key))
     if pod_group.members:
-        blocks.append(_members_table(pod_group))
+        blocks.append(members_table(pod_group))
     return Section(group_headline(pod_group), blocks) if blocks else TextLines([group_headline(pod_group)])
 
 
@@ -39,12 +39,18 @@ def _placements_table(pod_group: GroupReport, topology_key: str) -> Table:
     return Table(table.columns, table.rows, row_noun="placement")
 
 
-def _members_table(pod_group: GroupReport) -> Table:
+def members_table(pod_group: GroupReport, *, is_brief: bool = False) -> Table:
+    """Tabulate the pending members. A brief table leaves out kube-scheduler's messages."""
+
+    def reason_text(member: GroupMember) -> str:
+        reason = unscheduled_reason(member, pod_group)
+        return "fits on no node" if is_brief and reason and reason == member.message else reason
+
     has_several_groups = len({member.group for member in pod_group.members}) > 1
     has_failures = any(unscheduled_reason(member, pod_group) for member in pod_group.members)
     table = TableBuilder(pod_group.members)
     table.add(Column("member", CellKind.NAME_CUT), lambda member: short_name(member.pod))
     table.add(Column("group", CellKind.NAME_CUT), lambda member: short_name(member.group), when=has_several_groups)
     table.add(Column("node", CellKind.NAME_CUT), lambda member: member.node or "")
-    table.add(Column("reason"), lambda member: unscheduled_reason(member, pod_group), when=has_failures)
+    table.add(Column("reason"), reason_text, when=has_failures)
     return Table(table.columns, table.rows, row_noun="member", limits=_MEMBER_ROW_LIMITS)

@@ -85,13 +85,15 @@ def selection_text(report: Explanation) -> str:
         return fitting
     gap = report.comparison.gaps[0]
     lead = f"{report.selected_node} beats {report.comparison.runner_up} mainly on {gap.plugin}"
-    return f"{fitting}. {lead}: {gap.why}" if gap.why else f"{fitting}. {lead}"
+    return f"{fitting}. {lead} ({gap.why})" if gap.why else f"{fitting}. {lead}"
 
 
 def _fitting_text(report: Explanation) -> str:
     if unevaluated_count := _unevaluated_count(report):
         evaluated_count = report.cluster.nodes - unevaluated_count
-        return f"{report.feasible:,} of the {evaluated_count:,} nodes that kube-scheduler samples fit"
+        return (
+            f"kube-scheduler tries {evaluated_count:,} of {report.cluster.nodes:,} nodes, and {report.feasible:,} fit"
+        )
     return f"{report.feasible:,} of {report.cluster.nodes:,} nodes fit"
 
 

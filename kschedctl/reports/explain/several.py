@@ -7,7 +7,9 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.causes.base import named
 from kschedctl.objects.phrases import format_names, plural
+from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.causes import cause_key
 from kschedctl.reports.diagnostic.subject import Answer, Subject, short_name
@@ -37,7 +39,8 @@ def _passes_alone(report: Explanation) -> bool:
 
 def total_document(reports: Sequence[Explanation]) -> ReportDocument:
     """Count the pods that fit, and say how to schedule them together."""
-    blocks = [together_block([report.pod for report in reports], reports[-1].cluster)]
+    has_groups = any(report.group for report in reports)
+    blocks = [together_block([report.pod for report in reports], reports[-1].cluster, has_groups=has_groups)]
     return ReportDocument(Headline(Tone.PLAIN, _total_text(reports)), blocks=blocks, is_summary=True)
 
 
@@ -107,7 +110,8 @@ def summary_document(
         tables = [_nodes_table(fitting), together_block([report.pod for report in fitting], first.cluster)]
     else:
         subject = replace(
-            subject, warnings=[*subject.warnings, *_total_shortfall(reports, answer), *_other_pods_text(reports[1:])]
+            subject,
+            warnings=[*subject.warnings, *_total_shortfall(reports, answer), *_other_pods_text(reports[1:], answer)],
         )
         tables = _failure_tables(reports, answer, context)
     document = ReportDocument(
@@ -189,9 +193,11 @@ def _total_shortfall(reports: Sequence[Explanation], answer: Answer) -> Iterator
         yield f"Over all causes, {len(workloads):,} workloads are short of {pods}."
 
 
-def _other_pods_text(reports: Sequence[Explanation]) -> Iterator[str]:
+def _other_pods_text(reports: Sequence[Explanation], answer: Answer) -> Iterator[str]:
     """Mention the pods that are neither a cause nor a doubt."""
-    if fitting := [pod_title(report.pod) for report in reports if _fits(report)]:
+    blocked = {entry.workload for entry in answer.blocked}
+    unaffected = (report for report in reports if named(workload_of_pod(report.pod)) not in blocked)
+    if fitting := [pod_title(report.pod) for report in unaffected if _fits(report)]:
         yield f"A node fits now for {format_names(fitting, 2)}."
     waiting = [
         report.pod.full_name

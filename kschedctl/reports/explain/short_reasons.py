@@ -1,4 +1,4 @@
-"""Filter reasons that take one row each. The diagnostic above them has the details of the one that matters."""
+"""Filter reasons in a few words. The diagnostic above them has the details of the one that matters."""
 
 from __future__ import annotations
 
@@ -13,14 +13,13 @@ from kschedctl.reports.explain.node_rejections import DAEMON_SET_PIN
 from kschedctl.reports.explain.rejection_reasons import eligible_first, natural_key
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
-_MAX_WIDTH: Final = 48
+_MAX_WIDTH: Final = 46
 _TAINT_TITLES: Final = {
     "node.kubernetes.io/not-ready": "Node is NotReady",
     "node.kubernetes.io/unreachable": "Node is unreachable",
     "node-role.kubernetes.io/control-plane": "Untolerated control-plane taint",
 }
 _TITLES: Final[dict[str, str]] = {
-    CauseCode.INSUFFICIENT_RESOURCE: "Insufficient {key}",
     CauseCode.UNTOLERATED_TAINT: "Untolerated taint {key}",
     CauseCode.NODE_SELECTOR: "Fails nodeSelector {key}",
     CauseCode.NODE_AFFINITY: "Fails node affinity {key}",

@@ -47,9 +47,7 @@ def explain_subject(report: Explanation) -> Subject:
         )
         if report.verdict == "no" and report.scheduled:
             # Another stage stops the pod, so the reasons for the scheduler's choice would read as a pass.
-            return replace(
-                subject, evidence=(), warnings=[f"Apart from that, the pod fits on {report.selected_node}."]
-            )
+            return replace(subject, evidence=[f"Without that obstacle, the pod would go to {report.selected_node}."])
     return with_new_nodes_subject(with_kueue_subject(subject, report.kueue), report.cluster)
 
 
@@ -90,6 +88,8 @@ def _state(report: Explanation, entry: Blocked) -> str:
     if entry.stage == "schedule" and report.preemption is not None and report.needs_preemption:
         verb = "each fit" if report.pod.equal_pods else "fits"
         return f"{pod_title(report.pod)} {verb} only by preempting {sentences.victims_phrase(report.preemption)}"
+    if entry.stage == "schedule" and report.group is not None and report.group.outcome == "WaitingForPreemption":
+        return f"{pod_title(report.pod)} has to wait"
     old_pods = report.predecessors
     if old_pods and not old_pods.terminating and report.pod.exists and report.pod.statuses:
         return stuck_rollout_state(short_name(entry.workload))
