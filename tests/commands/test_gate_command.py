@@ -197,7 +197,7 @@ def test_github_annotations_escape_special_characters(run, tmp_path):
     result = run("gate", path, *CLUSTER, "-o", "github")
 
     assert (
-        "title=a%2C b%3A 100%25%3A not met%3A 5%25 of example.com/gpu stays free::no schedulable node has any"
+        "title=a%2C b%3A 100%25%3A not met%3A 5%25 of example.com/gpu stays free::No schedulable node has any"
         in result.out
     )
 

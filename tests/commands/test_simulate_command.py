@@ -251,8 +251,8 @@ def test_empty_cluster_reports_no_pods_to_schedule(run, tmp_path):
 def test_statefulset_pod_on_unreachable_node_blocks_replacement(run):
     result = run("simulate", *CLUSTER, "--fail-domain", f"{ZONE}=eu-1a", "--fail-mode", "unreachable")
 
-    assert f"After fail-domain {ZONE}=eu-1a (unreachable)" in result.out
-    assert "the old pod db-0 to finish terminating" in " ".join(result.out.split())
+    assert f"Simulated: fail-domain {ZONE}=eu-1a (unreachable)" in result.out
+    assert "old pod db-0 never finishes terminating" in " ".join(result.out.split())
 
 
 FLEET = """
@@ -268,7 +268,7 @@ def test_unknown_custom_resource_is_reported_as_caveat(run, tmp_path):
     manifest.write_text(FLEET)
     arguments = ("simulate", str(manifest), *CLUSTER)
 
-    assert "are not counted: 1 Fleet" in " ".join(run(*arguments).out.split())
+    assert "Fleet objects are not counted" in " ".join(run(*arguments).out.split())
     assert run(*arguments, "--strict-caveats").code == 2
 
 
@@ -280,7 +280,7 @@ def test_gate_reports_caveats_of_its_scenarios(run, tmp_path):
         f"cluster: {ROOT / CLUSTER[1]}, manifests: [fleet.yaml], expectations: {{schedulable: manifests}}}}"
     )
 
-    assert "Caveat: pods created by these custom resources" in " ".join(run("gate", str(scenario)).out.split())
+    assert "uncertain: any pods that an operator creates" in " ".join(run("gate", str(scenario)).out.split())
     assert run("gate", str(scenario), "--strict-caveats").code == 2
 
 
@@ -332,7 +332,7 @@ def test_pods_pending_for_the_same_reason_share_a_line(run, tmp_path):
     path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
     out = run("simulate", "-c", str(path)).out
 
-    assert out.count("Pod/p0 and 1002 more like it") == 2
+    assert out.count("Pod/p0 and 1002 more like it") == 1
     assert "  Pod/fits" in out
     assert "more workloads" not in out
 
@@ -367,4 +367,4 @@ def test_fixes_are_found_after_replacement_pods_reuse_names(run, tmp_path):
 
     assert (result.code, result.err) == (1, "")
     (waiting,) = [item for item in json.loads(result.out)["pods"] if item["name"] == "waiting"]
-    assert [fix["text"] for fix in waiting["detail"]["suggestions"]] == ["Add 1 node like n1"]
+    assert [fix["text"] for fix in waiting["detail"]["suggestions"]] == ["Add 1 node like n1 (4 cpu, 8Gi)"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
+from kschedctl.objects.units import format_distinct_amounts, format_sum
 from kschedctl.reports.gate.model import ChangedPool, ChangedWorkload, PoolRequests, ScenarioResult
 from kschedctl.reports.output_media import UNLIMITED, RowLimits
 from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
@@ -84,5 +84,5 @@ def _shares(pool: ChangedPool, resource: str) -> str:
 
     difference = pool.after.requested.get(resource, 0) - pool.before.requested.get(resource, 0)
     sign = "+" if difference > 0 else "-"
-    difference_text = f" ({sign}{format_resource_amount(resource, abs(difference))})" if difference else ""
+    difference_text = f" ({sign}{format_sum(resource, abs(difference))})" if difference else ""
     return _arrow(share(pool.before), share(pool.after)) + difference_text

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from kschedctl.reports.diagnostic.subject import Subject
-from kschedctl.reports.document import Block, FactList, KeyFigure, ReportDocument
+from kschedctl.reports.document import Block, FactList, KeyFigure
 from kschedctl.reports.model import ClusterSummary
 
 
@@ -43,26 +43,3 @@ def scale_up_figures(cluster: ClusterSummary) -> list[KeyFigure]:
         return []
     label = "New nodes" if report.counted else "New nodes with --autoscale"
     return [KeyFigure(label, " to ".join(f"{count:,}" for count in report.count_range or [report.count]))]
-
-
-def with_autoscaler(document: ReportDocument, cluster: ClusterSummary, *, name_pods: bool = True) -> ReportDocument:
-    """Extend the verdict and the key figures, and list the new nodes first."""
-    if (scale_up_report := cluster.scale_up) is None:
-        return document
-    from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
-
-    verdict = document.verdict
-    new_nodes_figure = KeyFigure(
-        "New nodes" if scale_up_report.counted else "New nodes with --autoscale",
-        " to ".join(f"{count:,}" for count in scale_up_report.count_range or [scale_up_report.count]),
-    )
-    return replace(
-        document,
-        verdict=replace(
-            verdict,
-            text=with_new_nodes(verdict.text, cluster),
-            short_text=verdict.short_text and with_new_nodes(verdict.short_text, cluster),
-        ),
-        key_figures=[*document.key_figures, new_nodes_figure],
-        blocks=[FactList.from_pairs(scale_up_facts(cluster, name_pods=name_pods)), *document.blocks],
-    )

@@ -104,7 +104,7 @@ def blocked_state(report: Simulation, entry: Blocked) -> str:
         return f"{pods_phrase(entry)} {verb} {'pending' if is_about_pending_pods(report) else 'already pending'}"
     else:
         state = predicted_state(entry)
-    condition = _condition(report.changes) if entry.stage in ("schedule", "evict") else ""
+    condition = _condition(report.changes) if entry.stage != "apply" else ""
     return f"{condition}, {state}" if condition else state
 
 

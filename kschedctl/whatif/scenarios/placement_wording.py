@@ -24,7 +24,7 @@ def misplaced_wording(workload: WorkloadKey, expected_nodes: str, misplaced: Seq
     reason = "no nodeSelector or required node affinity keeps it on those nodes"
     if label := _SINGLE_LABEL.fullmatch(expected_nodes):
         advice = f'Set "{label[1]}: {label[2]}" in the nodeSelector of {name}'
-        selected = misplaced[0].spec.node_selector.get(label[1])
+        selected = (misplaced[0].spec.node_selector or {}).get(label[1])
         if selected == label[2]:
             reason = "Kubernetes does not move running pods when node labels change"
             advice = f"Restart the pods of {name}"

@@ -29,5 +29,5 @@ def test_caveat_shared_by_scenarios_is_printed_once(monkeypatch):
     result = documents([replace(report, scenarios=scenarios)], DocumentContext())
     text = "".join(markdown_pieces(result, DisplayOptions()))
 
-    assert "\n- **Caveat**: no CSINode in the input\n" in text
-    assert text.count("**Caveat**") == 1
+    assert "uncertain: no CSINode in the input" in text
+    assert text.count("no CSINode") == 1

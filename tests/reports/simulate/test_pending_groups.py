@@ -41,13 +41,13 @@ NODES = [
         (
             workload_requesting("DaemonSet", cpu="2", memory="2Gi"),
             [
-                (2, {"Insufficient cpu: requests 2000m, only 1000m to 1500m allocatable": ["n1", "n2"]}),
+                (2, {"Insufficient cpu: requests 2, only 1 to 1500m allocatable": ["n1", "n2"]}),
                 (1, {"Insufficient memory: requests 2Gi, only 1Gi allocatable": ["n3"]}),
             ],
         ),
         (
             workload_requesting("ReplicaSet", 2, cpu="5"),
-            [(2, {"Insufficient cpu: requests 5000m, only 1000m to 4000m allocatable": ["n1", "n2", "n3", "n4"]})],
+            [(2, {"Insufficient cpu: requests 5, only 1 to 4 allocatable": ["n1", "n2", "n3", "n4"]})],
         ),
     ],
     ids=["daemons are judged by their own nodes", "others by all"],

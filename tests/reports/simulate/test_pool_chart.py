@@ -20,8 +20,8 @@ def test_pools_that_change_most_come_first_and_unlabeled_nodes_are_counted():
     pools = {"idle": change((0, 1000), (0, 1000)), "gone": change((500, 1000), None)}
     assert chart_of(change((500, 4000), (500, 3000)), pools).pools == [
         ("gone", [ShareChange(0.5, None, "500m → 0 free")]),
-        ("(no pool label)", [ShareChange(0, 0.25, "2000m → 1500m free")]),
-        ("idle", [ShareChange(0, 0, "1000m free")]),
+        ("(no pool label)", [ShareChange(0, 0.25, "2 → 1.5 free")]),
+        ("idle", [ShareChange(0, 0, "1 free")]),
     ]
 
 

@@ -268,6 +268,6 @@ def test_violation_has_the_facts_that_baselines_and_annotations_need(name):
     expectations, release, cluster, workload, expected = VIOLATIONS[name]
     (result,) = check_expectations(Expectations(**expectations), settled(release, cluster))
     first = result.findings[0]
-    fields = set(first.__struct_fields__) - {"message", "effect", "task", "workload"}
+    fields = set(first.__struct_fields__) - {"message", "effect", "task", "workload", "wording"}
     assert {field: getattr(first, field) for field in fields if getattr(first, field)} == expected
     assert (first.workload and first.workload.name) == workload
