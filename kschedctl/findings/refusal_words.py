@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
-from kschedctl.findings.wording import MAX_CLAUSE, agreeing, title_of, titles_of
+from kschedctl.findings.wording import MAX_CLAUSE, agreeing, pods_of, title_of, titles_of
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.wording import Wording, quotation
 from kschedctl.workloads import WorkloadKey
@@ -163,7 +163,7 @@ def _policy(refusal: Refusal) -> Wording:
 
 
 def _mutation(refusal: Refusal) -> Wording:
-    return Wording(f"a policy may change the pods of {titles_of(refusal.subjects)}", (as_sentence(refusal.errors),))
+    return Wording(f"a policy may change {pods_of(refusal.subjects, 'the pods')}", (as_sentence(refusal.errors),))
 
 
 def _rejected_dry_run(refusal: Refusal) -> Wording:
@@ -179,7 +179,7 @@ def no_dry_run(target: str, reason: str) -> Wording:
 
 
 def _unanswered_dry_run(refusal: Refusal) -> Wording:
-    return no_dry_run(f"the pods of {titles_of(refusal.subjects)}", refusal.errors)
+    return no_dry_run(pods_of(refusal.subjects, "the pods"), refusal.errors)
 
 
 _WORDS_BY_RULE: Final[Mapping[str, Callable[[Refusal], Wording]]] = {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable, Sized
+from collections.abc import Iterable, Sequence, Sized
 from typing import Final
 
 from kschedctl.objects.phrases import as_sentence, join_with_remainder
@@ -36,6 +36,12 @@ def titles_of(keys: Iterable[WorkloadKey]) -> str:
         key.full_name if index and key.kind == distinct_keys[index - 1].kind else title_of(key)
         for index, key in enumerate(distinct_keys)
     )
+
+
+def pods_of(workloads: Sequence[WorkloadKey], quantifier: str) -> str:
+    """Name the pods of workloads, as `new pods of Deployment shop/web`. A pod without a controller stands alone."""
+    are_pods = all(workload.kind == "Pod" for workload in workloads)
+    return titles_of(workloads) if are_pods else f"{quantifier} of {titles_of(workloads)}"
 
 
 def listed(names: Iterable[str]) -> str:

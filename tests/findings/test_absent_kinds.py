@@ -1,6 +1,7 @@
 """Which kinds missing from a plain input are reported, and whether they could change the result."""
 
 import json
+import re
 
 import pytest
 
@@ -98,8 +99,7 @@ def load(tmp_path, monkeypatch):
 def absent_kinds(summary):
     """Map the kind of each `kind-absent` caveat to whether it may change the result."""
     result = [c for c in summary.caveats if c.code == "kind-absent"]
-    assert all(c.message.startswith("no ") for c in result)
-    return {c.message.split()[1]: c.may_change_answer for c in result}
+    return {re.match(r"the input has no (\w+)", c.reason)[1]: c.may_change_answer for c in result}
 
 
 FULL = [pod("low", "a", **BIG), pod("low-2", "b", **BIG)]
@@ -179,10 +179,8 @@ class TestExplain:
 
     def test_caveat_includes_kubectl_command_and_assumption(self, load):
         (caveat,) = explain_pod(load(*NODES, *FULL), made(pod("p", priority=9, **SMALL))).cluster.caveats
-        assert caveat.message == (
-            "no PodDisruptionBudget in the input (kubectl get poddisruptionbudgets -A): "
-            "assuming no PDB limits preemption or drains"
-        )
+        assert caveat.evidence == ["Assuming no PDB limits preemption or drains."]
+        assert caveat.commands[0].startswith("kubectl get poddisruptionbudgets -A")
 
     @pytest.mark.parametrize(
         ("constraints", "expected"),

@@ -4,12 +4,14 @@ The tables decide the weights. The golden files hold the rest of each finding as
 """
 
 import re
+import shlex
 from pathlib import Path
 
 import pytest
 
 from kschedctl.findings.finding import Weight
 from kschedctl.findings.registry import all_checks
+from kschedctl.findings.wording import MAX_CLAUSE
 from tests.support.check_cases import CASES
 from tests.support.check_cases.common import BLOCKER, NOTHING
 
@@ -29,6 +31,18 @@ def facts(finding):
     return "; ".join([finding["weight"], *(f"{key} {' '.join(items)}" for key, items in values.items() if items)])
 
 
+def assert_fits_a_diagnostic(finding):
+    assert not re.search(r"\w/[A-Z]\w+/\w|\. |\.$", finding["reason"])
+    assert all(sentence.endswith((".", "?")) for sentence in finding["evidence"])
+    for command in finding["commands"]:
+        program, *arguments = shlex.split(command)
+        assert program in ("kubectl", "kschedctl")
+        assert not any(re.fullmatch("[A-Z]{2,}|", argument) for argument in arguments)
+    if finding["weight"] != "note":
+        assert len(finding["reason"]) <= MAX_CLAUSE
+        assert finding["nextStep"]
+
+
 def object_name(reference):
     return "/".join(filter(None, map(reference.get, ("namespace", "kind", "name"))))
 
@@ -41,6 +55,8 @@ def test_check_reports_exactly_its_cases(check_id, golden):
         report = case.report()
         first = (report.get("items") or [report])[0]
         findings = [finding for finding in first["findings"] if finding["code"] == check_id]
+        for finding in findings:
+            assert_fits_a_diagnostic(finding)
         weights[name] = [finding["weight"] for finding in findings]
         assert report["verdict"] == "no" or "blocker" not in weights[name]
         lines += [f"{name}: verdict {report['verdict']}\n", *(f"  {facts(finding)}\n" for finding in findings)]

@@ -51,6 +51,12 @@ def test_every_blocker_and_unknown_has_a_clause_for_the_headline():
     assert [c.id for c in all_checks().values() if c.weight is not Weight.NOTE and not c.summary] == []
 
 
+def test_every_blocker_and_unknown_has_a_next_step():
+    assert [
+        check.id for check in all_checks().values() if check.weight is not Weight.NOTE and not check.next_step
+    ] == []
+
+
 def test_manual_lists_every_check(request):
     page = ROOT / "docs/reference/caveats.md"
     weights = list(Weight)

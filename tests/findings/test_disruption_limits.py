@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from kschedctl.objects.phrases import lower_first
 from tests.support import manifests as m
 from tests.support.findings import BASE, NODES, PROBE, outcome
 from tests.support.running_workloads import running
@@ -100,8 +101,8 @@ def test_failure_stops_all_replicas(run_on, survives, workload, is_lost):
     notes = [finding for finding in json.loads(out)["findings"] if finding["code"] == "all-replicas-lost"]
     assert (code, [[obj["name"] for obj in note["objects"]] for note in notes]) == (0, [["web"]] * is_lost)
     text = run_on("gate", cluster, manifests, *flags, expectations={"survives": survives})[1]
-    assert ("ReplicaSet/web" in text.splitlines()[0]) == is_lost
-    assert all(note["nextStep"] and note["nextStep"] in text for note in notes)
+    assert ("ReplicaSet shop/web" in text.splitlines()[0]) == is_lost
+    assert all(note["nextStep"] and lower_first(note["nextStep"]) in text for note in notes)
 
 
 def test_spread_fails_the_gate_and_the_note_does_not_lead(run_on):

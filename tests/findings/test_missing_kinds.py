@@ -80,8 +80,8 @@ class TestCaveats:
         assert len(caveats) == 1
         message, grave = caveats[0]
         assert grave
-        assert "kinds could not be read (Forbidden). " in message
-        assert "persistentvolumeclaims: pods that use PVCs appear unschedulable" in message
+        assert "more could not be read (Forbidden). " in message
+        assert "persistentvolumeclaims, pods that use PVCs appear unschedulable" in message
         assert message.count("pods with volumes may be wrong") == 1
 
     def test_forbidden_and_unavailable_kinds_get_separate_caveats(self, load):
@@ -122,8 +122,8 @@ class TestNotEvaluated:
         assert report.outcome == "Unschedulable"
         (message,) = report.cluster.unevaluated
         assert message == (
-            "default/p cannot be evaluated: persistentvolumeclaims, persistentvolumes, storageclasses.storage.k8s.io "
-            "and 5 more could not be read (Forbidden)"
+            "persistentvolumeclaims, persistentvolumes, storageclasses.storage.k8s.io "
+            "and 5 more could not be read (Forbidden). So default/p cannot be evaluated."
         )
         assert verdict(report) == "default/p cannot be evaluated: objects that it depends on could not be read"
 
@@ -157,12 +157,12 @@ class TestNotEvaluated:
         report = explained(load((PriorityClass,), *NODES), pod("p", priorityClassName="high"))
         assert report.outcome == "Invalid"
         assert report.cluster.unevaluated == [
-            "default/p cannot be evaluated: priorityclasses.scheduling.k8s.io could not be read (Forbidden)"
+            "priorityclasses.scheduling.k8s.io could not be read (Forbidden). So default/p cannot be evaluated."
         ]
 
     def test_preempt_does_not_evaluate_pod_with_unreadable_pvc(self, load):
         report = preempt_pod(load((PersistentVolumeClaim,), *NODES), made(pod("p", volumes=VOLUMES)))
-        assert report.cluster.unevaluated == [f"default/p cannot be evaluated: {UNREAD}"]
+        assert report.cluster.unevaluated == [f"{UNREAD}. So default/p cannot be evaluated."]
         assert "cannot be evaluated" in preempt_verdict(report)
 
     def test_simulate_counts_pods_with_unreadable_pvcs_as_not_evaluated(self, load):
@@ -171,7 +171,7 @@ class TestNotEvaluated:
         assert report.not_judged == ["default/p0", "default/p1", "default/p2"]
         assert report.undecided
         assert simulation_verdict(report) == "1 of 4 pods scheduled, 3 not evaluated"
-        assert report.cluster.unevaluated == [f"default/p0, default/p1, default/p2 cannot be evaluated: {UNREAD}"]
+        assert report.cluster.unevaluated == [f"{UNREAD}. So default/p0, default/p1, default/p2 cannot be evaluated."]
 
     def test_unschedulable_pod_fails_simulation_despite_unevaluated_pods(self, load):
         pods = [pod("p", volumes=VOLUMES), pod("q", cpu="99")]

@@ -12,6 +12,7 @@ from commands import main
 from kschedctl import Cluster
 from kschedctl.findings.checks.kinds import NOT_JUDGED
 from kschedctl.objects.core import PriorityClass
+from kschedctl.objects.phrases import lower_first
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
@@ -124,9 +125,9 @@ def test_disruption_is_unknown_if_pods_are_missing(in_tmp_path, text, items, cod
     arguments = [*question(text), *export(items)]
     *result, table = answer(*arguments)
     assert result == [0, "unknown", "!"]
-    assert table.startswith("! Result unknown")
+    assert table.startswith("! Cannot tell")
     assert answer(*arguments, "--strict-caveats")[0] == 2
-    assert "Result unknown" not in answer(*arguments, "--allow-caveat", code)[3]
+    assert "Cannot tell" not in answer(*arguments, "--allow-caveat", code)[3]
 
 
 @pytest.mark.slow(keep=2)
@@ -139,7 +140,7 @@ def test_disruption_of_a_complete_export_passes_in_strict_mode(in_tmp_path, text
 
 def test_handwritten_nodes_may_well_be_empty(in_tmp_path):
     Path("c.json").write_text(json.dumps(m.as_list(NODES)))
-    assert "Result unknown" not in answer("drain", "n1", "-c", "c.json")[3]
+    assert "Cannot tell" not in answer("drain", "n1", "-c", "c.json")[3]
 
 
 WITH_CLAIM = [*NODES, SYSTEM_POD | {"status": {"phase": "Succeeded"}}, *workload(volumes=[CLAIM])]
@@ -158,7 +159,7 @@ def test_export_without_pvcs_fails_nothing_that_needs_them(in_tmp_path, text):
     Path("web.json").write_text(json.dumps(m.deployment("copy", 1, m.pod_spec(100, volumes=[CLAIM]))))
     *result, table = answer(*question(text), *export(WITH_CLAIM))
     assert result == [2, "unknown", "!"]
-    assert " ".join(table.split()).partition("Next step: ")[2].startswith(NOT_JUDGED.next_step)
+    assert " ".join(table.split()).partition("Next step: ")[2].startswith(lower_first(NOT_JUDGED.next_step))
     assert answer(*question(text), *export([*WITH_CLAIM, OTHER_CLAIM]))[:3] == (1, "no", "✗")
 
 
@@ -255,7 +256,7 @@ def test_headline_does_not_call_a_workload_short_and_fully_ready(in_tmp_path, is
     items = [*NODES, SYSTEM_POD, s.lease("kube-scheduler"), deployment, replica_set, crashing, *[ready] * is_surge]
     code, *_, table = answer("explain", *export(items))
     assert code == 1
-    assert re.findall(r"\d/1", table) == ([] if is_surge else ["0/1"])
+    assert re.findall(r"\d of 1\b", table) == ([] if is_surge else ["0 of 1"])
 
 
 def test_cluster_info_dump_cannot_show_that_new_pods_are_admitted(in_tmp_path):

@@ -116,7 +116,7 @@ def test_dropping_annotations_a_plugin_reads_fails_strict_caveats(run, declared,
 
     result = run("explain", "new.json", "-c", source, "--plugin", "frozen.py:Frozen", "--strict-caveats")
 
-    assert (result.code, "--keep-annotation" in result.err) == (exit_code, exit_code == 2)
+    assert (result.code, "--keep-annotation" in result.out) == (exit_code, exit_code == 2)
 
 
 def test_keep_annotation_wildcard_drops_last_applied_configuration(run):

@@ -21,7 +21,7 @@ def test_keda_fallback_above_manifest_replicas_is_a_caveat(ask, command, name, f
 @pytest.mark.parametrize("command", ["explain deploy/web", "explain pod/web-abc-0", "capacity deploy/web"])
 def test_keda_fallback_of_a_running_workload_is_an_informational_caveat(ask, command):
     _, report = ask(f"{command} -c c.json", c=[*nodes(), *running(), scaled_object(fallback={"replicas": 13})])
-    assert "Deployment/web to 13" in messages(report, "keda-fallback")[0]
+    assert "Deployment default/web to 13" in messages(report, "keda-fallback")[0]
     assert "keda-fallback" not in caveats(report)
 
 

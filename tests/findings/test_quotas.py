@@ -21,13 +21,13 @@ def _quota(hard, used=None, **spec):
 @pytest.mark.parametrize(
     ("quota", "told"),
     [
-        pytest.param(_quota({"requests.cpu": "2"}), "requests.cpu: 1500m of 2000m used", id="requests"),
-        pytest.param(_quota({"cpu": "2"}), "cpu: 1500m of 2000m used", id="the short name"),
-        pytest.param(_quota({"pods": "1"}), "pods: 1 of 1 used", id="pods"),
+        pytest.param(_quota({"requests.cpu": "2"}), ("requests.cpu", "1500m of 2"), id="requests"),
+        pytest.param(_quota({"cpu": "2"}), ("cpu", "1500m of 2"), id="the short name"),
+        pytest.param(_quota({"pods": "1"}), ("pods", "1 of 1"), id="pods"),
         pytest.param(_quota({"requests.cpu": "3"}), None, id="enough"),
         pytest.param(
             _quota({"requests.cpu": "3"}, {"requests.cpu": "2500m"}),
-            "2500m of 3000m used",
+            ("requests.cpu", "2500m of 3"),
             id="pods that are not in the input",
         ),
         pytest.param(_quota({"count/services": "0"}), None, id="of other objects"),
@@ -37,9 +37,12 @@ def _quota(hard, used=None, **spec):
 def test_caveat_is_added_only_if_pod_would_exceed_quota(quota, told):
     loaded = session([node("n1"), pod("runs", "n1", cpu="1500m"), quota])
     decision = decide(loaded, pod("new", cpu="1"))
-    result = [caveat.message for caveat in exceeded_quotas([decision.pod], decision.cluster)]
+    result = list(exceeded_quotas([decision.pod], decision.cluster))
     assert len(result) == (told is not None)
-    assert told is None or told in result[0]
+    if told is not None:
+        entry, usage = told
+        assert f"exceed {entry} of" in result[0].message
+        assert f"{usage} used" in result[0].evidence[0]
 
 
 def test_quota_in_another_namespace_is_ignored():

@@ -116,7 +116,7 @@ def test_part_of_a_list_is_no_proof_of_absence(ask, kind):
 
 
 def test_default_output_shows_the_note(run_on):
-    assert "shop/Secret/orders" in run_on("gate", BASE, [api("Secret")])[1]
+    assert "Secret shop/orders" in run_on("gate", BASE, [api("Secret")])[1]
 
 
 def test_custom_resource_may_create_it(ask, run_on):

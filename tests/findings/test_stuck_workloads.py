@@ -240,12 +240,12 @@ def test_overview_of_pods_that_fit_shows_that_the_cluster_does_not_schedule_them
     attempt = s.event(pods[3], "FailedScheduling", "Binding rejected", component="default-scheduler")
     code, out = cli("explain", "-c", cluster_file([*pods, attempt]))
     assert (code, out[0]) == (0, "!")
-    assert "Binding rejected" in out
+    assert "Binding rejected" in " ".join(out.split())
 
 
 def test_node_that_is_down_is_the_cause(cli):
     _, out = cli("explain", "-c", cluster_file([DOWN, s.pod("p", on="a2", phase="Pending"), s.pod("q", on="a2")]))
-    assert "Node a2 is not ready" in out
+    assert "node a2 is not ready" in out.splitlines()[0]
 
 
 def test_namespace_limits_the_list(cli):

@@ -31,6 +31,8 @@ def test_gate_that_passes_despite_unscheduled_pods_has_a_caveat(ask, expectation
     gate = scenario(expectations, manifests=["m.json"])
     _, report = ask("gate s.json -c c.json", s=gate, c=[*nodes(), *existing], m=release)
     assert ("unscheduled-not-counted" in caveats(report["scenarios"][0]["simulation"])) is expected
-    assert ("some pods are not scheduled" in cli.run("gate", "s.json", "-c", "c.json", "-q").stdout) is expected
+    assert (
+        "without counting the unscheduled pods" in cli.run("gate", "s.json", "-c", "c.json", "-q").stdout
+    ) is expected
     _, report = ask("sweep w.json -c c.json --jobs 1", w=gate | {"kind": "Sweep", "axes": [{"seeds": [1]}]})
     assert ("unscheduled-not-counted" in caveats(report)) is expected

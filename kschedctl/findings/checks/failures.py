@@ -60,23 +60,6 @@ _MAX_WORKLOADS: Final = 5
 
 
 @runs_on(Disruptions)
-def uncovered_by_failures(disruptions: Disruptions) -> Iterator[Finding]:
-    """Report the nodes that no failure includes, and the pods that no controller replaces after one."""
-    if not disruptions.survival.is_required:
-        return
-    all_nodes = disruptions.result.api_state.nodes if disruptions.survival.zones else ()
-    nodes = [node for node in all_nodes if not is_tainted_control_plane(node)]
-    nodes_without_zone = [node.name for node in nodes if node.metadata.first_label(ZONE_KEYS) is None]
-    if 0 < len(nodes_without_zone) < len(nodes):
-        yield NODES_WITHOUT_ZONE.finding(
-            f"{listed(nodes_without_zone)} {agreeing(nodes_without_zone, 'has', 'have')} no {ZONE_KEYS[0]} label",
-            evidence=["Such nodes keep running in every simulated zone failure."],
-        )
-    if unreplaced_pods := sorted(pod.full_name for pod in disruptions.displaced if pod.pod_class.controller is None):
-        yield PODS_NOT_REPLACED.finding(f"no controller would replace {listed(unreplaced_pods)} after a node failure")
-
-
-@runs_on(Disruptions)
 def replicas_lost_together(disruptions: Disruptions) -> Iterator[Finding]:
     """Report the workloads that one failure takes down, although they have several replicas.
 
@@ -110,6 +93,23 @@ def replicas_lost_together(disruptions: Disruptions) -> Iterator[Finding]:
             next_step=spread_step(f"{count + 1} {unit}s", key, pods, [workload.full_name for workload in texts]),
         )
         replica_nodes = {workload: nodes for workload, nodes in replica_nodes.items() if workload not in texts}
+
+
+@runs_on(Disruptions)
+def uncovered_by_failures(disruptions: Disruptions) -> Iterator[Finding]:
+    """Report the nodes that no failure includes, and the pods that no controller replaces after one."""
+    if not disruptions.survival.is_required:
+        return
+    all_nodes = disruptions.result.api_state.nodes if disruptions.survival.zones else ()
+    nodes = [node for node in all_nodes if not is_tainted_control_plane(node)]
+    nodes_without_zone = [node.name for node in nodes if node.metadata.first_label(ZONE_KEYS) is None]
+    if 0 < len(nodes_without_zone) < len(nodes):
+        yield NODES_WITHOUT_ZONE.finding(
+            f"{listed(nodes_without_zone)} {agreeing(nodes_without_zone, 'has', 'have')} no {ZONE_KEYS[0]} label",
+            evidence=["Such nodes keep running in every simulated zone failure."],
+        )
+    if unreplaced_pods := sorted(pod.full_name for pod in disruptions.displaced if pod.pod_class.controller is None):
+        yield PODS_NOT_REPLACED.finding(f"no controller would replace {listed(unreplaced_pods)} after a node failure")
 
 
 @runs_on(SettledCluster)

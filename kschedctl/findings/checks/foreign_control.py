@@ -16,7 +16,7 @@ from kschedctl.findings.checks.scheduler_configuration import UNKNOWN_SCHEDULER
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, SettledCluster, SinglePod
-from kschedctl.findings.wording import listed, title_of, titles_of
+from kschedctl.findings.wording import listed, pods_of, title_of, titles_of
 from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.extensions import WebhookService
 from kschedctl.objects.phrases import plural
@@ -129,7 +129,7 @@ def unjudged_workloads(disruptions: Disruptions) -> Iterator[Finding]:
 
 def _gate_finding(gates: Sequence[str], workloads: Sequence[WorkloadKey]) -> Finding:
     return FOREIGN_GATE.finding(
-        f"new pods of {titles_of(workloads)} wait until a controller removes scheduling gate {listed(gates)}",
+        f"{pods_of(workloads, 'new pods')} must wait until a controller removes scheduling gate {listed(gates)}",
         workloads,
         evidence=["This result assumes that it does, and that it changes nothing else."],
     )

@@ -18,7 +18,7 @@ from kschedctl.findings.subjects import (
     SettledCluster,
     SinglePod,
 )
-from kschedctl.findings.wording import kubectl_on, listed, title_of
+from kschedctl.findings.wording import kubectl_on, listed, pods_of, title_of
 from kschedctl.objects.apps import Job
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import Namespace
@@ -427,8 +427,8 @@ def _finding(check: CheckResult, contradiction: Contradiction, weight: Weight | 
         "PriorityClass": f"the API server currently refuses pods with PriorityClass {scope.name}",
     }.get(scope.kind) or {
         Stage.CREATE: f"the API server currently refuses the pods of {title_of(scope)}",
-        Stage.SCHEDULE: f"the cluster leaves a pod of {title_of(scope)} pending that fits in the simulation",
-        Stage.START: f"a pod of {title_of(scope)} already fails to start",
+        Stage.SCHEDULE: f"the cluster leaves {pods_of([scope], 'a pod')} pending, although it fits in the simulation",
+        Stage.START: f"{pods_of([scope], 'a pod')} already fails to start",
     }[contradiction.stage]
     recorded = as_sentence(f"{title_of(record.subject)} reports {bounded(record.text, _MAX_QUOTE)}")
     failure = start_failure_of(record.reason, record.message)
