@@ -37,6 +37,7 @@ class Remark(Struct, frozen=True):
         commands: The shell commands for `hint`.
         reason: The words for the headline, if this fact is the real cause and the filter only its symptom.
         covers_symptom: Whether `reason` says all that the filter would.
+        is_detail: Whether it only illustrates the reason, so that it is no evidence.
     """
 
     code: str
@@ -47,6 +48,7 @@ class Remark(Struct, frozen=True):
     commands: tuple[str, ...] = ()
     reason: str = ""
     covers_symptom: bool = False
+    is_detail: bool = False
 
 
 class BlockCause(Struct, frozen=True, kw_only=True):
@@ -99,7 +101,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
 
     def evidence(self) -> list[str]:
         """Return whole sentences that support the reason. A screen shows the first three."""
-        return [as_sentence(fact.text) for fact in self.facts()[1:]]
+        return [as_sentence(fact.text) for fact in self.facts()[1:] if not fact.is_detail]
 
     def message(self) -> str:
         """Return the component's own message with Kubernetes' exact words, if it has one."""

@@ -7,7 +7,8 @@ from collections.abc import Iterator, Sequence
 from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.causes.base import ComparisonCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin, bound_pods_of, pods_by_owner
-from kschedctl.causes.reasons import SELECTING_CAUSES
+from kschedctl.causes.filter_wording import shortage_clause
+from kschedctl.causes.reasons import SELECTING_CAUSES, narrow
 from kschedctl.causes.volumes.claims import bound_volume_affinity
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.meta import TopLevel
@@ -40,7 +41,12 @@ class LostZone(ComparisonCause, frozen=True, kw_only=True):
             return f"the volume of PVC {self.origin.bound_claim} is in {self.zones}, which has no node left"
         if self.is_decisive:
             return f"{self.origin.demand or self.origin.requirement}, and that zone has no node left"
-        return f"all nodes that match {self.origin.requirement} were in the lost {self.zones}"
+        return f"no node is left that matches {self.origin.requirement}"
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        if not self.is_decisive:
+            yield Remark("LostZone", f"all matching nodes were in {self.zones}")
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -88,7 +94,7 @@ def zone_share(attempt: FailedAttempt) -> Iterator[Remark]:
     zones, lost_count, total = _lost_share(attempt)
     if 0 < lost_count < total:
         were = "was" if lost_count == 1 else "were"
-        yield Remark("LostZone", f"{lost_count} of the {total} nodes it can use {were} in the lost {zones}")
+        yield Remark("LostZone", f"{lost_count} of the {total} nodes it can use {were} in {zones}, where none is left")
 
 
 def growth(attempt: FailedAttempt) -> Iterator[Remark]:
@@ -103,7 +109,13 @@ def growth(attempt: FailedAttempt) -> Iterator[Remark]:
     old_count, new_count = map(_replicas, versions)
     if old_request < new_request:
         new_text, old_text = format_request(resource, new_request, old_request)
-        yield Remark("Growth", f"this change raises the {resource} request from {old_text} to {new_text}")
+        text = f"its {resource} request rises from {old_text} to {new_text}"
+        if new_request == attempt.main.needs and not attempt.origin.demand:
+            nodes = attempt.origins.named_nodes(attempt.nodes, narrow(attempt.reasons))
+            reason = shortage_clause(attempt.main, nodes, f"its request rises from {old_text} to")
+            yield Remark("Growth", "", reason=reason, covers_symptom=True)
+        else:
+            yield Remark("Growth", text)
     if old_count < new_count:
         text = _scaling_text(versions[0], versions[1], attempt)
         is_about_count = (
@@ -157,7 +169,7 @@ def _outlook(workload: Deployment | StatefulSet, attempt: FailedAttempt) -> Iter
     pods = plural(total, "new pod") + f" of {len(replicas)} workloads" * (len(replicas) > 1)
     if slots < total:
         fitting = f"at most {slots}" if slots else "none"
-        yield Remark("LastingShortage", f"even without the old pods, {fitting} of the {pods} would fit")
+        yield Remark("LastingShortage", f"even after the rollout, {fitting} of the {pods} would fit")
     else:
         text = f"once the old pods are gone, there is enough {resource} for {pods}"
         yield Remark("SurgeShortage", text)

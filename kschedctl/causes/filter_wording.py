@@ -23,21 +23,6 @@ STEP_BY_OUTCOME: Final[Mapping[str, str]] = {
 }
 
 SEVERAL_BUDGETS: Final = "the Eviction API rejects pods that more than one PDB selects"
-_KUEUE_STEPS: Final = {
-    "kueue-quota-in-use": "Wait for workloads to finish, or raise the nominalQuota of the ClusterQueue",
-    "kueue-exceeds-maximum": "Request less, or raise the nominalQuota or borrowingLimit of the ClusterQueue",
-    "kueue-uncovered-resource": "Add the resource to a resource group of the ClusterQueue, or stop requesting it. "
-    "A LimitRange or a RuntimeClass may add the request",
-    "kueue-no-matching-flavor": "Edit the pod template and recreate the workload: add a toleration for the flavor's "
-    "taint, or correct a selector that contradicts its nodeLabels. Waiting, more quota and more nodes do not help",
-    "kueue-behind-head": "Set queueingStrategy: BestEffortFIFO in the ClusterQueue, so that workloads that fit idle "
-    "quota can pass the first one, which may then wait longer. Or give this one a higher priority",
-    "kueue-namespace-mismatch": "Label the namespace to match, or use another queue",
-    "kueue-no-local-queue": "Create the LocalQueue, or correct the label kueue.x-k8s.io/queue-name",
-    "kueue-no-cluster-queue": "Create the ClusterQueue, or use another LocalQueue",
-    "kueue-no-priority-class": "Create the class, or correct its name",
-    "kueue-endless-preemption": "Change the priorities, or the preemption policies of the ClusterQueues",
-}
 
 _NODE_DOWN_STEP: Final = (
     "Plan for the pod to be down until the node of its volume is back. "
@@ -52,7 +37,7 @@ LOCAL_VOLUME_STEPS: Final[Mapping[str, str]] = {
 """The steps for a pod whose volume ties it to one host."""
 
 _SELECTION: Final = ("no node matches {requirement}", "Add a node that matches {requirement}, or correct that rule")
-_ANTI_AFFINITY_STEP: Final = "Add a {unit} for each pending pod, or run fewer of the conflicting pods"
+_ANTI_AFFINITY_STEP: Final = "Add {new_domain} for each pending pod, or run fewer of the conflicting pods"
 _UNTOLERATED: Final = "it does not tolerate the taint {key} on {nodes}"
 WORDING: Final[Mapping[str, tuple[str, str]]] = {
     CauseCode.INSUFFICIENT_RESOURCE: (
@@ -117,7 +102,7 @@ WORDING: Final[Mapping[str, tuple[str, str]]] = {
     ),
     CauseCode.SPREAD_MIN_DOMAINS: (
         "the minDomains of its spread constraint asks for more {unit}s than exist",
-        "Add a {unit} that the pod can use",
+        "Add {new_domain} that the pod can use",
     ),
     CauseCode.SPREAD_LABEL: (
         "its spread constraint has topologyKey {key}, but that label is missing on {nodes}",
@@ -148,7 +133,7 @@ WORDING: Final[Mapping[str, tuple[str, str]]] = {
         "Add a node like {first}, or use an instance type that attaches more volumes",
     ),
     "TooManyVolumes": (
-        "it has more volumes than {nodes} can attach, even when empty",
+        "its volumes alone exceed the attach limit of {nodes}",
         "Use an instance type that attaches more volumes, or give each pod fewer",
     ),
     CauseCode.CSI_DRIVER_MISSING: (
@@ -203,6 +188,7 @@ def placeholders(reason: ReasonGroup, nodes: NamedNodes) -> dict[str, str]:
         "ceiling": f" to at most {amounts[1]}" if free else "",
         "text": reason.text,
         "unit": unit,
+        "new_domain": "a node" if cause.key == HOSTNAME else f"a node with another {cause.key}",
         "nodes": str(nodes),
         "nodes_are": nodes.are,
         "first": nodes.names[0],
@@ -229,22 +215,16 @@ def request_placeholders(reason: ReasonGroup, setters: Sequence[tuple[str, str]]
 
 def shortage_clause(reason: ReasonGroup, nodes: NamedNodes, demand: str) -> str:
     """Compare a request with the best of some nodes. The amount follows the `demand`, such as `each pod requests`."""
-    values = placeholders(reason, nodes)
-    if not reason.too_large:
-        has_any = (reason.closest_free or 0) > 0
-        supply = nodes.have_at_most(f"{values['free']} free") if has_any else nodes.lack("any free")
-    elif reason.max_allocatable:
-        supply = nodes.have_at_most(f"{values['largest']} allocatable")
+    resource = reason.cause.key
+    amount, state = (reason.max_allocatable, "allocatable") if reason.too_large else (reason.closest_free, "free")
+    needs, available = format_request(resource, reason.needs or 0, amount or 0)
+    if amount and amount > 0:
+        supply = nodes.have_at_most(f"{available} {state}")
     else:
-        supply = nodes.lack("any")
-    return f"{demand} {values['needs']} {reason.cause.key}, but {supply}"
+        supply = f"{nodes.none} has any" if nodes.is_group else f"{nodes.have} none"
+        supply += "" if reason.too_large else " free"
+    return f"{demand} {needs} {resource}, but {supply}"
 
 
 def _balancer(reason: ReasonGroup) -> str:
     return next((row.name for row in HOST_PORT_BALANCERS if reason.cause.name.startswith(row.prefix)), "")
-
-
-def kueue_next_step(code: str) -> str:
-    """Return the advice for the code of a hold, or an empty string if it is not one of Kueue's."""
-    fallback = "Check the Workload and its queues with kubectl describe" if code.startswith("kueue-") else ""
-    return _KUEUE_STEPS.get(code, fallback)

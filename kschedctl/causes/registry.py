@@ -12,7 +12,7 @@ from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
 from kschedctl.causes.nodes import cordons, node_agents, node_selection
 from kschedctl.causes.pods import awaited_pods, jobs, other_pods, preemptors
 from kschedctl.causes.pools import autoscalers, scale_up
-from kschedctl.causes.resources import shortages
+from kschedctl.causes.resources import default_requests, shortages
 from kschedctl.causes.volumes import claims, provisioning
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
@@ -83,5 +83,6 @@ REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
     node_selection.labels_of_own_nodes,
     shortages.disabled_preemption,
     node_selection.default_selector_override,
+    default_requests.explicit_request,
 ]
 """Describe the surroundings of a filter's cause. Each sees the remarks of those before it."""

@@ -146,7 +146,9 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     def _is_superseded(self, remark: Remark) -> bool:
         """Return whether a fact only repeats the lead, or supports the symptom that it has replaced."""
-        if self.lead is None or not self.lead.covers_symptom:
+        if self.lead and self.lead.code == "Strategy" and remark.code in ("IdleNodes", "OtherPool"):
+            return True
+        if self.lead is None or not self.lead.covers_symptom or self.lead.code == "Growth":
             return False
         codes = ("Detail", self.main.cause.code, *(_BESIDE_A_COMPARISON if self.lead.code == "Comparison" else ()))
         return remark.covers_symptom or remark.code in codes
@@ -227,6 +229,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         if reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
             subject = "each pod" if self.origins.has_controller else "it"
             return shortage_clause(reason, nodes, origin.demand or f"{subject} requests")
+        if origin.demand and nodes.scope is None:
+            return f"{origin.demand}, which rules out {nodes}"
         if origin.demand:
             return f"{origin.demand}, which no node {'can reach' if origin.bound_claim else 'matches'}"
         return wording_of(reason)[0].format_map(placeholders(reason, nodes) | {"requirement": origin.requirement})
@@ -266,7 +270,11 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         nodes = self.narrowing.nodes
         is_local = self.main.cause.code in SHORTAGES and not (self.main.too_large or self.origins.daemon_set)
         key = f"{self.summary()} on {len(nodes)} from {min(nodes)}" if is_local else self.summary()
-        return f"{key}, {self.lead.code}" if self.lead and self.lead.covers_symptom else key
+        return (
+            f"{key}, {self.lead.code}"
+            if self.lead and self.lead.covers_symptom and self.lead.code != "Growth"
+            else key
+        )
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -452,6 +460,7 @@ def _rejection(
     reason = narrowing.obstacles[0][0]
     origin = _origin_of(reason, origins)
     code = reason.cause.code
+    has_candidates = any(remark.candidates for remark in surroundings)
     cause = FilterRejection(
         code=code,
         owner=origin.owner,
@@ -459,7 +468,7 @@ def _rejection(
         is_decisive=origin.owner is not None and reason.too_large,
         recurs=origin.recurs,
         # More capacity would pay for a mere default.
-        hint_first=code == CauseCode.INSUFFICIENT_RESOURCE and origin.owner is not None,
+        hint_first=code == CauseCode.INSUFFICIENT_RESOURCE and origin.owner is not None and not has_candidates,
         needs_pod_deletion=origins.outlives_template and _changes_template(reason, origin),
         reasons=reasons,
         narrowing=narrowing,

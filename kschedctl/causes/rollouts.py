@@ -141,6 +141,7 @@ def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
         "OldPods",
         f"the {'new' if max_surge == 0 else 'surge'} pod fits on {node} once {subject} gone",
         settings=(Setting(path="/spec/strategy"),),
+        is_detail=True,
         workload=key,
         pods=names,
         node=node,
@@ -164,7 +165,7 @@ def _with_reason(remark: Remark, old: OldPods, facts: PodFacts) -> Remark:
     """Say in the headline what the old pods take from the new one."""
     cause = facts.main.cause
     if old.are_terminating:
-        return replace(remark, reason="it waits for an old pod of the rollout to finish terminating")
+        return replace(remark, reason=f"it waits for its old pod {old.pods[0]} to finish terminating")
     if cause.code in (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY):
         noun = domain_noun(cause.key)
         reason = f"its anti-affinity allows one pod per {noun}, and its old pods leave no {noun} for a new one"

@@ -35,6 +35,7 @@ _RULE_NAMES: Final = {
     "volumeClaimTemplates": "volumeClaimTemplate",
 }
 _CEL_DOMAIN: Final = re.compile(r"device\.(attributes|capacity)\[[^]]*]\.")
+_MAX_REPEATED_PREFIX_LENGTH: Final = 12
 _VAGUE_CODES: Final = (CauseCode.DEVICES, CauseCode.NO_MATCHING_VOLUME, CauseCode.VOLUME_NOT_FOUND)
 """The reasons that name neither side."""
 
@@ -151,7 +152,9 @@ class _Sides:
         elif value is not None:
             found = f"{'now has' if has.source else 'has'} {found_label(key, [value])}"
         elif similar:
-            found = f"has the label {_field_name(similar)}"
+            return (
+                f"{_subject(needs)} names label {key}, but {holder} has {_differing_part(_field_name(similar), key)}"
+            )
         else:
             found = f"{'has lost' if has.source else 'lacks'} that label"
         return f"{_subject(needs)} {demand}, but {holder} {found}"
@@ -189,6 +192,13 @@ def _subject(needs: Setting) -> str:
 
 def _field_name(setting: Setting) -> str:
     return next(token for token in reversed(pointer_tokens(setting.path)) if isinstance(token, str))
+
+
+def _differing_part(key: str, other_key: str) -> str:
+    """Abbreviate the prefix of a label key if it is long, and the other key has it too."""
+    prefix, _, name = key.rpartition("/")
+    is_repeated = len(prefix) > _MAX_REPEATED_PREFIX_LENGTH and other_key.startswith(f"{prefix}/")
+    return f".../{name}" if is_repeated else key
 
 
 def _rule_text(rule: dict[str, Any]) -> str:

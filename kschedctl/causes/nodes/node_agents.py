@@ -175,7 +175,7 @@ def _fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Node], *, fo
     if not (selected := _selected(agent, nodes)):
         return _selector_fault(cluster, agent, nodes, follow=follow)
     if served := {node.name for node in selected if should_run_on(spec, node)}:
-        return _pod_fault(cluster, agent, served)
+        return _pod_fault(cluster, agent, served, is_provider=follow)
     taint = next(
         taint
         for taint in selected[0].spec.taints
@@ -242,7 +242,7 @@ def _possible_labelers(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[
                 yield f"{fault.facts[0]}, and may be what sets that label"
 
 
-def _pod_fault(cluster: ClusterState, agent: DaemonSet, node_names: set[str]) -> _Fault | None:
+def _pod_fault(cluster: ClusterState, agent: DaemonSet, node_names: set[str], *, is_provider: bool) -> _Fault | None:
     are_new = []
     for record in cluster.pods.records:
         pod = record.pod.source
@@ -254,12 +254,16 @@ def _pod_fault(cluster: ClusterState, agent: DaemonSet, node_names: set[str]) ->
             are_new.append(not (pod.metadata.creation_timestamp or pod.status.phase))
             if state := _pod_state(pod, is_bound=cluster.pods.node[record.id] >= 0):
                 return _Fault(
-                    (f"the DaemonSet's pod {pod.full_name} for {node} is {state}",),
+                    (
+                        f"the DaemonSet's pod for {node} is {pod.full_name}"
+                        if is_provider
+                        else f"its pod {pod.full_name} for {node} is {state}",
+                    ),
                     f"Find out why pod {pod.name} is {state}",
                     agent,
                     node=node,
                     state=f"is {state}",
-                    commands=(inspection_command(pod, state),),
+                    commands=(_inspection_command(pod, state),),
                 )
     # Only the status shows that pods are missing from the cluster, and not just from the input.
     was_short = agent.status.current_number_scheduled < agent.status.desired_number_scheduled
@@ -290,7 +294,7 @@ def _pod_state(pod: Pod, *, is_bound: bool) -> str:
     return "not ready" if is_unready else ""
 
 
-def inspection_command(pod: Pod, state: str) -> str:
+def _inspection_command(pod: Pod, state: str) -> str:
     """Return the command that shows why a bound pod is in some waiting state."""
     if state.endswith("CrashLoopBackOff"):
         return kubectl_command("logs", pod.name, "-n", pod.namespace, "--previous", "--all-containers")

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import ComparisonCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable
-from kschedctl.causes.naming import USABLE, NamedNodes, alternatives, kubectl_command, requirement_text
+from kschedctl.causes.naming import USABLE, NamedNodes, alternatives, found_label, kubectl_command, requirement_text
 from kschedctl.causes.reasons import SELECTING_CAUSES, STATUS_TAINTS, only_rejected_by
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import FilterRejection
@@ -256,11 +256,12 @@ def _near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
             continue
         if code == CauseCode.CORDONED:
             yield _cordoned(fitting, idle)
+        elif idle and code == CauseCode.UNTOLERATED_TAINT:
+            yield Remark("IdleNodes", f"taint {reason.cause.key} reserves {_empty_nodes_text(idle)} for other pods")
         elif idle:
-            check = f"taint {reason.cause.key}" if code == CauseCode.UNTOLERATED_TAINT else check
-            yield Remark("IdleNodes", f"without {check}, it would fit on {_empty_nodes_text(idle)}")
+            yield Remark("IdleNodes", f"only {check} keeps it off {_empty_nodes_text(idle)}")
         elif code in SELECTING_CAUSES and main.cause.code not in SELECTING_CAUSES:
-            text = f"without {check}, it would fit on {plural(len(fitting), 'other node')}"
+            text = f"only {check} keeps it off {plural(len(fitting), 'node')} with enough free capacity"
             hint = f"Change {check} to allow nodes that stay, before draining" * attempt.is_drained
             used.append((len(fitting), Remark("OtherPool", text, hint)))
     if used and (attempt.is_drained or (attempt.is_shortage and not attempt.remarks)):
@@ -310,11 +311,17 @@ def _mislabeled(
     if label := next(filter(None, near_labels.values()), ""):
         nodes = [node for node in candidates if near_labels[node] == label]
         subject = NamedNodes(nodes)
+        demand = attempt.origins.by_cause[reason.cause].demand
+        other_key, _, other_value = label.partition("=")
+        if other_key == key:
+            found = found_label(key, [other_value])
+        else:  # the values are equal
+            demand, found = demand.removesuffix(f"={value}"), other_key
         yield Remark(
             "MislabeledNodes",
             f"it would otherwise fit on {_empty_nodes_text(nodes)}" if set(idle).issuperset(nodes) else "",
             f"Set {key}={value} on {subject} and in the node pool's labels, or change the nodeSelector to {label}",
-            reason=f"{attempt.origins.by_cause[reason.cause].demand}, but {subject.have} {label}",
+            reason=f"{demand}, but {subject.have} {found}",
             covers_symptom=reason is attempt.main,
         )
 

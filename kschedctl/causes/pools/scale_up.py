@@ -14,7 +14,7 @@ from kschedctl.causes.facts import PodFacts, is_movable
 from kschedctl.causes.inherited import FieldSources
 from kschedctl.causes.naming import found_label, listed
 from kschedctl.causes.owners import in_workload
-from kschedctl.causes.reasons import narrow
+from kschedctl.causes.reasons import SHORTAGES, narrow
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, patch_step
@@ -29,6 +29,9 @@ NODE_CHANGES: Final = frozenset(
     {FixKind.LABEL_NODE, FixKind.NEW_NODE, FixKind.TAINT, FixKind.SELECTOR_DROP, FixKind.SELECTOR_RELAX}
 )
 """The kinds of fix that put a pod on other nodes than those that are meant for it."""
+_STATE_OPENINGS: Final = ("in ", "not ")
+_CLAUSE_OPENINGS: Final = ("the ", "a ", "no ", "it ", "its ", "NodeClaim ", *AutoscalerName)
+"""An autoscaler's message is a state, a whole clause, or a fragment of its own Event, which is quoted."""
 _SELECTIONS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
 
 
@@ -87,7 +90,12 @@ def _is_at_limit(reason: NoScaleUpReason) -> bool:
 
 
 def _refusal_text(reason: NoScaleUpReason) -> str:
-    return f"{pool_title(reason.autoscaler, reason.pool)} adds no node: {reason.message}"
+    pool = pool_title(reason.autoscaler, reason.pool)
+    if reason.message.startswith(_STATE_OPENINGS):
+        return f"{pool} is {reason.message}, so it adds no node"
+    if reason.message.startswith(_CLAUSE_OPENINGS):
+        return f"{pool} adds no node, because {reason.message}"
+    return f'{pool} adds no node, with the reason "{reason.message}"'
 
 
 def with_pool_reasons(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -> BlockCause:
@@ -107,7 +115,12 @@ def with_pool_reasons(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -> 
         reason=reason,
         symptom=cause,
     )
-    return pool_cause if pool_cause.hint() else cause.with_remarks(Remark("NoScaleUp", _refusal_text(reason)))
+    if pool_cause.hint():
+        return pool_cause
+    # Karpenter reports an unavailable NodePool even if the pod would not suit it.
+    if is_karpenter or reason.limits or not reason.pool or cause.code not in SHORTAGES:
+        return cause.with_remarks(Remark("NoScaleUp", _refusal_text(reason)))
+    return cause.with_remarks(Remark("NoScaleUp", "", reason=_refusal_text(reason)))
 
 
 def _fixable(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -> list[NoScaleUpReason]:
@@ -260,7 +273,10 @@ class GroupHasOtherLabel(PoolDoesNotGrow, frozen=True, kw_only=True):
         """See `BlockCause.candidates`."""
         patch = PodPatch((add_op(self.offered, "spec", "nodeSelector", self.label),))
         yield ChangeStep(
-            FixKind.SETTING, f"Select {self.offered}", (patch,), consequence="the pod must be able to use it"
+            FixKind.SETTING,
+            f"Select {self.offered}",
+            (patch,),
+            consequence="Check that the pod can run on such a node.",
         )
 
 
@@ -281,11 +297,14 @@ def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
     if cause.is_decisive or all(record.reason != "NotTriggerScaleUp" for record in facts.records):
         return cause
     remark = Remark("ScaleUpDeclined", "Cluster Autoscaler declined to add a node")
-    if not (groups := _unknown_pools(facts.pool_reasons)):
+    is_explained = any(remark.code == "NoScaleUp" and remark.reason for remark in cause.remarks)
+    if is_explained or not (groups := _unknown_pools(facts.pool_reasons)):
         return cause.with_remarks(remark)
     hint = (
-        f"Check node group {format_names(groups, 2)} against the recorded reason. Cluster Autoscaler knows an empty "
-        "group only from its cloud tags or template, not from a real node"
+        f"Check that the cloud tags or template of node group {format_names(groups, 2)} declare every label and "
+        "resource that the pod needs. Cluster Autoscaler knows an empty group only from those"
     )
     cause = replace(cause, code="NodePool", is_decisive=True, rules_out=NODE_CHANGES, needs_pod_deletion=False)
-    return cause.with_remarks(replace(remark, hint=hint))
+    return cause.with_remarks(
+        replace(remark, text="", hint=hint, reason=remark.text + ", although a node group is empty")
+    )
