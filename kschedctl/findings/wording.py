@@ -74,6 +74,8 @@ def kubectl_on(verb: str, key: WorkloadKey, *options: str) -> str:
 
 def export_command(*resources: str) -> str:
     """Return the command for `EXPORT_STEP`."""
+    if "persistentvolumeclaims" in resources:  # without these, every PVC would look broken
+        resources = tuple(dict.fromkeys((*resources, "persistentvolumes", "storageclasses.storage.k8s.io")))
     return f"kubectl get {','.join(resources)} -A -o yaml > exported-{resources[0].partition('.')[0]}.yaml"
 
 

@@ -13,21 +13,21 @@ _CASE = "fixtures/cases/11-victim-of-other-scheduler"
         pytest.param(
             ("simulate", f"{_CASE}/pod.yaml"),
             [
-                "1 left to another scheduler",
-                "handled by another scheduler (most-allocated)",
+                "1 pod of default/batch would be left to another scheduler",
+                "scheduler most-allocated",
                 "<unknown>",
             ],
             id="a victim",
         ),
         pytest.param(
             ("drain", "n1"),
-            ["n1 can be emptied, but 3 pods are left to another scheduler", "<unknown>:3"],
+            ["Draining n1 may leave", "scheduler most-allocated", "<unknown>:3"],
             id="pods that a drain evicts",
         ),
         pytest.param(("drain", "n1", "-o", "wide"), ["<unknown>"], id="the same, pod by pod"),
         pytest.param(
             ("explain", "pod/batch-r1-2"),
-            ["it uses another scheduler", "has no configuration for", "--scheduler-config FILE"],
+            ["left to another scheduler", "scheduler most-allocated", "--scheduler-config"],
             id="a candidate",
         ),
         pytest.param(("simulate", "--scale", "deployment/batch=9"), ["left to another scheduler"], id="more of them"),

@@ -122,5 +122,5 @@ def unevaluated_violations(scenario: CheckedScenario) -> Iterator[Finding]:
                 cause,
                 evidence=[f"So {title_of(task.workload)} cannot be evaluated."],
                 blocks=[task.workload],
-                commands=[export_command("pvc", "pv", "storageclasses")],
+                commands=[export_command("persistentvolumeclaims")],
             )

@@ -18,7 +18,7 @@ from kschedctl.findings.subjects import (
     SettledCluster,
     SinglePod,
 )
-from kschedctl.findings.wording import kubectl_on, listed, pods_of, title_of
+from kschedctl.findings.wording import MAX_CLAUSE, kubectl_on, listed, pods_of, title_of
 from kschedctl.objects.apps import Job
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import Namespace
@@ -414,6 +414,14 @@ def _is_about_old_template(contradiction: Contradiction, cluster: ClusterInput) 
     return contradiction.stage is Stage.START
 
 
+def _unscheduled_clause(contradiction: Contradiction) -> str:
+    record = contradiction.record
+    quoted = f'the scheduler rejected {pods_of([contradiction.scope], "a pod")} with "{record.message}"'
+    if record.event and record.message and len(quoted) <= MAX_CLAUSE:
+        return quoted
+    return "the cluster leaves pods pending that fit in the simulation"
+
+
 def _finding(check: CheckResult, contradiction: Contradiction, weight: Weight | None = None) -> Finding:
     record = contradiction.record
     scope = contradiction.scope
@@ -427,7 +435,7 @@ def _finding(check: CheckResult, contradiction: Contradiction, weight: Weight | 
         "PriorityClass": f"the API server currently refuses pods with PriorityClass {scope.name}",
     }.get(scope.kind) or {
         Stage.CREATE: f"the API server currently refuses the pods of {title_of(scope)}",
-        Stage.SCHEDULE: f"the cluster leaves {pods_of([scope], 'a pod')} pending, although it fits in the simulation",
+        Stage.SCHEDULE: _unscheduled_clause(contradiction),
         Stage.START: f"{pods_of([scope], 'a pod')} already fails to start",
     }[contradiction.stage]
     recorded = as_sentence(f"{title_of(record.subject)} reports {bounded(record.text, _MAX_QUOTE)}")

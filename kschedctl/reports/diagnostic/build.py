@@ -65,9 +65,11 @@ def _unknown(
         headline, diagnostic = _no(subject, answer, doubts, notes)
         return replace(headline, tone=Tone.MIXED), diagnostic
     first, *others = _statements(doubts, answer)
+    # A fix for what is merely missing from the input would change a cluster that may be healthy.
+    fix_steps = [] if doubts[0].code == "not-judged" else _fix_steps(answer)
     diagnostic = Diagnostic(
         evidence=first.evidence,
-        steps=[*_fix_steps(answer), *filter(None, [first.located_step])] or subject.steps,
+        steps=[*fix_steps, *filter(None, [first.located_step])] or subject.steps,
         doubts=others,
         details=_note_rows(notes),
     )
@@ -98,13 +100,13 @@ def _yes(
         evidence=subject.evidence,
         steps=[*_fix_steps(answer), *subject.steps],
         other_causes=subject.failures,
-        doubts=_statements(doubts[1:], answer),
+        doubts=_statements(doubts, answer)[1:],
         notes=_statements(sorted(shown_notes, key=lambda note: note.accepted or not note.next_step), answer),
         details=_note_rows(list(filter(is_background, notes))),
     )
     if limit is None:
         return headline, diagnostic
-    statement = finding_statement(limit, answer.cluster)
+    statement = _statements(doubts or [limit], answer)[0]
     link = ", but that is uncertain: " if limit.is_open else ", but "
     return replace(headline, text=f"{subject.result}{link}{statement.text}", is_qualified=True), replace(
         diagnostic,
@@ -122,14 +124,17 @@ def _fix_steps(answer: Answer) -> list[NextStep]:
 
 
 def _statements(caveats: Sequence[Caveat], answer: Answer) -> list[Statement]:
-    statements = []
+    """Word findings. Those that would read the same become one, with the evidence of all."""
+    statements: dict[str, Statement] = {}
     for caveat in caveats:
         statement = finding_statement(caveat, answer.cluster)
         if caveat.accepted:
             suffix = " (accepted)" if caveat.may_change_answer else ""
             statement = replace(statement, text=statement.text + suffix, step=None)
-        statements.append(statement)
-    return statements
+        if same := statements.get(statement.text):
+            statement = replace(same, evidence=list(dict.fromkeys([*same.evidence, *statement.evidence])))
+        statements[statement.text] = statement
+    return list(statements.values())
 
 
 def _note_rows(notes: Sequence[Caveat]) -> list[tuple[str, str]]:

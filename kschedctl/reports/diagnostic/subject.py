@@ -35,6 +35,8 @@ def predicted_state(entry: Blocked) -> str:
         return f"{name} cannot be created"
     if entry.stage == "schedule" and entry.pods and entry.workload.kind != "Pod":
         name = f"{entry.pods:,} {'pod' if entry.pods == 1 else 'pods'} of {name}"
+    if entry.cause.code == "other-scheduler":
+        return f"{name} would be left to another scheduler"
     return f"{name} {_PREDICATES[entry.stage]}"
 
 

@@ -44,6 +44,8 @@ def pod_label(pod: PodSummary) -> str:
 
 def pod_state(pod: PodSummary, cluster: ClusterSummary, entry: Blocked) -> str:
     """Say what happens to the blocked workload of a report on one pod."""
+    if entry.cause.code == "other-scheduler" and (pod.running_on or not pod.exists):
+        return predicted_state(entry)
     if status := next((status for status in pod.statuses if status.workload == entry.workload), None):
         if not status.lacking:
             return _additional_pod_state(status, entry)

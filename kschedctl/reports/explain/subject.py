@@ -105,6 +105,8 @@ def _placement_facts(report: Explanation) -> Iterator[str]:
     yield from filter(None, map(ready_text, pod.statuses[:1]))
     if report.queue is not None:
         yield report.queue.text
+    if report.written is not None and not report.written.same:
+        yield f"kube-scheduler last reported: {report.written.written}"
     yield sentences.selection_text(report)
 
 

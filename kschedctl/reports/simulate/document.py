@@ -141,6 +141,7 @@ def _workloads_table(workloads: Sequence[WorkloadPlacement], pending_groups: Seq
     titled_workloads = [*_titled_workloads(workloads, pending_groups)]
     if len(titled_workloads) > 1:
         titled_workloads.sort(key=lambda pair: not (pair[1].pending or pair[1].refused or pair[1].not_created))
+    left_to_others = {group.workload for group in pending_groups if group.other_scheduler}
     has_rejected = any(workload.refused for workload in workloads)
     has_not_created = any(workload.not_created for workload in workloads)
     columns = [
@@ -158,7 +159,17 @@ def _workloads_table(workloads: Sequence[WorkloadPlacement], pending_groups: Seq
         nodes = NodeNames([(node, f":{pod_count}") for node, pod_count in workload.nodes.items()])
         extra_cells = [workload.refused] if has_rejected else []
         extra_cells += [workload.not_created] if has_not_created else []
-        return Row([title, workload.wanted, workload.placed, workload.pending, *extra_cells, nodes])
+        is_unknown = title in left_to_others and not workload.nodes
+        return Row(
+            [
+                title,
+                workload.wanted,
+                workload.placed,
+                workload.pending,
+                *extra_cells,
+                "<unknown>" if is_unknown else nodes,
+            ]
+        )
 
     return Table(columns, LazyRows(titled_workloads, workload_row), row_noun="workload", limits=_ROW_LIMITS)
 
