@@ -17,6 +17,7 @@ from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.controllers import RolloutStuck
 from kschedctl.causes.stages.evictions import blocked_evictions
+from kschedctl.causes.stages.gangs import gang_wordings
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.objects.grouping import group_pairs
@@ -169,7 +170,12 @@ def blocked_pods(unscheduled: Iterable[TrackedPod]) -> Iterator[BlockedWorkload]
 
 def blocked_in(result: SimulationResult) -> Iterator[BlockedWorkload]:
     """Yield what blocks workloads in an inspected simulation. A workload's first entry has its cause."""
-    yield from blocked_pods(result.unscheduled)
+    gangs = gang_wordings(result.pending, result.session.cluster)
+    for entry in blocked_pods(result.unscheduled):
+        cause = entry.cause
+        if entry.workload in gangs and isinstance(cause, StageCause) and cause.reason.wording is None:
+            cause = replace(cause, reason=replace(cause.reason, wording=gangs[entry.workload]))
+        yield replace(entry, cause=cause)
     yield from kept_on_nodes(result)
     for key, reason in stuck_reasons(result.stuck_rollouts).items():
         yield blocked_by_reason(reason, key)

@@ -34,7 +34,7 @@ class FailMode(OptionChoice):
     @property
     def assumption(self) -> str:
         """The mode in words."""
-        return "Node objects deleted" if self is FailMode.GONE else "nodes unreachable"
+        return "once failed nodes are deleted" if self is FailMode.GONE else "nodes unreachable"
 
 
 class RolloutMode(OptionChoice):

@@ -172,7 +172,7 @@ def test_output_file_flag_writes_several_formats_at_once(render, tmp_path):
     options = [part for name, path in outputs.items() for part in ("--output-file", f"{name}={path}")]
     result = render("gate", FAILING, *options)
 
-    assert result.out.startswith("✗ 1 of 1 scenario failed")
+    assert result.out.startswith("✗ 1 pod of shop/report would stay pending")
     assert junitparser.JUnitXml.fromfile(str(outputs["junit"])).failures == 5
     assert json.loads(outputs["sarif"].read_text())["version"] == "2.1.0"
     assert outputs["github"].read_text().count("::error ") == 9
@@ -282,7 +282,8 @@ def test_unloadable_cluster_is_an_error_for_that_scenario_only(run, tmp_path):
     result = run("gate", scenario(tmp_path, cluster="nothing.yaml"), FAILING)
 
     assert result.code == 2
-    assert "1 of 2 scenarios failed, 1 of 2 scenarios could not be run" in result.out
+    assert re.findall(r"  (failed|error)\b", result.out) == ["error", "failed"]
+    assert "could not be run" in " ".join(result.out.split())
     # A long path wraps at any character.
     assert "nothing.yaml: no such file".replace(" ", "") in "".join(result.out.split())
 

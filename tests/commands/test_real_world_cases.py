@@ -14,7 +14,7 @@ _EXPLAINED = {
     ],
     "04-affinity-only-node-is-pod-full": ["is at its limit of", "maxPods on n1 to at least 5"],
     "06-affinity-to-lower-priority-victim": [
-        "Blocked by: default/filler-0 requests 3000m cpu (priority 0, no controller) Preemption:",
+        "Blocked by: default/filler-0 requests 3 cpu (priority 0, no controller) Preemption:",
         "matches default/cache-0 on n1",
         "the pod that the affinity needs",
     ],
@@ -29,9 +29,9 @@ _EXPLAINED = {
     "12-spread-missing-topology-label": ["example.com/rack is the right key, label n1"],
     "14-spread-mindomains-too-few-zones": ["Lower minDomains to 2 for the spread"],
     "16-preempt-pdb-reprieved-victim": [
-        "fits on worker1 only by preempting default/high",
+        "fits only by preempting 1 pod",
         "Pod high has no controller and is not recreated",
-        "Decide whether that eviction is acceptable. If not, before the pod is created, add 1 node",
+        "to avoid the eviction, add 1 node",
         "picks worker1, evicting default/high (priority 1000)",
     ],
     "18-preempt-policy-never-overprovision": [
@@ -45,17 +45,17 @@ _EXPLAINED = {
     ],
     "22-request-larger-than-node-unresolvable": [
         "individually without preemption, and 1 with it",
-        "the largest node has 16000m allocatable",
+        "no node has more than 16 allocatable",
     ],
     "24-added-affinity-vs-daemonset": ["The scheduler profile's addedAffinity requires"],
     "26-prefer-noschedule-is-score-only": ["small can be scheduled on n2", "large can be scheduled on n1"],
     "28-node-affinity-gt-with-float": ["Change node affinity to build Gt 150"],
     "30-node-name-differs-from-hostname-label": [
         "can be scheduled on worker-a",
-        "Node names omit .lab.example",
+        "only reachable on host worker-a",
     ],
-    "32-volume-zone-selector-terms-ored": ["Add 1 node like od-a1 in za"],
-    "34-rwo-not-enforced-by-scheduler": ["ReadWriteOnce and in use by", "Multi-Attach"],
+    "32-volume-zone-selector-terms-ored": ["add 1 node like od-a1 (4 cpu, 8Gi) in zone za"],
+    "34-rwo-not-enforced-by-scheduler": ["is ReadWriteOnce", "in use by default/first", "Multi-Attach"],
     "36-csi-attach-limit-reached": [
         "Add 1 node like n1",
         "Blocked by: The volumes of default/p0",
@@ -68,7 +68,7 @@ _EXPLAINED = {
         "lower the memory request to 1536Mi",
     ],
     "44-quantity-suffixes": ["cpu"],
-    "46-cpu-fragmentation": ["at most 1000m on one node", "default/t1 requests 7000m cpu"],
+    "46-cpu-fragmentation": ["at most 1 cpu on one node", "default/t1 requests 7 cpu"],
     "48-reasons-hidden-by-aggregation": ["Uncordon n2", "add 1 node like n5"],
     "50-bin-packing-second-profile": ["packed can be scheduled on n1", "spread can be scheduled on n2"],
     "52-besteffort-pods-count-in-score": ["can be scheduled on n2"],
@@ -87,7 +87,7 @@ _EXPLAINED = {
     "19-dra-shared-counters": [
         'Blocked by: pod default/user uses device "half-a" on n1 (ResourceClaim default/held)',
         "10Gi device memory, 6Gi of 10Gi free (partly allocated)",
-        "taken by Pod default/user",
+        "in use by pod default/user",
         "p-share can be scheduled on n1",
     ],
 }
@@ -117,13 +117,13 @@ _OTHERS = {
     "15-rollout-rwo-multiattach": (
         ("simulate", "pod.yaml", "--rollout", "rolling"),
         [
-            "backend-r1-a on n1: kube-scheduler places",
-            "Next step: At the cost of an outage, set the strategy to Recreate",
+            "in use by default/backend-r1-a on n1",
+            "Next step (tested): at the cost of an outage, set the strategy to Recreate",
         ],
     ),
     "21-quota-blocks-surge": (
         ("simulate", "pod.yaml", "--rollout", "rolling"),
-        ["ResourceQuota prod/resource-quota (limits.cpu: 21500m of 24000m used, 3000m requested)"],
+        ["ResourceQuota prod/resource-quota (limits.cpu: 21500m of 24 used, 3 requested)"],
     ),
     "23-rolling-update-leaves-skew": (
         ("simulate", "release.yaml", "--rollout", "rolling"),
@@ -145,7 +145,7 @@ _OTHERS = {
     "27-drain-empty-domain-still-counts": (
         ("drain", "n4"),
         [
-            "can be emptied, but 1 pod stays pending until the node is deleted",
+            "The drain finishes, but default/dns-4 must wait until the node is deleted",
             "nodeTaintsPolicy: Honor for the spread",
         ],
     ),
@@ -176,7 +176,7 @@ def test_output_states_key_facts_and_matches_golden_file(run, in_the_root, golde
     output = " ".join(result.out.split())
     if "-o wide" in output or "evaluated alone" in output or "--rollout" in question:  # detail, or harmless notes
         output += " ".join(run(*_arguments(folder, question), "-o", "wide").out.split())
-    assert [fact for fact in facts if fact not in output] == []
+    assert [fact for fact in facts if fact.lower() not in output.lower()] == []  # a step may start a sentence
     golden(Path(__file__).parent / "golden" / f"situation-{folder}.txt", result.out)
 
 

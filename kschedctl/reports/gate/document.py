@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.objects.phrases import format_names
 from kschedctl.reports.document import (
     Block,
     CheckItem,
@@ -98,7 +99,9 @@ def _results_table(scenarios: Sequence[ScenarioResult]) -> Table:
     for scenario in scenarios:
         result = "error" if scenario.error else "passed" if scenario.passed else "failed"
         outcome = (
-            "" if scenario.error else "; ".join(sentences.failure_texts(scenario)) or sentences.outcome_text(scenario)
+            ""
+            if scenario.error
+            else format_names(sentences.failure_texts(scenario), 2) or sentences.outcome_text(scenario)
         )
         rows.append(Row([scenario.name, result, outcome]))
     columns = [Column("scenario", CellKind.NAME), Column("result", CellKind.NAME), Column("outcome")]

@@ -34,7 +34,9 @@ def failing_workloads(scenario: ScenarioResult) -> list[Blocked]:
     """Return the blocked workloads, unless every finding has a cause of its own."""
     if not scenario.blockers and all(finding.wording for finding in scenario.findings):
         return []
-    return [entry for entry in scenario.causes if entry.stage is not None]
+    entries = (entry for entry in scenario.causes if entry.stage is not None)
+    # What the release does at once comes before what only a later event would do.
+    return sorted(entries, key=lambda entry: (entry.during is not None, entry.cause.type == "Preempted"))
 
 
 def findings_about(scenario: ScenarioResult, entry: Blocked) -> list[GateFinding]:
@@ -87,11 +89,11 @@ def disruption_sentences(scenario: ScenarioResult, entry: Blocked) -> Iterator[s
     if not (findings := findings_about(scenario, entry)):
         return
     first = findings[0]
-    if first.change and not scenario.unchanged and (entry.during or first.change != "new"):
-        yield _ORIGINS[first.change]
     failures = dict.fromkeys(" with ".join(finding.failed) for finding in findings if finding.failed != first.failed)
     if failures:
-        yield f"The scenario also fails for the loss of {format_names(list(failures), 3)}."
+        yield f"It does not survive the loss of {format_names(list(failures), 3)} either."
+    if first.change and not scenario.unchanged and (entry.during or first.change != "new"):
+        yield _ORIGINS[first.change]
 
 
 def unmet_expectations(scenario: ScenarioResult, *, in_repository: bool) -> list[Statement]:

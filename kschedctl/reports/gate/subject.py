@@ -62,13 +62,15 @@ def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository
     result = sentences.verdict(report)
     if margins and report.passed:
         result += f", but the cluster loses {plural(len(margins), 'safety margin')}"
+    leading = [] if first.blockers else failing_workloads(first)[:1]
+    warnings = [text for entry in leading for text in disruption_sentences(first, entry)]
+    warnings += (warning for scenario in scenarios for warning in _warnings(scenario))
     return Subject(
         result=result,
         question="whether the release fits" if is_release else "whether the gate passes",
         failure="The release fails" if is_release else "The gate fails",
         state=partial(_state, scenarios),
-        evidence=[text for entry in failing_workloads(first)[:1] for text in disruption_sentences(first, entry)],
-        warnings=list(dict.fromkeys(warning for scenario in scenarios for warning in _warnings(scenario))),
+        warnings=list(dict.fromkeys(warnings)),
         is_qualified=bool(margins),
         steps=list(_surge_steps(first)),
         failures=list(_failures(scenarios, in_repository=in_repository)),
@@ -77,14 +79,18 @@ def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository
 
 def _state(scenarios: Sequence[ScenarioResult], entry: Blocked) -> str:
     scenario = next(scenario for scenario in scenarios if entry in scenario.causes)
-    state = workload_state(scenario, entry)
-    return f"in scenario {scenario.name}, {state}" if scenarios[1:] else state
+    return _scenario_prefix(scenario, scenarios) + workload_state(scenario, entry)
+
+
+def _scenario_prefix(scenario: ScenarioResult, scenarios: Sequence[ScenarioResult]) -> str:
+    """Name a scenario if several fail. Otherwise, the table of results is enough."""
+    return f'in scenario "{scenario.name}", ' if sum(not other.passed for other in scenarios) > 1 else ""
 
 
 def _failures(scenarios: Sequence[ScenarioResult], *, in_repository: bool) -> Iterator[Statement]:
     for scenario in scenarios:
         if scenario.error is None:
-            prefix = f"in scenario {scenario.name}, " if scenarios[1:] else ""
+            prefix = _scenario_prefix(scenario, scenarios)
         elif scenario.is_default:
             prefix = "the release could not be checked: "
         else:

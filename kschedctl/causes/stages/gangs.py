@@ -1,0 +1,44 @@
+"""Word why the members of a PodGroup are not scheduled. kube-scheduler gives each of them another message."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.pod_groups import PodGroup
+from kschedctl.objects.wording import Wording
+from kschedctl.scheduler.cache.pod_group_members import GroupMembers
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.workloads import WorkloadKey
+
+
+def gang_wordings(pending: Sequence[TrackedPod], cluster: ClusterState) -> dict[WorkloadKey, Wording]:
+    """Return one wording for all workloads of each PodGroup with pending pods."""
+    members = group_pairs(((pod.pod.namespace, name), pod) for pod in pending if (name := pod.pod.spec.pod_group))
+    wordings: dict[WorkloadKey, Wording] = {}
+    for (namespace, name), pods in members.items():
+        if (group := cluster.objects.find(PodGroup, name, namespace)) is None:
+            continue
+        bound_count = len(GroupMembers.for_cluster(cluster).scheduled_pod_ids((namespace, name)))
+        if wording := _wording(group, pods, bound_count):
+            wordings.update(dict.fromkeys((pod.workload for pod in pods), wording))
+    return wordings
+
+
+def _wording(group: PodGroup, pods: Sequence[TrackedPod], bound_count: int) -> Wording | None:
+    min_count = group.spec.min_count or 0
+    needs = f"PodGroup {group.full_name} needs {plural(min_count, 'pod')} at once"
+    total = bound_count + pod_count(pods)
+    if total < min_count and all(pod.outcome is Outcome.GATED for pod in pods):
+        advice = f"Create {plural(min_count - total, 'more pod')} in the group, or lower its minCount to {total}"
+        return Wording(f"{needs}, but it has only {total}", advice=advice)
+    rejected = (pod for pod in pods if pod.outcome is Outcome.UNSCHEDULABLE)
+    if not (reasons := format_names(sorted({reason for pod in rejected for reason in pod.event_reasons}), 2)):
+        return None
+    if bound_count >= min_count:
+        return Wording(f'the nodes that PodGroup {group.full_name} may use reject it with "{reasons}"')
+    evidence = "kube-scheduler schedules none of its pods unless minCount of them fit."
+    return Wording(f'{needs}, but "{reasons}" leaves room for fewer', (evidence,))
