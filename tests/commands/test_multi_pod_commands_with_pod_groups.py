@@ -148,3 +148,11 @@ def test_compare_evaluates_pod_groups_in_both_versions(run):
     assert result.err == ""
     assert "1 pod can no longer be scheduled" in result.out
     assert "is not evaluated" not in result.out
+
+
+@pytest.mark.parametrize(("name", "fact"), [("too-big", "Insufficient cpu"), ("too-few", "only 2")])
+def test_members_of_a_gang_share_one_cause(run, name, fact):
+    report = json.loads(run("simulate", "-f", f"fixtures/gang/{name}.yaml", *CLUSTER, "-o", "json").out)
+    (reason,) = {entry["cause"]["reason"] for entry in report["blocked"]}
+    assert "PodGroup ml/train needs 4 pods" in reason
+    assert fact in reason

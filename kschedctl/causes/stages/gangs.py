@@ -41,4 +41,4 @@ def _wording(group: PodGroup, pods: Sequence[TrackedPod], bound_count: int) -> W
     if bound_count >= min_count:
         return Wording(f'the nodes that PodGroup {group.full_name} may use reject it with "{reasons}"')
     evidence = "kube-scheduler schedules none of its pods unless minCount of them fit."
-    return Wording(f'{needs}, but "{reasons}" leaves room for fewer', (evidence,))
+    return Wording(f'{needs}, but the nodes reject some of them with "{reasons}"', (evidence,))

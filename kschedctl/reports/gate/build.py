@@ -15,6 +15,7 @@ from kschedctl.errors import KschedError, Place, problems_of
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
+from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.gate.errors import error_text
 from kschedctl.reports.gate.model import (
     ChangedPool,
@@ -135,8 +136,20 @@ def scenario_report(
         repository_sources=list(repository_sources),
         remedies=_remedy_reports(fixes),
         fixes=fixes,
-        causes=list(diagnosis.blocked),
+        causes=[_with_event_advice(entry, verdict) for entry in diagnosis.blocked],
     )
+
+
+def _with_event_advice(entry: Blocked, verdict: ScenarioVerdict) -> Blocked:
+    """Prefer what an expectation knows to the general advice of a cause."""
+    if entry.during == "upgrade" and any(item.smallest_surge is not None for item in verdict.expectations):
+        return replace(entry, cause=replace(entry.cause, next_step="", commands=[]))  # that surge was tested
+    if entry.during in ("node-loss", "zone-loss") and entry.cause.type == CauseCode.SPREAD_SKEW:
+        for part in (part for finding in verdict.findings if finding.failed for part in finding.parts or [finding]):
+            if part.next_step and part.workload and named_workload(part.workload) == entry.workload:
+                advice = part.next_step.removeprefix(f"{part.workload}: ")  # see `_failed_domain_step`
+                return replace(entry, cause=replace(entry.cause, next_step=advice, commands=[]))
+    return entry
 
 
 def scenario_result(

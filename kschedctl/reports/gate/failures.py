@@ -89,9 +89,10 @@ def disruption_sentences(scenario: ScenarioResult, entry: Blocked) -> Iterator[s
     if not (findings := findings_about(scenario, entry)):
         return
     first = findings[0]
+    # The failures of nodes and of zones are separate expectations, which share one entry.
     failures = dict.fromkeys(" with ".join(finding.failed) for finding in findings if finding.failed != first.failed)
     if failures:
-        yield f"It does not survive the loss of {format_names(list(failures), 3)} either."
+        yield f"It also lacks pods after the loss of {format_names(list(failures), 3)}."
     if first.change and not scenario.unchanged and (entry.during or first.change != "new"):
         yield _ORIGINS[first.change]
 

@@ -7,7 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence, format_names, lower_first, plural
+from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.model import Action, NextStep, Statement
 from kschedctl.reports.diagnostic.subject import Answer, Subject
@@ -127,8 +127,10 @@ def _warnings(scenario: ScenarioResult) -> Iterator[str]:
     if (simulation := scenario.simulation) is None:
         return
     yield from lost_pod_warnings(simulation)
-    for _, text in sentences.margin_rows(scenario):
-        yield as_sentence(text if scenario.passed else f"The cluster also loses a safety margin: {lower_first(text)}")
+    margins = [as_sentence(text) for _, text in sentences.margin_rows(scenario)]
+    if margins and not scenario.passed:
+        yield f"The cluster also loses {plural(len(margins), 'safety margin')}."
+    yield from margins
     findings = scenario.findings
     if findings and not scenario.blockers and all(finding.already_pending for finding in findings):
         yield ONLY_ALREADY_PENDING if simulation.only_already_pending else "These pods were already pending."

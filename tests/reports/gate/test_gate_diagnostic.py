@@ -49,7 +49,11 @@ FAILURES = {
     "zone": ({"survives": {"zones": 1}}, [api(2, 2000)], ["If zone a fails", "shop/api", "cpu"]),
     "drain": ({"drainable": "a1"}, [api(2, 2000)], ["Draining a1", "shop/api", "cpu"]),
     "PDB": ({"drainable": "a1"}, [PDB], ["a1", "shop/web"]),
-    "upgrade": ({"upgradable": {"nodes": "*", "maxSurge": 0, "maxUnavailable": 1}}, [api(2, 2000)], ["Upgrading", "cpu"]),
+    "upgrade": (
+        {"upgradable": {"nodes": "*", "maxSurge": 0, "maxUnavailable": 1}},
+        [api(2, 2000)],
+        ["Upgrading", "cpu"],
+    ),
     "growth": ({"growth": "50%"}, [api(2, 2000)], ["50% growth", "cpu"]),
     "headroom": ({"headroom": {"cpu": "50%"}}, [api(2, 2000)], ["5 of 8 cpu", "50%"]),
     "spread": ({"spread": on_api(over=ZONE, minDomains=2)}, [api(1, 100)], ["only 1 zone", "1 scheduled pod"]),
@@ -74,6 +78,13 @@ def test_headline_has_the_cause_and_a_step_follows(report_of, name):
 def test_headline_names_the_change_that_takes_a_node_away(report_of):
     report = report_of({"schedulable": "all"}, [api(2, 2000)], changes=[{"cordon": "a1"}])
     assert document(report).verdict.text.startswith("With a1 cordoned, 1 pod of shop/api")
+
+
+@pytest.mark.slow
+def test_tested_surge_is_the_first_step_of_a_failed_upgrade(report_of):
+    (step,) = document(report_of(*FAILURES["upgrade"][:2])).diagnostic.steps
+    assert step.proof == "tested"
+    assert "maxSurge" in step.actions[0].instruction
 
 
 def test_report_of_an_earlier_release_shows_its_findings(report_of):
