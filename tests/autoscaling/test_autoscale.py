@@ -89,7 +89,7 @@ def test_pool_limit_is_reported_with_the_value_that_would_be_enough(ask, cluster
     assert (code, summary(report)) == (1, ("does-not-fit", 1))
     [group] = report["cluster"]["scaleUp"]["noNode"]
     assert (len(group["pods"]), group["reasons"][0]["code"]) == (8, "limit")
-    assert report["pending"][0]["suggestions"][0]["text"].endswith(("from 8000m to 16000m", "from 2 to 4"))
+    assert report["pending"][0]["suggestions"][0]["text"].endswith(("from 8 to 16", "from 2 to 4"))
 
 
 @pytest.mark.slow

@@ -31,7 +31,7 @@ def test_share_of_a_lost_zone():
     assert not after_zone_failure(running("db", ["a1", "b1"], 1000))
     (cause,) = after_zone_failure(running("db", ["a1", "b1"], 3000))
     assert not cause["decisive"]
-    assert "2 of its 3" in cause["text"]
+    assert "2 of the 3" in cause["text"]
 
 
 @pytest.mark.parametrize(
@@ -64,11 +64,11 @@ def test_toleration_with_the_wrong_effect(value, is_cause):
 def test_fragmentation(cpu, is_fragmented):
     cluster = [*ZONES, *running("db", ["a1", "a2", "b1"], cpu)]
     cause = result("simulate", cluster, m.pod("web", m.pod_spec(3000)))["cause"]
-    assert ("6000m of 12000m" in cause["text"]) == is_fragmented
+    assert ("6 of 12 cpu" in cause["text"]) == is_fragmented
 
 
 def test_free_capacity_is_not_fragmented_if_no_pod_could_move_into_it():
     cluster = [*ZONES, *running("db", ["a1", "a2", "b1"], 2500)]
     cause = result("simulate", cluster, m.pod("web", m.pod_spec(2000)))["cause"]
-    assert "4500m of 12000m" not in cause["text"]
-    assert "7500m of the 12000m" in cause["text"]
+    assert "fragmented" not in cause["text"]
+    assert "7500m of the 12 cpu" in cause["text"]

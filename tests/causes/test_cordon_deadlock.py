@@ -69,8 +69,8 @@ def test_the_broader_of_two_pdbs_is_narrowed():
     pods = [replica(0, "a"), replica(0, "b", "web")]
     cluster = [m.node("a"), m.node("b"), *workloads, *pods, m.pdb("db", maxUnavailable=1), broad]
     step = run("drain", cluster, flags=("a", *JSON)).report["deadlocks"][0]["nextStep"]
-    assert f"{m.NAMESPACE}/everything" in step
-    assert f"{m.NAMESPACE}/db" not in step
+    assert f"PDB {m.NAMESPACE}/everything" in step
+    assert f"PDB {m.NAMESPACE}/db" not in step
 
 
 @pytest.mark.parametrize(("is_protected", "expected"), [(True, (0, 1)), (False, (1, None))])

@@ -49,20 +49,20 @@ NEVER = {
     ("running", "new", "text"),
     [
         ([], pod("p", memory="512m"), "Did you mean 512Mi?"),
-        ([pod("busy", "n1", cpu="4")], pod("p", cpu="1"), "only a cordon keeps the pod off 1 empty node (n2)"),
+        ([pod("busy", "n1", cpu="4")], pod("p", cpu="1"), "only a cordon keeps it off the empty node n2"),
         (
             [node("gpu", more={"nvidia.com/gpu": "1"}, taints=["nvidia.com/gpu=present:NoSchedule"])],
             pod("p", nodeSelector={HOST: "gpu"}),
             "reserves nodes for pods that request nvidia.com/gpu",
         ),
         ([], pod("p", memory="512Mi"), "Check the unit: 512Mi is more than 512M"),
-        ([spread("a", "n1"), spread("b", "n2")], spread("p"), "minDomains requires more nodes than exist"),
-        ([spread("a", "n1")], spread("p"), "too unevenly across nodes"),
-        ([spread("a", "n1"), node("0", taints=["x=y:NoSchedule"])], spread("p"), 'nodes "0", n2 count for skew'),
+        ([spread("a", "n1"), spread("b", "n2")], spread("p"), "minDomains 3, but there are fewer nodes"),
+        ([spread("a", "n1")], spread("p"), "needs the next pod on node n2"),
+        ([spread("a", "n1"), node("0", taints=["x=y:NoSchedule"])], spread("p"), 'on nodes "0" and n2'),
         (
             [NEVER, pod("pause", "n1", cpu="4", priority=-10)],
             pod("p", cpu="1", priorityClassName="never"),
-            "preemptionPolicy: Never keeps it from evicting the lower-priority pod default/pause",
+            "preemptionPolicy: Never, so it does not evict the lower-priority pod default/pause",
         ),
         ([exclusive("first", "n1")], exclusive("second"), "Exclusive placement: each group of pods"),
         (

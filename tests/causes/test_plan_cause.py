@@ -18,7 +18,7 @@ def test_plan_explains_why_pods_are_pending_without_new_nodes(ask):
     _, report = ask(f"{PLAN} r.json", c=nodes(), k=CATALOG, r=[deployment(4, cpu="3")])
     assert [len(group["pods"]) for group in report["pendingWithout"]] == [1]
     summary = cli.run(*PLAN.split(), "r.json", "-o", "html").stdout.partition(">Charts<")[0]
-    assert "not enough free cpu on any node" in summary
+    assert "each pod requests 3 cpu, but no node has" in summary
     assert "Node type" in summary
 
 
@@ -26,4 +26,4 @@ def test_plan_names_the_node_failure_that_requires_new_nodes(ask):
     full = running("abc", template={"containers": [container(cpu="3")]})
     _, report = ask(f"{PLAN} --survive nodes=1", c=[*nodes(), *full], k=CATALOG)
     assert (report["failedWithout"], report["pendingWithout"]) == (["a"], [])
-    assert "the loss of a leaves pods" in cli.run(*PLAN.split(), "--survive", "nodes=1").stdout
+    assert "to survive the loss of a" in cli.run(*PLAN.split(), "--survive", "nodes=1").stdout

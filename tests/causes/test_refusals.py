@@ -88,7 +88,7 @@ def test_deleted_priority_class_gets_the_value_of_the_running_pods(report_for):
     report = report_for("gate -f r.json", cluster, [m.deployment("web", 2, spec)])
     (change,) = report["fixes"][0]["changes"]
     assert change["object"]["kind"] == "PriorityClass"
-    assert '"value": -5' in change["commands"][0]
+    assert '"value":-5' in change["commands"][0]
 
 
 @pytest.mark.parametrize(("is_reserved", "kind"), [(False, "Node"), (True, "Deployment")])

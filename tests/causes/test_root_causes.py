@@ -177,7 +177,7 @@ def test_empty_node_with_nearly_the_label_is_the_cause(command, labels, is_busy,
     others = [owned("web-1", m.pod_spec(100, nodeName="spare"), "StatefulSet", "web")] * is_busy
     cause = result(command, [*FULL_NODE, labeled_node("spare", **labels), *others], API)["cause"]
     assert (cause["code"], "spare" in cause["text"]) == (code, not is_busy)
-    assert "StatefulSet/hog" in cause["text"]
+    assert "StatefulSet shop/hog" in cause["text"]
 
 
 def test_drain_names_only_the_cordons_of_the_input():
@@ -190,7 +190,7 @@ def test_drain_names_only_the_cordons_of_the_input():
 
 @pytest.mark.parametrize(
     ("kind", "namespace", "culprit"),
-    [("podAffinity", "shared", "namespace shared"), ("podAntiAffinity", m.NAMESPACE, "StatefulSet/cache")],
+    [("podAffinity", "shared", "namespace shared"), ("podAntiAffinity", m.NAMESPACE, "StatefulSet shop/cache")],
 )
 def test_affinity_cause_names_the_other_side(kind, namespace, culprit):
     term = {"labelSelector": {"matchLabels": {"tier": "cache"}}, "topologyKey": m.HOSTNAME}
@@ -232,7 +232,7 @@ def test_startup_taint_on_some_selected_nodes_is_counted_and_traced(command, age
     cluster = [m.node("a1", cpu=500), m.node("batch", cpu=500, tainted=True), *unready]
     cluster.append(m.workload("DaemonSet", "cilium", agent_spec))
     cause = result(command, cluster, m.pod("app", m.pod_spec(1000, nodeSelector={"pool": "general"})))["cause"]
-    assert "allows only b1, b2, b3 and a1" in cause["text"]
+    assert all(part in cause["text"] for part in ("b1, b2 and b3", "node a1", "pool=general"))
     assert (cause["code"] == "NodeAgent") == bool(agent_selector)
 
 
@@ -245,7 +245,7 @@ def test_ceiling_of_a_container_excludes_the_overhead():
 def test_several_containers_get_the_total_to_shed():
     spec = m.pod_spec(2200)
     spec["containers"].append(spec["containers"][0] | {"name": "proxy"})
-    assert "400m less" in result("explain", NODES, m.pod("app", spec))["cause"]["nextStep"]
+    assert "by 400m in total" in result("explain", NODES, m.pod("app", spec))["cause"]["nextStep"]
 
 
 def test_daemon_set_pod_on_a_full_node_gets_priority_last():

@@ -101,5 +101,5 @@ def test_capacity_shows_the_cause_and_advice_of_simulate(run_on):
     cause = json.loads(run_on("simulate", cluster, release, "--no-fixes", "-o", "json")[1])["pending"][0]["cause"]
     screen = " ".join(run_on("capacity", cluster, release, "--no-fixes")[1].split())
 
-    assert cause["text"] in screen
-    assert cause["nextStep"] in screen
+    assert all(fact["text"].lower() in screen.lower() for fact in cause["facts"])
+    assert cause["nextStep"].lower() in screen.lower()

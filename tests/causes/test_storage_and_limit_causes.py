@@ -52,7 +52,7 @@ def test_volumes_in_two_zones_are_recreated():
     pod = m.pod("app", m.pod_spec(100, volumes=volumes))
     cause = result("explain", [*nodes, *bound_claim("a"), *logs], pod)["cause"]
     assert cause["decisive"]
-    assert all(word in cause["nextStep"] for word in ("WaitForFirstConsumer", "data and logs", "back up the data"))
+    assert all(word in cause["nextStep"] for word in ("WaitForFirstConsumer", "data and logs", "Back up the data"))
 
 
 @pytest.mark.parametrize("command", ["simulate", "gate"])

@@ -61,9 +61,9 @@ def test_cause_and_verified_fix_are_in_every_report(command):
 @pytest.mark.parametrize("output", ["table", "markdown", "html"])
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate", "gate"])
 def test_every_format_shows_its_facts_and_fix(command, output):
-    text = " ".join(run(command, *inputs("tin"), flags=("-o", output)).stdout.split())
+    text = " ".join(run(command, *inputs("tin"), flags=("-o", output)).stdout.lower().split())
 
-    assert text.index("tier tin was retired") < text.index("its successor is gold") < text.index("Select tier gold")
+    assert text.index("tier tin was retired") < text.index("its successor is gold") < text.index("select tier gold")
 
 
 def test_detector_leaves_other_failures_alone():

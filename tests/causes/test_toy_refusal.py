@@ -48,4 +48,4 @@ def test_cause_and_verified_fix_are_in_every_report(question):
 def test_terminal_shows_the_cause_and_then_the_fix(question):
     text = " ".join(ask(question).stdout.split())
 
-    assert text.index("pods must be audited") < text.index("Set audited: always")
+    assert text.index("pods must be audited") < text.index("set audited: always")

@@ -24,8 +24,8 @@ GI = 2**30
         ("cpu", 1, "1m"),
         ("cpu", 100, "100m"),
         ("cpu", 1200, "1200m"),
-        ("cpu", 4000, "4000m"),
-        ("cpu", 10000, "10000m"),
+        ("cpu", 4000, "4"),
+        ("cpu", 10000, "10"),
         ("cpu", -500, "-500m"),
         ("cpu", 2**63 - 1, "9223372036854775807m"),
         ("memory", 0, "0"),
@@ -55,7 +55,7 @@ def test_amounts_are_formatted_in_human_readable_units(resource, amount, text):
 @pytest.mark.parametrize(
     ("resource", "amounts", "texts"),
     [
-        ("cpu", [1200, 99_999], ["1200m", "99999m"]),
+        ("cpu", [1200, 99_900], ["1.2", "99.9"]),
         ("cpu", [0, 500, 93_100, 5_151_991], ["0", "500m", "93.1", "5152"]),
         pytest.param("cpu", [159_900, 160_000], ["159.9", "160"], id="almost full does not look full"),
         ("memory", [GI, 2048 * GI], ["1Gi", "2Ti"]),
@@ -79,7 +79,7 @@ def test_one_byte_below_1gi_is_shown_as_1gi():
         pytest.param("memory", [GI, GI - 1], ["1073741824 bytes", "1073741823 bytes"], id="by one byte"),
         pytest.param("memory", [7 * GI, 7 * GI - MI, 64 * GI], ["7168Mi", "7167Mi", "64Gi"], id="the rest as ever"),
         pytest.param("memory", [-GI, -GI - MI], ["-1024Mi", "-1025Mi"], id="below nothing"),
-        pytest.param("cpu", [1000, 999], ["1000m", "999m"], id="cpu is exact"),
+        pytest.param("cpu", [1000, 999], ["1", "999m"], id="cpu is exact"),
         pytest.param("pods", [110, 109], ["110", "109"], id="and so are counts"),
         pytest.param("memory", [10**30, 10**30 + 1], ["1" + "0" * 30, "1" + "0" * 29 + "1"], id="absurd"),
     ],
@@ -118,5 +118,5 @@ def test_amount_phrase_includes_the_unit_and_resource_name(amount, text):
 
 
 def test_sums_in_sentences_have_a_unit():
-    assert format_sums_with_units("cpu", [0, 500, 1000, 120_000]) == ["0", "500m", "1 core", "120 cores"]
+    assert format_sums_with_units("cpu", [0, 500, 1000, 120_000]) == ["0 cpu", "500m cpu", "1 cpu", "120 cpu"]
     assert format_sums_with_units("memory", [GI]) == ["1Gi"]

@@ -259,7 +259,7 @@ def _pod_fault(cluster: ClusterState, agent: DaemonSet, node_names: set[str], *,
                         if is_provider
                         else f"its pod {pod.full_name} for {node} is {state}",
                     ),
-                    f"Find out why pod {pod.name} is {state}",
+                    f"Get pod {pod.name} scheduled" if state == "pending" else f"Repair pod {pod.name}",
                     agent,
                     node=node,
                     state=f"is {state}",

@@ -315,7 +315,9 @@ def _mislabeled(
         other_key, _, other_value = label.partition("=")
         if other_key == key:
             found = found_label(key, [other_value])
-        else:  # the values are equal
+        elif "/" not in key:
+            found = label
+        else:  # the keys are long, and the values equal
             demand, found = demand.removesuffix(f"={value}"), other_key
         yield Remark(
             "MislabeledNodes",

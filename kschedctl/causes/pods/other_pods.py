@@ -162,12 +162,14 @@ def emptiest_domains(attempt: FailedAttempt) -> Iterator[Remark]:
         domains = sorted(domain_name(column.values[code]) for code in np.flatnonzero(is_emptiest))
         noun = domain_noun(main.cause.key)
         place = f"{noun}s {listed(domains, 2)}" if domains[1:] else f"{noun} {domains[0]}"
+        subject = f"those {noun}s have" if domains[1:] else f"that {noun} has"
         problems = list(dict.fromkeys(_obstacle_text(reason, attempt) for reason in obstacles))
         yield Remark(
             "EmptiestDomain",
-            f"with {plural(counts.minimum, 'matching pod')} there, one more elsewhere would exceed maxSkew "
+            f"{subject} {plural(counts.minimum, 'matching pod')}, so one more elsewhere would exceed maxSkew "
             f"{counts.constraint.max_skew}",
-            reason=f"its spread constraint needs the next pod in {place}, {' or '.join(problems[:2])}",
+            reason=f"its spread constraint needs the next pod {'on' if noun == 'node' else 'in'} {place}, "
+            f"{' or '.join(problems[:2])}",
             covers_symptom=True,
         )
 

@@ -115,7 +115,7 @@ def _limit_range_default(
         setting = f"{key}.{resource} of LimitRange {limit_range.full_name}"
         commands: tuple[str, ...] = ()
         if default == amount:
-            demand = f"LimitRange {limit_range.name} defaults its request to"
+            demand = f"LimitRange {limit_range.name} sets its request to"
             remark = f"{subject} {verb} no request, so the LimitRange's {key}.{resource} of {default} applies"
             hint = f"Set resources.requests.{resource} on {subject} to what {need}, or lower {setting}"
             hint += " and delete the pending pods" * exists

@@ -30,6 +30,7 @@ from kschedctl.scheduler.volumes.claims import SELECTED_NODE_ANNOTATION, claim_c
 from kschedctl.scheduler.volumes.near_misses import static_volumes
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 
+_MAX_PV_NAME_LENGTH: Final = 30
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
 
 
@@ -201,7 +202,7 @@ def _bound_volume(
     scope = f"in zone {alternatives(zones)}" if zones and not hosts else f"with {location}"
     place = f"on node {alternatives(hosts)}" if hosts else scope if zones else f"tied to {location}"
     # The name of a provisioned PV is a long UID that tells the reader nothing.
-    subject = "the volume" if volume.name.startswith("pvc-") else f"PV {volume.name}"
+    subject = "the volume" if len(volume.name) > _MAX_PV_NAME_LENGTH else f"PV {volume.name}"
     return Origin(
         f"{subject} of PVC {claim.name} {place}",
         named(volume),

@@ -82,7 +82,7 @@ def test_pods_beyond_a_node_pool_limit_use_the_next_node_pool(simulate):
 
 
 @pytest.mark.slow(keep=1)
-@pytest.mark.parametrize("limits", [{"cpu": "16000m"}, {"nodes": "4"}])
+@pytest.mark.parametrize("limits", [{"cpu": "16"}, {"nodes": "4"}])
 def test_node_pool_limits_hold_across_provisioning_passes(simulate, limits):
     report = simulate([pool(limits=limits)], web(20))
     ((name, limit),) = limits.items()
@@ -110,15 +110,15 @@ REASONS = {
         pool(labels={"team": "b"}),
         web(nodeSelector={"team": "a"}),
     ),
-    "incompatible: no instance type has 9000m cpu free (at most 4000m)": (pool(ONE_TYPE), web(cpu="9")),
+    "incompatible: no instance type has 9 cpu free (at most 4)": (pool(ONE_TYPE), web(cpu="9")),
     "incompatible: no new node satisfies the pod anti-affinity": (pool(), web(3, **APART)),
     "incompatible: the node class has no subnet": (pool(), web(nodeSelector={ZONE: "zone-c"})),
-    "unknown: no instance type has 9000m cpu free": (pool(), web(cpu="9")),
+    "unknown: no instance type has 9 cpu free": (pool(), web(cpu="9")),
     f"unknown: no instance type has {AWS}cpu >= 9": (pool(requirement(f"{AWS}cpu", "Gt", "8")), web()),
     "unknown: some instance types do not state": (pool(requirement(f"{AWS}gpu-name", "Exists")), web()),
     "unknown: would exceed limits.cpu": (pool(limits={"cpu": 10}), web()),
-    "limit: would exceed limits.cpu (8000m of 10000m": (pool(ONE_TYPE, limits={"cpu": 10}), web()),
-    "limit: would exceed limits.cpu (8000m of 12000m": (pool(limits={"cpu": 12}), web(cpu="9")),
+    "limit: would exceed limits.cpu (8 of 10": (pool(ONE_TYPE, limits={"cpu": 10}), web()),
+    "limit: would exceed limits.cpu (8 of 12": (pool(limits={"cpu": 12}), web(cpu="9")),
     "unavailable: is not Ready": (pool() | NOT_READY, web()),
     "unavailable: has a fixed number": (pool(replicas=2), web()),
     "unavailable: EC2NodeClass x not found": (
@@ -163,7 +163,7 @@ def test_missing_daemon_sets_are_a_caveat(simulate):
 
 def test_complete_instance_type_list_reports_huge_pod_as_incompatible(simulate):
     report = simulate([pool()], web(cpu="20"), types=EC2_TYPES)
-    assert reason(report) == "incompatible: no instance type has 20000m cpu free (at most 15890m)"
+    assert reason(report) == "incompatible: no instance type has 20 cpu free (at most 15890m)"
 
 
 def test_nothing_launches_in_a_failed_zone(simulate):

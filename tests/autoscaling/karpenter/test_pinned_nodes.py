@@ -102,9 +102,9 @@ def test_plan_shrink_lists_what_keeps_every_node(ask):
     pinned = ["spec.affinity.podAntiAffinity"]
     full = ["spec.containers[].resources.requests"]
     assert fields == {"a": pinned, "b": pinned, "c": full}
-    # Once as a cause and once in the table, not once for each node.
+    # Once in the headline and once in the table, not once for each node.
     lines = cli.run("plan", "--shrink", "-c", "c.json", "-o", "markdown").stdout.splitlines()
-    assert [line[0] for line in lines if "required pod anti" in line] == ["-", "|"]
+    assert [line[0] for line in lines if "required pod anti" in line] == ["#", "|"]
 
 
 def test_pods_are_tried_on_the_other_nodes_even_without_node_pools(ask):

@@ -1,0 +1,76 @@
+"""A reason fits a headline and has both sides of the comparison, and its advice is tested if it can be."""
+
+import pytest
+
+from kschedctl.causes.naming import NamedNodes
+from kschedctl.causes.reasons import ReasonGroup
+from kschedctl.causes.rejection import filter_rejection
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from tests.support import manifests as m
+from tests.support.causes import run, running
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+NODES = [m.node("a1"), m.node("b1")]
+TERM = {"labelSelector": {"matchLabels": {"app": "web"}}, "topologyKey": "kubernetes.io/hostname"}
+APART = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [TERM]}}
+SPREAD = TERM | {"topologyKey": "pol", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}
+
+
+@pytest.mark.parametrize("code", list(CauseCode))
+@pytest.mark.parametrize("nodes", [["n1"], ["n1", "n2", "n3"]])
+def test_every_filter_code_has_a_plain_reason(code, nodes):
+    cause = filter_rejection([ReasonGroup(plugin="P", text="Raw: text", nodes=nodes, cause=Cause(code, "key"))])
+
+    assert 0 < len(cause.text()) <= 100
+    assert set(cause.text()).isdisjoint(":;({")
+    assert "eligible" not in cause.text() + cause.summary() + cause.advice()
+
+
+@pytest.mark.parametrize(
+    ("nodes", "text"),
+    [
+        (NamedNodes(["n1"], "in pool gpu"), "node n1 has only 1"),
+        (NamedNodes(["n1", "n2"], "in pool gpu"), "no node in pool gpu has more than 1"),
+        (NamedNodes(["n1", "n2"], ""), "no node has more than 1"),
+        (NamedNodes(["n1", "n2"]), "n1 and n2 have at most 1"),
+    ],
+)
+def test_only_a_whole_group_of_nodes_is_named_by_its_scope(nodes, text):
+    assert nodes.have_at_most("1") == text
+
+
+@pytest.mark.parametrize(
+    ("cluster", "replicas", "spec", "words"),
+    [
+        (NODES, 1, m.pod_spec(9000), ["9 cpu", "4 allocatable"]),
+        (NODES, 1, m.pod_spec(100, nodeSelector={"pool": "genral"}), ["pool=genral", "pool=general"]),
+        (NODES, 1, m.pod_spec(100, topologySpreadConstraints=[SPREAD]), ["label pol,", "has pool"]),
+        (NODES, 3, m.pod_spec(100, affinity=APART), ["3 replicas", "2 usable nodes"]),
+        ([NODES[0], *running(m.pod_spec(100, affinity=APART))], 1, m.pod_spec(200, affinity=APART), ["old pods"]),
+        ([*NODES, *running(m.pod_spec(3000))], 3, m.pod_spec(3000), ["from 1 to 3", "cpu"]),
+        ([*NODES, *running(m.pod_spec(500))], 1, m.pod_spec(500_000), ["from 500m to 500 cpu"]),
+    ],
+)
+def test_reason_has_the_real_cause_and_text_adds_only_the_evidence(cluster, replicas, spec, words):
+    report = run("simulate", cluster, m.deployment("web", replicas, spec), flags=("-o", "json", "--no-fixes")).report
+
+    cause = report["blocked"][0]["cause"]
+    assert [word for word in words if word not in cause["reason"]] == []
+    assert cause["text"].rstrip(".") == " ".join([f"{cause['reason']}.", *cause["evidence"]]).rstrip(".")
+
+
+@pytest.mark.parametrize("command", ["explain", "gate"])
+def test_default_request_is_overridden_with_one_that_fits_all_replicas(command):
+    limit_range = {
+        "apiVersion": "v1",
+        "kind": "LimitRange",
+        "metadata": {"name": "sizes", "namespace": m.NAMESPACE},
+        "spec": {"limits": [{"type": "Container", "defaultRequest": {"cpu": "6"}}]},
+    }
+    web = m.deployment("web", 5, {"containers": [{"name": "main", "image": "web"}]})
+
+    report = run(command, [*NODES, limit_range], web, flags=("-o", "json")).report
+
+    fix = report["fixes"][0]
+    assert "LimitRange sizes" in report["blocked"][0]["cause"]["reason"]
+    assert (fix["proof"], fix["changes"][0]["patch"][0]["value"]) == ("passes", {"requests": {"cpu": "1"}})
