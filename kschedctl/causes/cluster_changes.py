@@ -168,8 +168,8 @@ def _outlook(workload: Deployment | StatefulSet, attempt: FailedAttempt) -> Iter
     total = sum(replicas.values())
     pods = plural(total, "new pod") + f" of {len(replicas)} workloads" * (len(replicas) > 1)
     if slots < total:
-        fitting = f"at most {slots}" if slots else "none"
-        yield Remark("LastingShortage", f"even after the rollout, {fitting} of the {pods} would fit")
+        fitting = f"at most {slots} of the {pods}" if slots else "no new pod"
+        yield Remark("LastingShortage", f"even after the rollout, {fitting} would fit")
     else:
         text = f"once the old pods are gone, there is enough {resource} for {pods}"
         yield Remark("SurgeShortage", text)

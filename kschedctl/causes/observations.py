@@ -27,6 +27,7 @@ from kschedctl.objects.similar_names import closest_name
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import HOSTNAME, NOT_READY_TAINT, UNREACHABLE_TAINT, ZONE
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.plugins.explanations.affinity import exclusive_placement_label
 from kschedctl.scheduler.plugins.explanations.formatting import selector_text
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 
@@ -117,6 +118,11 @@ def _host_port(attempt: FailedAttempt, nodes: NamedNodes) -> str:
 def _anti_affinity(attempt: FailedAttempt, nodes: NamedNodes) -> str:
     key = attempt.main.cause.key
     noun = domain_noun(key)
+    terms = (term for term in attempt.decision.pod.pod_class.terms.required_anti if term.topology_key == key)
+    if label := next(filter(None, map(exclusive_placement_label, terms)), ""):
+        return (
+            f"exclusive placement gives each {label.rpartition('/')[2]} its own {noun}, and others have taken {nodes}"
+        )
     workloads = repelled_workloads(attempt)
     if workloads == [attempt.workload]:
         taken = nodes.have if key == HOSTNAME else f"each {noun} it can use has"

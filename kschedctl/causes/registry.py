@@ -81,6 +81,7 @@ REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
     cordons.retired_pool,
     node_selection.near_nodes,
     node_selection.labels_of_own_nodes,
+    shortages.decimal_node_size,
     shortages.disabled_preemption,
     node_selection.default_selector_override,
     default_requests.explicit_request,

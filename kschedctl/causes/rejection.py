@@ -460,6 +460,9 @@ def _rejection(
     reason = narrowing.obstacles[0][0]
     origin = _origin_of(reason, origins)
     code = reason.cause.code
+    # More capacity would pay for a mere default, and the repair of one node would leave the fault of all.
+    is_default = code == CauseCode.INSUFFICIENT_RESOURCE and origin.owner is not None
+    is_shared_fault = any(remark.code == "SharedFault" and remark.reason for remark in surroundings)
     has_candidates = any(remark.candidates for remark in surroundings)
     cause = FilterRejection(
         code=code,
@@ -467,8 +470,7 @@ def _rejection(
         field=origin.field or ".".join(map(str, reason.field_path)),
         is_decisive=origin.owner is not None and reason.too_large,
         recurs=origin.recurs,
-        # More capacity would pay for a mere default.
-        hint_first=code == CauseCode.INSUFFICIENT_RESOURCE and origin.owner is not None and not has_candidates,
+        hint_first=(is_default and not has_candidates) or is_shared_fault,
         needs_pod_deletion=origins.outlives_template and _changes_template(reason, origin),
         reasons=reasons,
         narrowing=narrowing,

@@ -75,7 +75,9 @@ def test_new_nodes_are_previewed_but_count_only_with_autoscale(ask, cluster, com
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "html"])
 def test_every_output_format_shows_the_scale_up_verdict(ask, cluster, output):
     ask(SIMULATE, cluster=cluster(), web=web(8))
-    assert "8 pending; fits after" in cli.run(*SIMULATE.split(), "-o", output).stdout
+    text = " ".join(cli.run(*SIMULATE.split(), "-o", output).stdout.split())
+    assert "8 pods of" in text
+    assert "would add 2 nodes, which is enough" in text
 
 
 def test_pod_that_fits_triggers_no_scale_up(ask, cluster):
@@ -176,7 +178,7 @@ def test_failed_gate_says_that_autoscaling_would_pass(ask, cluster, output):
     assert ask("gate s.json --autoscale", s=scenario, cluster=cluster())[0] == 0
     result = cli.run("gate", "s.json", "-o", output)
     assert not result.passed
-    assert "passes if new nodes count" in result.stdout
+    assert "passes with the nodes that an autoscaler would add" in " ".join(result.stdout.split())
 
 
 def test_sweep_does_not_resume_from_results_with_other_settings(ask, cluster):
@@ -281,9 +283,9 @@ def test_sweep_keeps_a_zone_failed_when_another_domain_covers_its_nodes(ask, clu
 
 
 @pytest.mark.slow(keep=1)
-@pytest.mark.parametrize(("spare", "state"), [(3, "waiting for new nodes"), (0, "stuck")])
+@pytest.mark.parametrize(("spare", "state"), [(3, "wait for new nodes"), (0, "get stuck")])
 def test_rollout_is_stuck_only_if_new_nodes_do_not_help(ask, cluster, spare, state):
     ask(SIMULATE, cluster=[*cluster(spare), *running(["na"])], web=deployment(1, cpu="2"))
     text = cli.run(*SIMULATE.split()).stdout
-    assert text.startswith(f"✗ Rollout of Deployment/web is {state}")
-    assert ("stuck" in text) is (state == "stuck")
+    assert text.startswith(f"✗ The rollout of default/web would {state}")
+    assert ("stuck" in text) is (state == "get stuck")

@@ -118,7 +118,7 @@ def test_members_of_a_cycle_share_one_root():
 def test_terminal_states_the_root_once(name, command, monkeypatch):
     monkeypatch.setenv("COLUMNS", "80")
     objects = c.CHAINS[name][1]
-    fact = blocked(command, objects)["root"]["facts"][0]
+    fact = blocked(command, objects)["root"]["cause"]["reason"]
 
     text = run(command, objects, output=None).stdout
 
@@ -130,7 +130,7 @@ def test_terminal_states_the_root_once(name, command, monkeypatch):
 @pytest.mark.parametrize("command", ["explain", "simulate", "gate", "plan", "preempt", "capacity"])
 def test_terminal_names_a_root_that_the_question_is_not_about(command):
     question = (command, s.deployment("root", 0), [m.deployment("web", 1, c.beside("root"))])
-    fact = blocked(*question)["root"]["facts"][0]
+    fact = blocked(*question)["root"]["cause"]["reason"]
 
     assert " ".join(run(*question, output=None).stdout.split()).count(fact) == 1
 
@@ -139,7 +139,7 @@ def test_terminal_names_a_root_that_the_question_is_not_about(command):
 @pytest.mark.parametrize("command", ["explain", BY_NAME, "simulate"])
 def test_terminal_states_the_outage_of_an_autoscaler_once(command):
     objects = c.CHAINS["autoscaler"][1]
-    outage = run(BY_NAME, objects).report["items"][0]["cause"]["facts"][1]["text"]
+    outage = "Cluster Autoscaler, which runs as shop/root"
 
     text = " ".join(run(command, objects, output=None).stdout.split())
 

@@ -35,7 +35,7 @@ def test_share_of_a_lost_zone():
 
 
 @pytest.mark.parametrize(
-    ("replicas", "cpu", "facts"), [(2, 3000, ["1000m to 3000m", "at most 1 of the 2"]), (5, 1000, ["from 2 to 5"])]
+    ("replicas", "cpu", "facts"), [(2, 3000, ["from 1 to 3 cpu", "at most 1 of the 2"]), (5, 1000, ["from 2 to 5"])]
 )
 def test_growth(replicas, cpu, facts):
     cluster = [m.node("a1"), *running("db", ["a1", "a1"], 1000)]

@@ -48,14 +48,14 @@ NEVER = {
 @pytest.mark.parametrize(
     ("running", "new", "text"),
     [
-        ([], pod("p", memory="512m"), "Did you mean 512Mi?"),
-        ([pod("busy", "n1", cpu="4")], pod("p", cpu="1"), "only a cordon keeps it off the empty node n2"),
+        ([], pod("p", memory="512m"), "memory 512m, which is almost none"),
+        ([pod("busy", "n1", cpu="4")], pod("p", cpu="1"), "Only a cordon keeps it off the empty node n2"),
         (
             [node("gpu", more={"nvidia.com/gpu": "1"}, taints=["nvidia.com/gpu=present:NoSchedule"])],
             pod("p", nodeSelector={HOST: "gpu"}),
             "reserves nodes for pods that request nvidia.com/gpu",
         ),
-        ([], pod("p", memory="512Mi"), "Check the unit: 512Mi is more than 512M"),
+        ([], pod("p", memory="512Mi"), "512Mi is more than the node's 512M"),
         ([spread("a", "n1"), spread("b", "n2")], spread("p"), "minDomains 3, but there are fewer nodes"),
         ([spread("a", "n1")], spread("p"), "needs the next pod on node n2"),
         ([spread("a", "n1"), node("0", taints=["x=y:NoSchedule"])], spread("p"), 'on nodes "0" and n2'),
@@ -64,7 +64,7 @@ NEVER = {
             pod("p", cpu="1", priorityClassName="never"),
             "preemptionPolicy: Never, so it does not evict the lower-priority pod default/pause",
         ),
-        ([exclusive("first", "n1")], exclusive("second"), "Exclusive placement: each group of pods"),
+        ([exclusive("first", "n1")], exclusive("second"), "exclusive placement gives each job its own node"),
         (
             [pod("cache", "n1", labels={"app": "cache"}, cpu="2"), pod("filler", "n1", cpu="1")],
             pod("p", cpu="2", affinity=affinity("podAffinity", {"matchLabels": {"app": "cache"}})),

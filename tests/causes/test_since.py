@@ -1,6 +1,7 @@
 """`--since` names the fewest differences from an earlier state that block a workload."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -81,7 +82,7 @@ def test_lost_label_is_named_and_restored(command):
 def test_terminal_shows_the_old_value_without_fixes(command):
     write(HEALTHY, UNLABELED)
     text = cli.run(*command.split(), "-c", "c.json", "--since", "old.json", "--no-fixes").stdout
-    assert "was ssd in old.json" in " ".join(text.split())
+    assert re.search(r"In old\.json, .*disk.* was ssd", " ".join(text.split()))
 
 
 @pytest.mark.slow(keep=2)

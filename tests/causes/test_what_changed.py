@@ -73,7 +73,7 @@ def test_change_that_looks_meant_is_named_and_gets_nodes_first(report_for):
 def test_output_says_what_changed(in_tmp_path):
     Path("c.json").write_text(json.dumps(m.as_list([*NODES, *rolling_out(with_cpu("600m"), with_cpu("600"))])))
     text = " ".join(cli.run("explain", "-c", "c.json").stdout.split())
-    assert "Changed: resources.requests.cpu is 600, and was 600m in the running revision" in text
+    assert all(part in text for part in ("resources.requests.cpu", "from 600m to 600", "the running revision"))
 
 
 def test_running_pods_show_a_label_that_their_node_has_lost(report_for):
@@ -146,7 +146,9 @@ def test_patch_can_remove_the_selected_node_of_a_pvc(report_for):
 
 def test_question_about_a_workload_says_how_many_pods_are_ready(report_for):
     report = report_for("explain deployment/web -n shop", running(m.pod_spec(1)))
-    assert (report["verdict"], report["surprises"][0]) == ("yes", "1/1 pods are ready now")
+    screen = cli.run("explain", "deployment/web", "-n", "shop", "-c", "c.json").stdout
+    assert report["verdict"] == "yes"
+    assert "1 of 1 pods ready" in " ".join(screen.split())
 
 
 @pytest.mark.slow

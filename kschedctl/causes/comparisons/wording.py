@@ -45,7 +45,9 @@ def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
     if not (isinstance(cause, FilterRejection) and cause.mismatches and cause.is_comparison):
         return cause
     mismatch = cause.mismatches[0]
-    if any(remark.reason for remark in cause.remarks) or not _says_more(mismatch, cause):
+    has_changed = mismatch.has is not None and bool(mismatch.has.source)
+    is_explained = any(remark.reason for remark in cause.remarks) and not has_changed
+    if is_explained or not _says_more(mismatch, cause):
         return cause
     if not (reason := _Sides(mismatch, facts).text()):
         return cause
@@ -74,6 +76,9 @@ def _says_more(mismatch: Mismatch, cause: FilterRejection) -> bool:
     holder = mismatch.has.object.kind if mismatch.has and mismatch.has.object else ""
     if holder == "Node" and mismatch.distance == Distance.NEAR and cause.code == CauseCode.NODE_SELECTOR:
         return bool(mismatch.via or cause.limit_origins)  # otherwise, the symptom has the values of all nodes
+    is_label = mismatch.has is not None and "/labels/" in mismatch.has.path
+    if holder == "Node" and mismatch.distance == Distance.NEAR and is_label and cause.code in SHORTAGES:
+        return bool(mismatch.via)  # a used node with a similar value belongs to another pool
     if mismatch.distance <= Distance.NEAR:
         return True
     return not cause.lead and (holder == "NodePool" or (cause.code in _VAGUE_CODES and not cause.origin.clause))

@@ -68,7 +68,7 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
                 f"{limit.used} of {format_quantity(limit.resource, limit.maximum)} in limits.{limit.resource}"
                 for limit in reason.limits
             ]
-            yield Remark("PoolLimit", f"its nodes already use {listed(usage)}")
+            yield Remark("PoolLimit", f"the NodePool already uses {listed(usage)}")
         yield from self.symptom.facts()
 
     def hint(self) -> str:

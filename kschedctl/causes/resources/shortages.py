@@ -178,6 +178,17 @@ def daemon_overhead(attempt: FailedAttempt) -> Iterator[Remark]:
         )
 
 
+def decimal_node_size(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Point out a node that only looks as large as the request, because its size has a decimal suffix."""
+    main = attempt.main
+    if main.cause.code != CauseCode.INSUFFICIENT_RESOURCE or not (main.too_large and main.needs):
+        return
+    for power, suffix in ((2, "M"), (3, "G"), (4, "T")):
+        number, remainder = divmod(main.needs, 1024**power)
+        if not remainder and number * 1000**power == main.max_allocatable:
+            yield Remark("DecimalUnit", f"{number}{suffix}i is more than the node's {number}{suffix}")
+
+
 def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
     """Yield the workload that fragments the resource or requests most of it, or much of it on the only node."""
     main = attempt.main

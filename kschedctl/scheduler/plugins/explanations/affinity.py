@@ -47,8 +47,8 @@ def affinity_details(state: AffinityFilterState, rows: Rows, row: int) -> Iterat
         if domain.count <= 0:
             continue
         key = term.topology_key
-        if label := _exclusive_placement_label(term):
-            existing_labels = map(_exclusive_placement_label, state.existing_terms.anti_affinity_terms(key))
+        if label := exclusive_placement_label(term):
+            existing_labels = map(exclusive_placement_label, state.existing_terms.anti_affinity_terms(key))
             is_mutual = key in blocked_by_existing and set(existing_labels) == {label}
             subject = f'Exclusive placement: each group of pods (by label {label}) needs its own "{key}"'
         else:
@@ -65,7 +65,7 @@ def affinity_details(state: AffinityFilterState, rows: Rows, row: int) -> Iterat
         yield Detail(PLUGIN_NAME, REASON_EXISTING_ANTI_AFFINITY, subject, text, cause=cause)
 
 
-def _exclusive_placement_label(term: AffinityTerm) -> str:
+def exclusive_placement_label(term: AffinityTerm) -> str:
     """Return the label if a term selects all pods with another value of it, as JobSet and LeaderWorkerSet do."""
     requirements = term.selector.requirements
     is_exclusive = sorted(requirement.operator for requirement in requirements) == ["Exists", "NotIn"]
