@@ -25,7 +25,12 @@ def _advised(entry: Blocked, report: Explanation) -> Blocked:
     if entry.stage != "schedule" or report.outcome != "Unschedulable":
         return entry
     advice = _specific_advice(report) or ("" if entry.cause.next_step else report.advice)
-    return replace(entry, cause=replace(entry.cause, next_step=advice, commands=[])) if advice else entry
+    if not advice:
+        return entry
+    # A new node would only work around a placeholder that the pod may not preempt.
+    spared_pod = _pod_spared_by_never_policy(report)
+    comes_first = entry.cause.next_step_first or (spared_pod is not None and spared_pod.priority < 0)
+    return replace(entry, cause=replace(entry.cause, next_step=advice, commands=[], next_step_first=comes_first))
 
 
 def _specific_advice(report: Explanation) -> str:

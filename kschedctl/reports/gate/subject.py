@@ -65,6 +65,10 @@ def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository
     leading = [] if first.blockers else failing_workloads(first)[:1]
     warnings = [text for entry in leading for text in disruption_sentences(first, entry)]
     warnings += (warning for scenario in scenarios for warning in _warnings(scenario))
+    # An error sets the exit code, so the causes of other scenarios must not push it off the screen.
+    errors = report.errors if report.failed else []
+    warnings += (as_sentence(error.text) for error in _failures(errors, in_repository=in_repository))
+    stated = [scenario for scenario in scenarios if scenario not in errors]
     return Subject(
         result=result,
         question="whether the release fits" if is_release else "whether the gate passes",
@@ -73,7 +77,7 @@ def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository
         warnings=list(dict.fromkeys(warnings)),
         is_qualified=bool(margins),
         steps=list(_surge_steps(first)),
-        failures=list(_failures(scenarios, in_repository=in_repository)),
+        failures=list(_failures(stated, in_repository=in_repository)),
     )
 
 

@@ -93,6 +93,7 @@ def _screen_blocks(report: Simulation) -> Iterator[Block]:
     if not is_failure:
         yield from preemption_blocks(report.evictions)
         yield FactList.from_pairs(row for row in sentences.notes(report) if row[0] == "deleted")
+    if report.verdict == "yes" and not report.evictions:
         yield from islice(utilization_blocks(report), 1)
     if report.queue is not None:
         yield from _queue_blocks(report.queue)

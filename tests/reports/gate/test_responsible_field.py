@@ -268,7 +268,7 @@ def test_finding_points_to_manifest_line_that_blocks_scheduling(findings, releas
         ),
         pytest.param(
             deployment(TOLERANT, CONTAINER, "volumes: [{name: d, persistentVolumeClaim: {claimName: data}}]") + CLAIM,
-            "PVC data is not bound: its StorageClass fast is not in the input. "
+            "PVC data names StorageClass fast, which was not found. "
             "Event: 0/1 nodes are available: pod has unbound immediate PersistentVolumeClaims",
             id="a class that is not there",
         ),
