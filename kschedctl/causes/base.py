@@ -103,7 +103,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         """Return whole sentences that support the reason. A screen shows the first three."""
         return [as_sentence(fact.text) for fact in self.facts()[1:] if not fact.is_detail]
 
-    def message(self) -> str:
+    def exact_message(self) -> str:
         """Return the component's own message with Kubernetes' exact words, if it has one."""
         return ""
 

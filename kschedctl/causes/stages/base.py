@@ -64,8 +64,8 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
         """Word a reason that its component has not worded."""
         return Wording(self.reason.text.replace("not created: waits for", "it waits for", 1))
 
-    def message(self) -> str:
-        """See `BlockCause.message`."""
+    def exact_message(self) -> str:
+        """See `BlockCause.exact_message`."""
         return "; ".join(fact.text for fact in self.facts())
 
     def facts(self) -> list[Remark]:

@@ -83,7 +83,7 @@ def _cause_in_words(cause: BlockCause) -> BlockedCause:
     return BlockedCause(
         code=str(cause.code),
         type=str(cause.precise_code),
-        text=cause.message() or _joined(reason, evidence),
+        text=cause.exact_message() or _joined(reason, evidence),
         reason=reason,
         names_workload=cause.names_workload,
         evidence=evidence,
