@@ -146,7 +146,7 @@ def test_compare_evaluates_pod_groups_in_both_versions(run):
     versions = ("--kubernetes-version", "1.36", "--to-version", "1.37")
     result = run("compare", "fixtures/gang/too-big.yaml", *CLUSTER, *versions, *gates)
     assert result.err == ""
-    assert "1 pod can no longer be scheduled" in result.out
+    assert "ml/train-0 b2 <pending>" in " ".join(result.out.split())
     assert "is not evaluated" not in result.out
 
 
