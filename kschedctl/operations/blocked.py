@@ -25,7 +25,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import add_causes
-from kschedctl.reports.blocked import DiagnosedReport, key_of_title
+from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import blocked_by_caveat, wording_of, workload_of_pod
 from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.model import Caveat
@@ -115,7 +115,7 @@ def named_by_findings(
 
 def _blockers_by_workload(findings: Iterable[Caveat]) -> dict[WorkloadKey, list[Caveat]]:
     blockers = (finding for finding in findings if finding.blocks)
-    return group_pairs((key_of_title(title), finding) for finding in blockers for title in finding.workloads)
+    return group_pairs((WorkloadKey.parse(title), finding) for finding in blockers for title in finding.workloads)
 
 
 def _with_checks(entry: BlockedWorkload, blockers: Sequence[Caveat]) -> BlockedWorkload:

@@ -23,7 +23,6 @@ from kschedctl.objects.mismatch import Mismatch
 from kschedctl.operations.blocked_pods import blocked_at_end
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.prepared import PreparedSimulation
-from kschedctl.reports.blocked import key_of_title
 from kschedctl.reports.blocked_by import blocked_by_caveat
 from kschedctl.reports.compat_keys import with_fixes, with_pod_fixes
 from kschedctl.reports.drain.model import Drain
@@ -111,7 +110,7 @@ def review_of_checks(
     if has_drain and any(blocker.code == DRAIN_BLOCKED_BY_PDB.id for blocker in blockers):
         return Review([FailedPart(Question(_drain_as_pdbs_allow))])
     refused = {
-        key_of_title(title): blocked_by_caveat(blocker).reason
+        WorkloadKey.parse(title): blocked_by_caveat(blocker).reason
         for blocker in reversed(blockers)
         if blocker.stage and blocker.settings
         for title in blocker.workloads

@@ -35,19 +35,13 @@ class DiagnosedReport(Report, frozen=True, kw_only=True):
 
 def named_workload(name: str) -> NamedObject:
     """Convert `[NAMESPACE/]KIND/NAME`."""
-    return named(key_of_title(name))
+    return named(WorkloadKey.parse(name))
 
 
 def short_title(title: str) -> str:
     """Name `[NAMESPACE/]KIND/NAME` in a sentence, as `shop/web`."""
-    key = key_of_title(title)
+    key = WorkloadKey.parse(title)
     return f"{key.namespace}/{key.name}"
-
-
-def key_of_title(title: str) -> WorkloadKey:
-    """Convert `[NAMESPACE/]KIND/NAME`."""
-    namespace, kind, name = ["", "", *title.split("/", 2)][-3:]
-    return WorkloadKey(kind, namespace or "default", name)
 
 
 def title_of(workload: NamedObject) -> str:

@@ -15,6 +15,8 @@ _RequestParts = list[tuple[str, Quantity]]
 
 def request_parts_text(resource: str, spec: PodSpec) -> str:
     """List the parts of a request. Empty if only regular containers contribute."""
+    if not (spec.init_containers or spec.overhead or spec.resources):  # asked for every pod of a full node
+        return ""
     parts = list(request_parts(resource, spec))
     if [part_label for part_label, _ in parts] in ([], ["containers"]):
         return ""

@@ -85,7 +85,7 @@ def applied_mutators(manifests: AppliedObjects) -> Iterator[Finding]:
             effect = "change new pods" if mutates else f"create a {limits[0]} that restricts new pods"
             step = "Copy what the rule sets into the pod templates" if mutates else f"Add that {limits[0]} with -f"
             yield MUTATION_UNKNOWN.finding(
-                f"{title} in the release may {effect}",
+                f"the rule {title} in the release may {effect}",
                 evidence=["kschedctl does not run the rules of policy engines, so this result ignores it."],
                 place=document.place,
                 next_step=f"{step}, and run this again",

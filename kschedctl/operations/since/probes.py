@@ -13,7 +13,6 @@ from kschedctl.causes.since.rewind import Rewound
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.operations.cluster import Cluster
-from kschedctl.reports.blocked import key_of_title
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.apply import apply_object
@@ -115,7 +114,7 @@ class SimulationProbe:
         blocked = affected_workloads(result)
         if self._needs_checks:
             caveats = cluster.caveats(SettledCluster(cluster.input, result, inputs.release))
-            blocked += (key_of_title(title) for caveat in caveats if caveat.blocks for title in caveat.workloads)
+            blocked += (WorkloadKey.parse(title) for caveat in caveats if caveat.blocks for title in caveat.workloads)
         return self._workloads.intersection(blocked)
 
 

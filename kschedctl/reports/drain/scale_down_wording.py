@@ -7,9 +7,10 @@ from collections.abc import Iterator
 from typing import Final
 
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
-from kschedctl.reports.blocked import key_of_title, short_title
+from kschedctl.reports.blocked import short_title
 from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.drain.scale_down import ScaleDownReason
+from kschedctl.workloads.workload import WorkloadKey
 
 _ANTI_AFFINITY: Final = "spec.affinity.podAntiAffinity"
 _REASONS: Final = {
@@ -80,7 +81,7 @@ def _commands(blocker: ScaleDownReason, node: str) -> Iterator[list[str]]:
     elif blocker.subject.startswith("NodePool "):
         yield ["kubectl", "edit", "nodepool", blocker.subject.removeprefix("NodePool ")]
     elif _step_key(blocker) in _TEMPLATE_STEPS and blocker.workloads:
-        owner = key_of_title(blocker.workloads[0])
+        owner = WorkloadKey.parse(blocker.workloads[0])
         if owner.kind in ("Deployment", "StatefulSet"):
             yield ["kubectl", "edit", owner.kind.lower(), owner.name, "-n", owner.namespace]
 

@@ -142,7 +142,6 @@ def _workloads_table(workloads: Sequence[WorkloadPlacement], pending_groups: Seq
     titled_workloads = [*_titled_workloads(workloads, pending_groups)]
     if len(titled_workloads) > 1:
         titled_workloads.sort(key=lambda pair: not (pair[1].pending or pair[1].refused or pair[1].not_created))
-    left_to_others = {group.workload for group in pending_groups if group.other_scheduler}
     has_rejected = any(workload.refused for workload in workloads)
     has_not_created = any(workload.not_created for workload in workloads)
     columns = [
@@ -160,7 +159,7 @@ def _workloads_table(workloads: Sequence[WorkloadPlacement], pending_groups: Seq
         nodes = NodeNames([(node, f":{pod_count}") for node, pod_count in workload.nodes.items()])
         extra_cells = [workload.refused] if has_rejected else []
         extra_cells += [workload.not_created] if has_not_created else []
-        is_unknown = title in left_to_others and not workload.nodes
+        is_unknown = workload.blocked_by and workload.blocked_by.code == "other-scheduler" and not workload.nodes
         return Row(
             [
                 title,

@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kschedctl.objects.phrases import count_of_total, lower_first, plural
 from kschedctl.objects.units import format_sums
-from kschedctl.reports.blocked import key_of_title
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.model import (
@@ -21,6 +20,7 @@ from kschedctl.reports.simulate.model import (
     Rollout,
     Simulation,
 )
+from kschedctl.workloads.workload import WorkloadKey
 
 
 def _unscheduled_phrases(report: Simulation) -> list[str]:
@@ -156,7 +156,7 @@ def _rollout_text(rollout: Rollout) -> str:
     old_pods_clause = f", {rollout.old} old" if rollout.old else ""
     kept_clause = f" ({rollout.kept})" if rollout.kept else ""
     return (
-        f"{key_of_title(rollout.workload).full_name} completes in {plural(rollout.steps, 'step')}: "
+        f"{WorkloadKey.parse(rollout.workload).full_name} completes in {plural(rollout.steps, 'step')}: "
         f"{rollout.updated} updated{old_pods_clause}{kept_clause}"
     )
 

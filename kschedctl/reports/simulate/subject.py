@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import ZONE
-from kschedctl.reports.blocked import key_of_title, named_workload
+from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.diagnostic.model import Statement
 from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state, short_name
 from kschedctl.reports.document import ReportDocument
@@ -21,6 +21,7 @@ from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.suggest.fixes import FixReport, is_complete
 from kschedctl.reports.tone import Tone
+from kschedctl.workloads.workload import WorkloadKey
 
 ONLY_ALREADY_PENDING: Final = "Nothing else fails. To leave out pods that were already pending, add --ignore-pending."
 _CONDITIONS: Final = {
@@ -130,7 +131,7 @@ def _condition(changes: Sequence[str]) -> str:
 def lost_pod_warnings(report: Simulation) -> Iterator[str]:
     """Name the pods that are gone for good."""
     victims = (victim for victim in report.evictions if not victim.recreated)
-    preempted = [victim.pod for victim in victims if key_of_title(victim.workload).kind == "Pod"]
+    preempted = [victim.pod for victim in victims if WorkloadKey.parse(victim.workload).kind == "Pod"]
     removed = [pod for pod in report.lost if pod not in preempted]
     for pods, fate in ((preempted, "preempted and lost"), (removed, "lost")):
         if pods:
