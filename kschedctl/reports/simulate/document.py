@@ -159,17 +159,9 @@ def _workloads_table(workloads: Sequence[WorkloadPlacement], pending_groups: Seq
         nodes = NodeNames([(node, f":{pod_count}") for node, pod_count in workload.nodes.items()])
         extra_cells = [workload.refused] if has_rejected else []
         extra_cells += [workload.not_created] if has_not_created else []
-        is_unknown = workload.blocked_by and workload.blocked_by.code == "other-scheduler" and not workload.nodes
-        return Row(
-            [
-                title,
-                workload.wanted,
-                workload.placed,
-                workload.pending,
-                *extra_cells,
-                "<unknown>" if is_unknown else nodes,
-            ]
-        )
+        if workload.blocked_by and workload.blocked_by.code == "other-scheduler" and not workload.nodes:
+            nodes = NodeNames([("<unknown>", "")])
+        return Row([title, workload.wanted, workload.placed, workload.pending, *extra_cells, nodes])
 
     return Table(columns, LazyRows(titled_workloads, workload_row), row_noun="workload", limits=_ROW_LIMITS)
 
