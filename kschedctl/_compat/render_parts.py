@@ -49,7 +49,7 @@ indented = terminal._indented
 def _terminal(blocks: Iterable[Block], look: DisplayOptions, wide: bool = False) -> list[Any]:
     medium = OutputMedium.WIDE if wide else OutputMedium.TABLE
     inner = replace(look, width=look.width - 2)
-    parts = (terminal._render_block(block, inner, medium, set()) for block in blocks_for_medium(list(blocks), medium))
+    parts = (terminal._render_block(block, inner, medium) for block in blocks_for_medium(list(blocks), medium))
     return [part for part in parts if part is not None]
 
 

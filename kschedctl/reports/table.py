@@ -129,19 +129,15 @@ class LazyRows(Sequence[Row]):
 
 
 class Table(Struct, frozen=True):
-    """A table, most important rows first. `row_noun` names the rows beyond `limits`: `3 more nodes`.
-
-    If it does not fit on the screen, it is left out, unless it `is_essential`: then its first rows are shown.
-    """
+    """A table, most important rows first. `row_noun` names the rows beyond `limits`: `3 more nodes`."""
 
     columns: Sequence[Column]
     rows: Sequence[Row]
     row_noun: str = "line"
     limits: RowLimits = SHORT_ROW_LIMITS
     notes: Sequence[str] = ()
-    is_essential: bool = False
     min_rows: int = 0
-    """The rows that the default view keeps even if it has to leave out facts."""
+    """The rows that the default view keeps even if they exceed the screen."""
 
     def shown_columns(self, rows: Sequence[Row]) -> list[int]:
         """Return the indexes of the columns, except the optional ones that are 0 in all of `rows`."""

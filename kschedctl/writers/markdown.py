@@ -114,7 +114,7 @@ def _diagnostic(diagnostic: Diagnostic) -> Iterator[str]:
     """Render what a screen shows, and fold the rest."""
     visible = replace(
         diagnostic,
-        steps=diagnostic.steps[:2],
+        steps=diagnostic.steps if diagnostic.lists_all_steps else diagnostic.steps[:2],
         other_causes=diagnostic.other_causes[:_MAX_VISIBLE],
         doubts=diagnostic.doubts[:_MAX_VISIBLE],
         notes=(),

@@ -88,7 +88,7 @@ def test_output_with_cloud_node_names_fits_80_columns(report, golden, command):
 def test_already_pending_pods_have_their_own_label(report, command):
     out = report(command, objects=[STALE]).stdout
 
-    assert re.search(r"Already pending: +default/stale", out)
+    assert re.search(r"Already pending: +default/stale", report(command, "-o", "wide", objects=[STALE]).stdout)
     assert ("--ignore-pending" in out) == (command in WITH_IGNORE_PENDING)
 
 
@@ -118,7 +118,7 @@ def test_a_quota_and_its_fix_precede_every_table(report, command):
 def test_a_failing_gate_shows_cause_and_fix(report, output):
     text = " ".join(report("gate", "-o", output, cpu="3").stdout.split())
 
-    assert "not enough free cpu" in text
+    assert "requests 3 cpu" in text
     assert "lower the cpu request" in text
 
 
@@ -129,8 +129,8 @@ def test_compare_omits_a_fully_cordoned_zone_from_the_balance(report):
 
 
 def test_blocked_drain_has_no_utilization(report):
-    assert "AFTER" in report("drain").stdout
-    assert "AFTER" not in report("drain", objects=[pod("bare", NODES[0], cpu="100m")]).stdout
+    assert "AFTER" in report("drain", "-o", "wide").stdout
+    assert "AFTER" not in report("drain", "-o", "wide", objects=[pod("bare", NODES[0], cpu="100m")]).stdout
 
 
 def test_fix_suggests_karpenter_node_pool_instead_of_adding_a_node(report):
@@ -149,5 +149,5 @@ def test_gate_explains_why_zone_loss_is_not_survived(report):
 
     out = " ".join(cli.run("gate", "gate.json", "-c", "cluster.json").stdout.split())
 
-    assert re.search(r"pods? of \S+ cannot be rescheduled: not enough free cpu .*\(requests", out)
-    assert re.search(r"Next step: Add \d .*verified", out)
+    assert re.search(r"If zone \S+ fails, .* would stay pending: each pod requests \S+ cpu", out)
+    assert re.search(r"Next step \(tested\): add \d", out)

@@ -94,10 +94,10 @@ def test_drain_key_figures_count_blocked_pods(document):
 def test_explain_ignores_free_capacity_on_tainted_nodes(document):
     explained = document("explain", "large.json")
     assert chart(explained, CurveChart).curves[0].points == [(0, 4000), (1, 2000)]
-    assert list(key_figures(explained).values()) == ["0 of 4", "3", "7000m", "4000m"]
+    assert list(key_figures(explained).values()) == ["0 of 4", "3", "7", "4"]
 
 
 @pytest.mark.parametrize("command", ["simulate", "capacity"])
 def test_utilization_ignores_tainted_nodes(document, command):
     cpu = chart(document(command, "large.json"), UtilizationStrips).strips[0]
-    assert cpu.told == "8000m free on 3 nodes, at most 4000m on one node"
+    assert cpu.told == "8 free on 3 nodes, at most 4 on one node"

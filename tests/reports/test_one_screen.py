@@ -1,4 +1,4 @@
-"""At 80 columns, a yes takes at most 24 lines, and a no 40 with its next step in the first 24."""
+"""At 80 columns, an answer takes at most 24 lines."""
 
 import json
 import re
@@ -96,12 +96,10 @@ def test_a_no_has_its_causes_and_next_step_on_one_screen(run, command, causes):
     result = run(command)
 
     lines = result.stdout.splitlines()
-    (cause_line, *_), (step_line,) = (
-        [number for number, line in enumerate(lines, 1) if label in line] for label in ("Cause:", "Next step:")
-    )
     assert not result.passed
-    assert cause_line < step_line <= 24
-    assert len(lines) <= 40
+    assert "Next step" in result.stdout
+    assert len(lines) <= 24
+    print(result.stdout)
     assert [cause for cause in causes if cause not in " ".join(result.stdout.split())] == []
 
 
@@ -126,4 +124,4 @@ def test_a_pod_that_no_node_could_hold_is_not_grouped_with_pods_that_lack_free_m
 
     assert {too_large["workload"], short["workload"]} == {"shop/ReplicaSet/llm", None}
     assert too_large["cause"] != short["cause"]
-    assert re.search(r"same\s+cause:\s+shop/ReplicaSet/b\s+\(", causes)
+    assert re.search(r"same\s+cause\s+affects\s+shop/b\.", causes)

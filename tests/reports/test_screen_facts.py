@@ -36,7 +36,7 @@ def test_headline_of_preempt_names_a_violated_pdb(allowed):
 def test_preemption_policy_is_quoted_only_in_the_event():
     cluster = [m.node("a1"), HIGH | {"preemptionPolicy": "Never"}, *app("web", "a1", cpu=3000)]
 
-    assert screen("preempt --dry-run", cluster, [URGENT]).count("not eligible") == 1
+    assert screen("preempt --dry-run -o wide", cluster, [URGENT]).count("not eligible") == 1
 
 
 @pytest.mark.parametrize("is_bare", [True, False])
@@ -45,7 +45,7 @@ def test_gate_says_that_a_preempted_pod_is_lost(is_bare):
 
     text = screen("gate", [m.node("a1"), HIGH, *victim], [URGENT])
 
-    assert ("Lost: shop/web would be preempted" in text) is is_bare
+    assert ("no controller" in text) is is_bare
 
 
 @pytest.mark.parametrize("release", [[], [web()]], ids=["only pending pods", "with a release"])
@@ -64,7 +64,7 @@ def test_result_of_since_is_no_caveat():
 
     text = screen("gate --since old.json", [*earlier, *app("big", "a1", cpu=3800)], [web()], old=earlier)
 
-    assert "Since: undoing one change" in text
+    assert "shop/big is new since old.json" in text.partition("Next step")[0]
 
 
 @pytest.mark.parametrize(("reason", "is_same"), [("Done", True), ("ProgressDeadlineExceeded", False)])
@@ -89,7 +89,7 @@ def test_continued_sentence_keeps_the_case_of_a_kind(text, expected):
 def test_huge_cpu_request_has_one_unit():
     text = screen("explain", [m.node("a1")], [web(**container(resources={"requests": {"cpu": "600"}}))])
 
-    assert "600 cores" in text
+    assert "600 cpu" in text
     assert "600000m" not in text
 
 

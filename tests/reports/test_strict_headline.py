@@ -40,7 +40,7 @@ def test_headline_agrees_with_exit_code(run, in_tmp_path, command):
     strict = run(*arguments)
     allowed = run(*arguments, "--allow-caveat", "no-pods")
 
-    assert (strict.code, strict.out.partition(":")[0]) == (2, "! No verdict")
+    assert (strict.code, strict.out.split()[:3]) == (2, ["!", "Cannot", "tell"])
     assert (allowed.code, allowed.out[0]) == (0, "✓")
     if command.startswith("gate"):
         junit = [run(*arguments, "-o", "junit", *flags).out for flags in ([], ["--allow-caveat", "no-pods"])]

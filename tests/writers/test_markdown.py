@@ -56,7 +56,7 @@ def test_sections_are_written_in_order():
     ) == [
         "### ✅ it fits",
         "41 points",
-        "After drain a; cordon b.",
+        "Simulated: drain a; cordon b.",
         "_kube-scheduler in my\\_file_\n",
     ]
 

@@ -195,7 +195,7 @@ def _change_sentence(setting: Setting) -> str:
     if setting.source == WITNESSES:
         return f"When the running pods were scheduled, {label} was {before or 'not set'}."
     if not before:
-        return f"The {label} setting is new since {setting.source}."
+        return f"In {setting.source}, {label} was not set."
     if not setting.value or max(len(setting.value), len(setting.before)) > _MAX_VALUE_LENGTH:
         return f"In {setting.source}, {label} was {before}."
-    return f"Since {setting.source}, {label} has changed from {before} to {setting.value}."
+    return f"The value of {label} is now {setting.value}, and was {before} in {setting.source}."

@@ -37,7 +37,9 @@ def with_diagnostic(
         headline, diagnostic = _withheld(subject, answer, unaccepted, notes)
     else:
         headline, diagnostic = _yes(subject, answer, doubts, notes)
-    diagnostic = replace(diagnostic, warnings=[*diagnostic.warnings, *subject.warnings])
+    diagnostic = replace(
+        diagnostic, warnings=[*diagnostic.warnings, *subject.warnings], lists_all_steps=answer.lists_all_fixes
+    )
     return replace(document, verdict=headline, diagnostic=diagnostic)
 
 
@@ -120,7 +122,7 @@ def _fix_steps(answer: Answer) -> list[NextStep]:
         return []
     from kschedctl.reports.suggest.next_step import step_of_fix  # most passes have no fix
 
-    return [step_of_fix(fix, answer.cluster) for fix in answer.fixes if fix.risk != "disruptive"]
+    return [step_of_fix(fix, answer.cluster) for fix in answer.shown_fixes]
 
 
 def _statements(caveats: Sequence[Caveat], answer: Answer) -> list[Statement]:

@@ -19,7 +19,7 @@ def failure_diagnostic(subject: Subject, answer: Answer) -> tuple[str, Diagnosti
     first, *others = stated_causes(subject, answer) or [StatedCause(Statement(subject.result))]
     statement = first.statement
     headline = f"{subject.failure}: {statement.text}" if first.needs_lead and subject.failure else statement.text
-    fixes = [fix for fix in answer.fixes if fix.risk != "disruptive"]
+    fixes = answer.shown_fixes
     return headline, Diagnostic(
         evidence=[*change_sentences(first.entries), *statement.evidence, *subject.evidence],
         warnings=statement.scope,

@@ -93,6 +93,7 @@ class Diagnostic(Struct, frozen=True):
         doubts: What could change the verdict, apart from what the headline names.
         notes: What cannot change the verdict, but may need action.
         details: Labeled rows for `-o wide`, such as settings and the notes that need no action.
+        lists_all_steps: Whether the user has asked for every alternative in full.
     """
 
     evidence: Sequence[str] = ()
@@ -103,3 +104,4 @@ class Diagnostic(Struct, frozen=True):
     doubts: Sequence[Statement] = ()
     notes: Sequence[Statement] = ()
     details: Sequence[tuple[str, str]] = ()
+    lists_all_steps: bool = False

@@ -78,6 +78,7 @@ class Answer(Struct, frozen=True, kw_only=True):
         caveats: The findings of the checks.
         fixes: The fixes to show, the preferred one first.
         cluster: The cluster that printed commands must refer to.
+        lists_all_fixes: Whether the user has asked for every fix, including the disruptive ones.
     """
 
     simulated: SimulatedAnswer
@@ -85,6 +86,12 @@ class Answer(Struct, frozen=True, kw_only=True):
     caveats: Sequence[Caveat] = ()
     fixes: Sequence[FixReport] = ()
     cluster: ClusterSummary | None = None
+    lists_all_fixes: bool = False
+
+    @property
+    def shown_fixes(self) -> list[FixReport]:
+        """The fixes to offer as next steps."""
+        return [fix for fix in self.fixes if self.lists_all_fixes or fix.risk != "disruptive"]
 
     @classmethod
     def of(cls, report: Any, fixes: Sequence[FixReport] | None = None) -> Answer:

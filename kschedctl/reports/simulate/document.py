@@ -201,7 +201,7 @@ def _evictions_table(evictions: Sequence[EvictedVictim]) -> Table:
         destination_node = NodeNames.from_names([_destination_text(victim)])
         return Row([victim.pod, victim.priority, source_node, victim.by, destination_node], told=narrow_lines)
 
-    return Table(columns, LazyRows(evictions, victim_row), row_noun="pod", limits=_ROW_LIMITS, is_essential=True)
+    return Table(columns, LazyRows(evictions, victim_row), row_noun="pod", limits=_ROW_LIMITS)
 
 
 def _destination_text(victim: EvictedVictim) -> str:

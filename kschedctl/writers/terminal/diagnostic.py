@@ -51,6 +51,10 @@ def _leading_sentences(sentences: Sequence[str], width: int) -> Sequence[str]:
 
 
 def _steps(diagnostic: Diagnostic, width: int, wide_command: str) -> Iterator[Paragraph]:
+    if diagnostic.lists_all_steps:
+        for index, step in enumerate(diagnostic.steps):
+            yield from paragraphs.step_paragraphs(step, "Or" if index else "Next step")
+        return
     if diagnostic.steps:
         yield from _step_within_rows(diagnostic.steps[0], width, wide_command)
     alternatives = (step for step in diagnostic.steps[1:] if len(step.actions) == 1)

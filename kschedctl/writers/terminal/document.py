@@ -71,9 +71,10 @@ def wide_pieces(documents: Iterable[ReportDocument], display: DisplayOptions) ->
 def _render_documents(
     documents: Iterable[ReportDocument], display: DisplayOptions, medium: OutputMedium
 ) -> Iterator[str]:
-    """Render documents in order, without repeating the footer."""
+    """Render documents in order, without repeating the footer, a doubt or a note."""
     previous_header_line = ""
     is_first_document = True
+    printed_findings: set[str] = set()
     for document in documents:
         if display.quiet:
             if not document.is_summary:
@@ -83,6 +84,7 @@ def _render_documents(
         document = with_short_node_names(document, medium)
         if document.header_line == previous_header_line:
             document = replace(document, header_line="")
+        document = _without_repeated_findings(document, printed_findings)
         previous_header_line = document.header_line or previous_header_line
         document_display = replace(display, width=width)
         if medium is OutputMedium.TABLE and document.diagnostic is not None:
@@ -92,6 +94,16 @@ def _render_documents(
         separator = "" if is_first_document else "\n"
         yield f"{separator}{escape_workflow_commands(text)}\n"
         is_first_document = False
+
+
+def _without_repeated_findings(document: ReportDocument, printed: set[str]) -> ReportDocument:
+    """Drop the doubts and notes whose text is in `printed`, and add the others to it."""
+    if (diagnostic := document.diagnostic) is None:
+        return document
+    doubts = [doubt for doubt in diagnostic.doubts if doubt.text not in printed]
+    notes = [note for note in diagnostic.notes if note.text not in printed]
+    printed.update(statement.text for statement in (*doubts, *notes))
+    return replace(document, diagnostic=replace(diagnostic, doubts=doubts, notes=notes))
 
 
 def _verdict(document: ReportDocument, *, quiet: bool = False) -> Text:
@@ -166,7 +178,8 @@ def _shortened(block: RenderableBlock, max_entries: int) -> RenderableBlock:
 
 def _head(document: ReportDocument, display: DisplayOptions, medium: OutputMedium) -> Iterator[RenderableType]:
     verdict = document.verdict
-    if verdict.tone is Tone.PLAIN:
+    has_long_path = any(len(word) > display.width for word in verdict.text.split())
+    if verdict.tone is Tone.PLAIN or has_long_path:
         yield _verdict(document)
     else:
         first_line, *later_lines = wrap_text(" ".join(safe_text(verdict.text).split()), display.width - _INDENT)

@@ -109,19 +109,19 @@ def test_capacity_is_stranded_by_an_exhausted_resource(rooms, amount, nodes):
 @pytest.mark.parametrize(
     ("rooms", "told"),
     [
-        pytest.param([node_capacity("a", 4000, 1000)], "3000m free on 1 node", id="one"),
+        pytest.param([node_capacity("a", 4000, 1000)], "3 free on 1 node", id="one"),
         pytest.param(
             [
                 node_capacity("a", 4000, 1000),
                 node_capacity("b", 4000, 2000),
                 node_capacity("c", 4000, 0, closed="cordoned"),
             ],
-            "5000m free on 2 nodes, at most 3000m on one node",
+            "5 free on 2 nodes, at most 3 on one node",
             id="pieces",
         ),
         pytest.param(
             [node_capacity("a", 4000, 1000, memory=1000)],
-            "3000m free on 1 node; 3000m stranded on 1 node by another exhausted resource",
+            "3 free on 1 node; 3 stranded on 1 node by another exhausted resource",
             id="stranded",
         ),
         pytest.param([node_capacity("a", 4000, 4000), node_capacity("b", 4000, 5000)], "0 free on 2 nodes", id="full"),
@@ -141,9 +141,9 @@ def test_summary_states_free_and_stranded_capacity(rooms, told):
             [
                 ("up to 250m", 1),
                 ("250m to 500m", 0),
-                ("500m to 1000m", 1),
-                ("1000m to 2000m", 0),
-                ("2000m to 4000m", 2),
+                ("500m to 1", 1),
+                ("1 to 2", 0),
+                ("2 to 4", 2),
             ],
             id="doubling",
         ),
@@ -152,11 +152,11 @@ def test_summary_states_free_and_stranded_capacity(rooms, told):
             [0, 16000],
             [
                 ("none", 1),
-                ("up to 1000m", 0),
-                ("1000m to 2000m", 0),
-                ("2000m to 4000m", 0),
-                ("4000m to 8000m", 0),
-                ("8000m to 16000m", 1),
+                ("up to 1", 0),
+                ("1 to 2", 0),
+                ("2 to 4", 0),
+                ("4 to 8", 0),
+                ("8 to 16", 1),
             ],
             id="a gap",
         ),
@@ -186,7 +186,7 @@ def test_node_description_lists_free_resources_and_largest_pods():
         node_capacity("a", 4000, 1000, zone="z", closed="cordoned", largest=["shop/web", "shop/db"])
     )
     assert (
-        reported == "z, cordoned, cpu 3000m of 4000m free, memory 2.9Ki of 3.9Ki free, pods 109 of 110 free, "
+        reported == "z, cordoned, cpu 3 of 4 free, memory 2.9Ki of 3.9Ki free, pods 109 of 110 free, "
         "largest pods: shop/web, shop/db"
     )
     assert node_capacity_text(node_capacity("a", used=None, zone="z")) == "z, removed"

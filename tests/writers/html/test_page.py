@@ -29,6 +29,7 @@ from kschedctl.reports.charts import (
     UtilizationStrip,
     UtilizationStrips,
 )
+from kschedctl.reports.diagnostic.model import Diagnostic, NextStep
 from kschedctl.reports.document import (
     CheckItem,
     Checklist,
@@ -297,7 +298,7 @@ def test_axis_ticks_are_round_and_proportional(low, high, labels):
     ("options", "top", "labels"),
     [
         ({"resource": "memory"}, 15_800_000 * 1024, ["0", "5Gi", "10Gi", "15Gi"]),
-        ({"resource": "cpu"}, 1930, ["0", "500m", "1000m", "1500m"]),
+        ({"resource": "cpu"}, 1930, ["0", "500m", "1", "1500m"]),
         ({"percent": True}, 0.6, ["0%", "20%", "40%", "60%"]),
     ],
 )
@@ -308,15 +309,14 @@ def test_axes_use_the_unit_of_the_chart(options, top, labels):
 
 
 def test_cause_and_fix_precede_the_charts():
-    order = ["verdict", "number", "blocker", "reason", "fix", "chart", "detail"]
+    order = ["verdict", "number", "blocker", "fix.", "reason", "chart", "detail"]
     document = ReportDocument(
         Headline(Tone.NO, "verdict"),
         key_figures=[KeyFigure("number", "1")],
         build_charts=lambda: [BarChart("chart", [])],
+        diagnostic=Diagnostic(evidence=["blocker"], steps=[NextStep.untested("Fix")]),
         blocks=[
-            FactList.from_pairs([("a", "blocker")]),
             ReasonsTable("b", [ReasonsForPods("", "", [], "reason")]),
-            FactList.from_pairs([("c", "fix")]),
             TextLines(["detail"]),
         ],
     )

@@ -2,6 +2,7 @@
 
 import pytest
 
+from kschedctl.reports.diagnostic.model import Diagnostic, Statement
 from kschedctl.reports.document import (
     Fact,
     FactList,
@@ -39,14 +40,15 @@ def test_sections_are_printed_in_order():
     assert render(document) == [
         "✓ it fits",
         "  41 points",
-        "  kube-scheduler 1.37; a.yaml",
-        "  After drain a; cordon b",
         "",
         "  a.yaml:",
         "  no [x]",
         "",
         "  spread",
         "    the minimum is 0",
+        "",
+        "  Simulated: drain a; cordon b",
+        "  kube-scheduler 1.37; a.yaml",
     ]
 
 
@@ -73,23 +75,14 @@ def test_quiet_prints_only_verdicts():
     assert render(*documents, quiet=True) == ["✓ it fits", "prod.json: 6 nodes"]
 
 
-def test_repeated_headers_and_caveats_are_printed_once():
-    def document(*caveats):
-        facts = FactList([Fact("caveat", [text]) for text in caveats])
-        return ReportDocument(YES, header_line="kube-scheduler 1.37", blocks=[facts])
+def test_repeated_footers_and_doubts_are_printed_once():
+    def document(*doubts):
+        diagnostic = Diagnostic(doubts=list(map(Statement, doubts)))
+        return ReportDocument(YES, header_line="kube-scheduler 1.37", diagnostic=diagnostic)
 
-    assert render(document("one"), document("one", "two"), document("two")) == [
-        "✓ it fits",
-        "  kube-scheduler 1.37",
-        "",
-        "  Caveat:  one",
-        "",
-        "✓ it fits",
-        "",
-        "  Caveat:  two",
-        "",
-        "✓ it fits",
-    ]
+    text = "\n".join(render(document("one"), document("one", "two"), document("two")))
+
+    assert [text.count(part) for part in ("it fits", "kube-scheduler", "one", "two")] == [3, 1, 1, 1]
 
 
 def test_long_text_wraps_with_hanging_indent():
