@@ -220,7 +220,7 @@ def test_priority_class_in_manifest_applies_to_pod(run, tmp_path):
 def test_namespace_flag_applies_to_pod_without_namespace(run, tmp_path):
     cluster = write_cluster(tmp_path, "n1")
     result = run("explain", "-f", "-", "-n", "shop", "-c", cluster, "-q", stdin=(POD % "a").encode())
-    assert result.out == "! shop/a can be scheduled on n1 (uncertain: the input has no pods)\n"
+    assert result.out.startswith("! shop/a can be scheduled on n1, but that is uncertain: the cluster input has no")
 
 
 def test_cluster_file_can_be_set_by_environment_variable(run, monkeypatch):
@@ -304,7 +304,7 @@ def test_unsupported_version_falls_back_to_nearest_with_caveat(run):
     arguments = explain_args("explain-somewhere", "--kubernetes-version", "1.33")
     result = run(*arguments)
     assert result.code == 0
-    assert "Kubernetes 1.33 is not supported; this result is for 1.34" in " ".join(result.out.split())
+    assert "Kubernetes 1.33 is not supported This result is for 1.34" in " ".join(result.out.split())
     assert run(*arguments, "--strict-caveats").code == 2
 
 
@@ -314,7 +314,7 @@ def test_uncalled_extender_is_a_caveat_and_fails_strict_caveats(run, tmp_path, s
     config.write_bytes(EXTENDER)
     more = ["--strict-caveats"] if strict else []
     result = run(*explain_args("explain-tie", "--scheduler-config", str(config), *more))
-    assert "Caveat:" in result.out
+    assert "Uncertain:" in result.out
     assert "http://extender.example.com" in result.out
     assert result.code == (2 if strict else 0)
 
@@ -326,7 +326,7 @@ def test_unsupported_resource_slice_is_a_caveat_only_for_dra_pods(run, tmp_path,
     if claims:
         pod = pod.replace("spec:", "spec:\n  resourceClaims: [{name: c, resourceClaimName: c}]")
     result = run("explain", "-", "-c", cluster, "--strict-caveats", stdin=pod.encode())
-    reported = "1 ResourceSlice in version resource.k8s.io/v1alpha3 ignored" in " ".join(result.out.split())
+    reported = "ignores 1 ResourceSlice in version resource.k8s.io/v1alpha3" in " ".join(result.out.split())
     assert (reported, result.code) == ((True, 2) if claims else (False, 0))
 
 
@@ -334,7 +334,7 @@ def test_quiet_still_warns_about_version_mismatch(run, tmp_path):
     path = tmp_path / "prod.yaml"
     path.write_text(SNAPSHOT)
     result = run("explain", "-", "-c", str(path), "-q", "--kubernetes-version", "1.36", stdin=(POD % "a").encode())
-    assert result.out == "✗ default/a is unschedulable: the cluster has no nodes\n"
+    assert result.out == "✗ default/a would stay pending: the cluster has no nodes\n"
     assert result.err == "warning: the cluster runs v1.34.1; this result is for 1.36\n"
 
 
@@ -342,7 +342,7 @@ def test_exported_pods_on_unknown_nodes_do_not_fail_strict_caveats(run, tmp_path
     exported = "{apiVersion: v1, kind: Pod, metadata: {name: a, uid: a}, spec: {nodeName: gone}}\n---\n"
     cluster = write_cluster(tmp_path, "n1", more=exported)
     result = run("explain", "-", "-c", cluster, "--strict-caveats", stdin=(POD % "b").encode())
-    assert "ignored pods bound to nodes that are not in the input" in " ".join(result.out.split())
+    assert "the pods on gone were ignored" in " ".join(result.out.split())
     assert result.code == 0
 
 
@@ -356,9 +356,9 @@ def test_pod_is_unschedulable_in_cluster_without_nodes(run, tmp_path):
     cluster.write_text(
         "{apiVersion: kschedctl.dev/v1alpha1, kind: ClusterSnapshot, takenAt: '2026-01-01T00:00:00Z', items: []}"
     )
-    result = run("explain", "-", "-c", str(cluster), stdin=(POD % "a").encode())
+    result = run("explain", "-", "-c", str(cluster), "-o", "wide", stdin=(POD % "a").encode())
     assert result.code == 1
-    assert "is unschedulable: the cluster has no nodes" in result.out
+    assert "would stay pending: the cluster has no nodes" in result.out
     assert "no nodes available to schedule pods" in result.out
 
 
@@ -366,7 +366,7 @@ def test_pod_of_another_scheduler_is_reported_and_exits_1(run, tmp_path):
     pod = (POD % "a").replace("---\n", "  schedulerName: mine\n")
     result = run("explain", "-", "-c", write_cluster(tmp_path, "n1"), stdin=pod.encode())
     assert result.code == 1
-    assert "uses another scheduler" in result.out
+    assert "asks for the scheduler mine" in result.out
 
 
 @pytest.mark.parametrize(
@@ -441,11 +441,13 @@ def test_invalid_arguments_exit_2_with_message_on_stderr(run, arguments, message
 
 def test_upstream_sampling_stops_at_100_feasible_nodes(run, tmp_path):
     cluster = write_cluster(tmp_path, *(f"n{i}" for i in range(150)), more=RUNNING)
-    all_nodes = run("explain", "-", "-c", cluster, stdin=(POD % "a").encode()).out
+    all_nodes = run("explain", "-", "-c", cluster, "-o", "wide", stdin=(POD % "a").encode()).out
     assert "150 of 150 nodes feasible" in all_nodes
     assert "kube-scheduler stops at 100 feasible nodes" in " ".join(all_nodes.split())
-    sampled = run("explain", "-", "-c", cluster, "--sampling", "upstream", stdin=(POD % "a").encode()).out
-    assert "100 feasible of 100 evaluated, 150 nodes in total" in sampled
+    sampled = run(
+        "explain", "-", "-c", cluster, "--sampling", "upstream", "-o", "wide", stdin=(POD % "a").encode()
+    ).out
+    assert "kube-scheduler tries 100 of 150 nodes, and 100 fit" in sampled
     assert "kube-scheduler stops at" not in " ".join(sampled.split())
 
 
@@ -492,7 +494,7 @@ def test_missing_pvc_is_reported_with_hint(run):
     result = run("explain", "-", "-c", "fixtures/quickstart/cluster.yaml", stdin=json.dumps(manifest).encode())
     assert result.code == 1
     assert 'persistentvolumeclaim "data" not found' in result.out
-    assert "Cause: PVC default/data is not in the input" in " ".join(result.out.split())
+    assert "it mounts PVC default/data, which was not found" in " ".join(result.out.split())
 
 
 @pytest.mark.parametrize(
@@ -519,9 +521,7 @@ def test_pods_displaced_by_node_removal_are_scheduled_first(run, in_the_root):
 def test_cluster_input_without_pods_fails_strict_caveats(run, tmp_path):
     result = run("explain", "-", "-c", write_cluster(tmp_path, "n1"), "--strict-caveats", stdin=(POD % "a").encode())
     assert result.code == 2
-    assert "no Pod in the cluster input (kubectl get pods -A): assuming all nodes are empty" in " ".join(
-        result.out.split()
-    )
+    assert "the cluster input has no pods, so all nodes count as empty" in " ".join(result.out.split())
 
 
 @pytest.mark.parametrize("key", ["scheduler.alpha.kubernetes.io/node-selector", "openshift.io/node-selector"])

@@ -53,7 +53,7 @@ def test_unknown_node_returned_by_extender_exits_1(explain, server):
     server.answers["filter"] = {"Nodes": {"items": [{"metadata": {"name": "n9"}}]}}
     result = explain("--allow-extenders")
     assert result.code == 1
-    assert result.out.startswith("✗ The selected node is not in the cluster\n")
+    assert result.out.startswith("✗ Extender ")
     assert "returned unknown node n9" in result.out
 
 

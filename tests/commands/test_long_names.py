@@ -70,7 +70,10 @@ def test_node_names_are_whole_or_unambiguously_shortened(run, monkeypatch, verb,
 
     assert max(map(len, out.splitlines())) <= (160 if (verb, output) == ("preempt", "wide") else width)
     joined = re.sub(r"(\(gke-\S+-)\n +(\S+-new-1\))", r"\1\2", out)  # too long for one line
-    words = {word.partition(":")[0].removesuffix("-new-1") for word in re.findall(r"(?:gke|ip)-[^\s;,)]+", joined)}
+    words = {
+        word.partition(":")[0].removesuffix(".").removesuffix("-new-1")
+        for word in re.findall(r"(?:gke|ip)-[^\s;,)]+", joined)
+    }
     cut = {word for word in words if "…" in word}
     assert words - cut <= {*NAMES.values(), *(name.partition(".")[0] for name in NAMES.values())}
     for word in cut:

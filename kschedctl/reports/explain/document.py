@@ -168,7 +168,9 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
 
 
 def _short_reasons_table(report: Explanation) -> ReasonsTable:
-    table = ReasonsTable.single_group("filtered out", short_reasons(report.reasons), report.cluster.nodes)
+    table = ReasonsTable.single_group(
+        "filtered out", short_reasons(report.reasons, has_node=report.feasible > 0), report.cluster.nodes
+    )
     return replace(table, is_compact=True)
 
 

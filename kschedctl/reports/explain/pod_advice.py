@@ -24,6 +24,9 @@ def with_pod_advice(report: Explanation) -> Explanation:
 def _advised(entry: Blocked, report: Explanation) -> Blocked:
     if entry.stage != "schedule" or report.outcome != "Unschedulable":
         return entry
+    if not report.cluster.nodes:
+        cause = replace(entry.cause, reason="the cluster has no nodes", next_step="Add a node")
+        return replace(entry, cause=cause)
     advice = _specific_advice(report) or ("" if entry.cause.next_step else report.advice)
     if not advice:
         return entry

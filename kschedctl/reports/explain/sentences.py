@@ -77,7 +77,7 @@ def selection_text(report: Explanation) -> str:
     """Say why the selected node wins."""
     node_count = report.cluster.nodes
     if report.feasible == 1:
-        return "No other node fits, so kube-scheduler skips scoring" if node_count > 1 else "It is the only node"
+        return f"{'No other node fits' if node_count > 1 else 'It is the only node'}, so kube-scheduler skips scoring"
     fitting = f"All {node_count:,} nodes fit" if report.feasible == node_count else _fitting_text(report)
     if report.ties is not None:
         return f"{fitting}, and kube-scheduler may pick any of the {len(report.ties.nodes):,} with the best score"

@@ -43,9 +43,9 @@ _TITLES: Final[dict[str, str]] = {
 }
 
 
-def short_reasons(reasons: Sequence[ReasonGroup]) -> list[ReasonGroup]:
+def short_reasons(reasons: Sequence[ReasonGroup], *, has_node: bool) -> list[ReasonGroup]:
     """Shorten the reasons, and merge those that then read the same. What stops the pod where it belongs is first."""
-    main_cause = main_reason(reasons).cause
+    main_cause = None if has_node else main_reason(reasons).cause
     ordered = sorted(eligible_first(reasons), key=lambda reason: reason.cause != main_cause)
     groups = group_pairs((short_text(reason.text, reason.cause), reason) for reason in ordered)
     return [replace(same[0], text=text, nodes=_all_nodes(same)) for text, same in groups.items()]

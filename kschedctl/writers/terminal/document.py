@@ -160,7 +160,7 @@ def _screen_parts(document: ReportDocument, display: DisplayOptions, max_entries
     if changes[1:] and len("; ".join(changes)) > _MAX_CHANGES_LINES * width:
         changes = [plural(len(changes), "change")]
     # Commands and -o wide have the full node names, so the one row of the footer need not explain the short ones.
-    yield from _footer(replace(document, node_suffix=""), changes, "More: -o wide")
+    yield from _footer(replace(document, node_suffix=""), changes, "More: -o wide" if document.header_line else "")
 
 
 def _shortened(block: RenderableBlock, max_entries: int) -> RenderableBlock:

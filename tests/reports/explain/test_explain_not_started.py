@@ -31,8 +31,10 @@ def test_container_waiting_reason_is_reported(run, target, output):
     result = run("explain", *target, "-c", cluster(stuck()), "-o", output)
 
     assert result.code == (0 if target else 1)
-    assert "default/web is bound to n1 but has not started" in result.out
-    assert "ImagePullBackOff (container main)" in result.out
+    state = "is bound to n1 but has not started" if target else "does not run"
+    assert f"default/web {state}: the kubelet cannot pull image" in result.out
+    assert "on n1 shows ImagePullBackOff" in result.out
+    assert output == "table" or "ImagePullBackOff (container main)" in result.out
     assert "No pending pods" not in result.out
 
 
@@ -56,7 +58,7 @@ def test_failing_init_container_is_named(run):
 
 
 def test_bound_pending_pods_are_listed_after_unschedulable_pods(run):
-    result = run("explain", "-c", cluster(stuck("a"), stuck("b"), stuck("c", "Running"), pod("d")))
+    result = run("explain", "-c", cluster(stuck("a"), stuck("b"), stuck("c", "Running"), pod("d")), "-o", "wide")
 
     assert result.code == 1
-    assert result.out.index("default/d is unschedulable") < result.out.index("2 Pending pods are bound")
+    assert result.out.rindex("✗ default/d is pending") < result.out.rindex("NOT STARTED")

@@ -38,7 +38,7 @@ def cluster(tmp_path):
 
 
 def test_reports_match_with_recorded_scheduler_message(run, cluster):
-    result = run("explain", "pod/p", "-c", cluster(SIMULATED_MESSAGE), "--kubernetes-version", "1.36")
+    result = run("explain", "pod/p", "-c", cluster(SIMULATED_MESSAGE), "--kubernetes-version", "1.36", "-o", "wide")
 
     assert result.code == 1
     assert "kube-scheduler reported the same message" in " ".join(result.out.split())
@@ -55,5 +55,5 @@ def test_reports_differences_from_recorded_scheduler_message(run, cluster):
         "Insufficient memory": (2, 0),
         "Insufficient cpu": (0, 1),
     }
-    output = " ".join(run("explain", "pod/p", "-c", cluster(other)).out.split())
+    output = " ".join(run("explain", "pod/p", "-c", cluster(other), "-o", "wide").out.split())
     assert "It saw 2 nodes; the input has 1." in output

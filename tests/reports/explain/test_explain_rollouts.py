@@ -98,8 +98,8 @@ def test_only_old_pods_that_block_the_new_pod_are_listed(run):
 @pytest.mark.parametrize(
     ("strategy", "terminating", "advice"),
     [
-        ("RollingUpdate", False, "maxUnavailable: 1 (verified by simulation; trade-off: its only"),
-        ("RollingUpdate", True, "waiting is enough"),
+        ("RollingUpdate", False, "Or (tested): at the cost of an outage"),
+        ("RollingUpdate", True, "wait for default/old to terminate on n1. No change is needed"),
         ("Recreate", False, "may remove 1 of 1 replicas first"),
     ],
 )
@@ -107,14 +107,14 @@ def test_suggested_fix_depends_on_deployment_strategy(run, strategy, terminating
     cluster = write("cluster.json", *BASE, replica("old", 1, "n1", cpu="3", terminating=terminating))
     manifest = write("web.json", deployment({"cpu": "3"}, strategy={"type": strategy}))
 
-    assert advice in " ".join(run("explain", manifest, "-c", cluster).out.split())
+    assert advice in " ".join(run("explain", manifest, "-c", cluster, "-o", "wide").out.split())
 
 
 def test_several_pods_get_a_runnable_simulate_command_hint(run):
     pods = write("pods.json", pod("a", cpu="3"), pod("b", cpu="3"))
 
     result = run("explain", pods, "-c", write("cluster.json", *BASE))
-    *_, note, command = result.out.splitlines()
+    *_, note, command, _, _footer = result.out.splitlines()
 
     assert "evaluated alone" in note
     assert (result.code, run(*command.split()[1:]).code) == (0, 1)

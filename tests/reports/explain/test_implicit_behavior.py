@@ -188,5 +188,5 @@ def test_notes_when_containers_without_requests_change_node_choice():
     assert reported == (
         "n1 scores as fuller than kubectl describe node shows, which decided this choice. It runs containers "
         "without requests (in default/idle-0, default/idle-1 and 8 more), and kube-scheduler counts each as "
-        "100m cpu and 200Mi: 1000m cpu and 2Gi in total. This is normal and needs no action"
+        "100m cpu and 200Mi: 1 cpu and 2Gi in total. This is normal and needs no action"
     )

@@ -74,7 +74,7 @@ def test_rejection_names_the_pod_nominated_to_each_node():
         for report in node_reports(decide(asked, pod("a", cpu="2")))
     ]
     assert texts == [
-        ["Insufficient cpu: requests 2000m, 1000m of 3000m free (counting nominated pod default/b)"],
-        ["Insufficient cpu: requests 2000m, 1000m of 3000m free (counting nominated pod default/c)"],
-        ["Insufficient cpu: requests 2000m, 1000m of 1000m free"],
+        ["Insufficient cpu: requests 2, 1 of 3 free (counting nominated pod default/b)"],
+        ["Insufficient cpu: requests 2, 1 of 3 free (counting nominated pod default/c)"],
+        ["Insufficient cpu: requests 2, 1 of 1 free"],
     ]

@@ -72,16 +72,16 @@ def grouped_reasons(*nodes):
 @pytest.mark.parametrize(
     ("amounts", "text"),
     [
-        ([(4000, 1200), (4000, 3100)], "Insufficient cpu: requests 4000m, 1200m to 3100m free"),
-        ([(4000, 1200)], "Insufficient cpu: requests 4000m, 1200m free"),
-        ([(4000, 0), (4000, 0)], "Insufficient cpu: requests 4000m, 0 of 8000m free"),
-        ([(4000, -500), (4000, 0, 12000)], "Insufficient cpu: requests 4000m, none free (8000m to 12000m per node)"),
-        ([(4000, 0), (4000, 0, 0)], "Insufficient cpu: requests 4000m, 0 free"),
-        ([(4000, -2000), (4000, 1000)], "Insufficient cpu: requests 4000m, 0 to 1000m free"),
-        ([(16000, 1200)], "Insufficient cpu: requests 16000m, only 8000m allocatable"),
-        ([(16000, 1200), (16000, 8000, 12000)], "Insufficient cpu: requests 16000m, only 8000m to 12000m allocatable"),
-        ([(16000, 0, 0)], "Insufficient cpu: requests 16000m, the node has none"),
-        ([(16000, 1, 16000), (16000, 2, 8000)], "Insufficient cpu: requests 16000m, 1m to 2m free"),
+        ([(4000, 1200), (4000, 3100)], "Insufficient cpu: requests 4, 1200m to 3100m free"),
+        ([(4000, 1200)], "Insufficient cpu: requests 4, 1200m free"),
+        ([(4000, 0), (4000, 0)], "Insufficient cpu: requests 4, 0 of 8 free"),
+        ([(4000, -500), (4000, 0, 12000)], "Insufficient cpu: requests 4, none free (8000m to 12 per node)"),
+        ([(4000, 0), (4000, 0, 0)], "Insufficient cpu: requests 4, 0 free"),
+        ([(4000, -2000), (4000, 1000)], "Insufficient cpu: requests 4, 0 to 1 free"),
+        ([(16000, 1200)], "Insufficient cpu: requests 16, only 8 allocatable"),
+        ([(16000, 1200), (16000, 8000, 12000)], "Insufficient cpu: requests 16, only 8 to 12 allocatable"),
+        ([(16000, 0, 0)], "Insufficient cpu: requests 16, the node has none"),
+        ([(16000, 1, 16000), (16000, 2, 8000)], "Insufficient cpu: requests 16, 1m to 2m free"),
     ],
 )
 def test_free_amounts_across_nodes_are_shown_as_a_range(amounts, text):
@@ -136,7 +136,7 @@ def test_reasons_sort_by_node_count_and_nodes_sort_naturally():
     nodes = [rejected("n10", taint), rejected("n2", fit(cpu(2000, 1)), taint), rejected("n1", taint)]
     assert grouped_reasons(*nodes) == [
         ("taint a", ["n1", "n2", "n10"]),
-        ("Insufficient cpu: requests 2000m, 1m free", ["n2"]),
+        ("Insufficient cpu: requests 2, 1m free", ["n2"]),
     ]
 
 
@@ -186,17 +186,17 @@ CORDONED = (
     [
         pytest.param(
             [rejected("n1", fit(cpu(4000, 1000))), rejected("n2", fit(cpu(4000, 3100)))],
-            ("n2", "needs 900m more cpu (3100m of 8000m free)"),
+            ("n2", "needs 900m more cpu (3100m of 8 free)"),
             id="the smallest shortage",
         ),
         pytest.param(
             [rejected("n1", TAINTED), rejected("n2", fit(cpu(4000, 0)))],
-            ("n2", "needs 4000m more cpu (0 of 8000m free)"),
+            ("n2", "needs 4 more cpu (0 of 8 free)"),
             id="amounts before anything else",
         ),
         pytest.param(
             [rejected("n1", TAINTED), rejected("n2", fit(cpu(4000, -2000)))],
-            ("n2", "needs 6000m more cpu (its pods request 10000m of 8000m)"),
+            ("n2", "needs 6 more cpu (its pods request 10 of 8)"),
             id="a node that pods ask for more of than there is",
         ),
         pytest.param(
@@ -216,12 +216,12 @@ CORDONED = (
         ),
         pytest.param(
             [rejected("n1", fit(cpu(9000, 7000))), rejected("n2", fit(cpu(9000, 0, 16000)))],
-            ("n2", "needs 9000m more cpu (0 of 16000m free)"),
+            ("n2", "needs 9 more cpu (0 of 16 free)"),
             id="a node that is large enough before one that is not",
         ),
         pytest.param(
             [rejected("n1", fit(cpu(9000, 7000))), rejected("n2", fit(cpu(9000, 6000)))],
-            ("n1", "needs 1000m more cpu (only 8000m allocatable)"),
+            ("n1", "needs 1 more cpu (only 8 allocatable)"),
             id="too small",
         ),
         pytest.param(

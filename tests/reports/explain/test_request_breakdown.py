@@ -45,7 +45,7 @@ def breakdown(*others: dict[str, Any], **spec: Any) -> list[str]:
                 "containers": [container("a", "60")],
                 "initContainers": [container("mesh", "40", restartPolicy="Always")],
             },
-            ["cpu 100 cores: containers 60000m, sidecars 40000m"],
+            ["cpu 100: containers 60, sidecars 40"],
             id="sidecars",
         ),
         pytest.param(
@@ -57,7 +57,7 @@ def breakdown(*others: dict[str, Any], **spec: Any) -> list[str]:
                     container("late", "50", restartPolicy="Always"),
                 ],
             },
-            ["cpu 115 cores: containers 60000m, sidecars 55000m"],
+            ["cpu 115: containers 60, sidecars 55"],
             id="what runs in the end needs most",
         ),
         pytest.param(
@@ -69,22 +69,22 @@ def breakdown(*others: dict[str, Any], **spec: Any) -> list[str]:
                     container("migrate", "90"),
                 ],
             },
-            ["cpu 95000m: init container migrate 90000m, sidecars 5000m"],
+            ["cpu 95: init container migrate 90, sidecars 5"],
             id="an init container needs most",
         ),
         pytest.param(
             {"containers": [container("a", "60")], "resources": {"requests": {"cpu": "99"}}},
-            ["cpu 99000m: pod-level resources 99000m"],
+            ["cpu 99: pod-level resources 99"],
             id="of the pod as a whole",
         ),
         pytest.param(
             {"containers": [container("a", limit="3")], "initContainers": [container("fetch", "90")]},
-            ["cpu 90000m: init container fetch 90000m"],
+            ["cpu 90: init container fetch 90"],
             id="limits that do not count are not told",
         ),
         pytest.param(
             {"containers": [container("a", limit="60"), container("b", "40")]},
-            ["cpu 100 cores: containers 100 cores, a sets no request, so its limit applies"],
+            ["cpu 100: containers 100, a sets no request, so its limit applies"],
             id="from limits",
         ),
     ],
@@ -95,9 +95,9 @@ def test_pod_request_is_broken_down_by_container_type(spec: dict[str, Any], text
 
 def test_breakdown_includes_runtime_class_overhead() -> None:
     result = breakdown(KATA, containers=[container("a", "60")], runtimeClassName="kata")
-    assert result == ["cpu 60250m: containers 60000m, RuntimeClass kata overhead 250m"]
+    assert result == ["cpu 60250m: containers 60, RuntimeClass kata overhead 250m"]
 
 
 def test_breakdown_mentions_limit_range_default() -> None:
     result = breakdown(LIMITS, containers=[container("a")])
-    assert result == ["cpu 99000m: containers 99000m, a sets no request, so the LimitRange default applies"]
+    assert result == ["cpu 99: containers 99, a sets no request, so the LimitRange default applies"]

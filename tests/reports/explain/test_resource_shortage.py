@@ -24,15 +24,14 @@ def _shortage(objects, candidate):
             [node("n1", cpu="2"), node("n2", cpu="4")],
             pod("new", cpu="8"),
             "LargerThanAnyNode",
-            "The pod requests 8000m cpu, but the largest node has 4000m allocatable",
+            "The pod requests 8 cpu, but the largest node has 4 allocatable",
             id="larger than any node",
         ),
         pytest.param(
             [node("n1", cpu="2", memory="8Gi"), node("n2", cpu="4", memory="1Gi")],
             pod("new", cpu="4", memory="4Gi"),
             "NotTogether",
-            "Even when empty, no eligible node can provide 4000m cpu and 4Gi memory along with the pod's other "
-            "requests",
+            "Even when empty, no eligible node can provide 4 cpu and 4Gi memory along with the pod's other requests",
             id="on no node together",
         ),
         pytest.param(

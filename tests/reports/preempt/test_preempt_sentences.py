@@ -9,6 +9,7 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.preempt import preempt
 from kschedctl.reports.preempt import sentences
 from kschedctl.reports.preempt.model import Aftermath, BudgetCharge, Displaced
+from kschedctl.reports.preempt.subject import preempt_subject
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 
 FIXTURE = Path(__file__).parents[3] / "fixtures" / "preempt-cascade"
@@ -119,8 +120,7 @@ def test_notes_cover_failed_placement_lost_nomination_and_volumes(answer):
         victims=[replace(displaced("v", "Moves", "n2"), keeps_claims=True)],
     )
     rows = sentences.notes(replace(answer, aftermath=after))
-    assert rows[:2] == [
-        ("warning", "default/trainer is still unschedulable afterward: a claim is taken"),
-        ("note", "ns/waits loses the nomination to this node"),
-    ]
-    assert rows[2][1].startswith("ns/v is evaluated with the old volumes or devices")
+    warnings = preempt_subject(replace(answer, aftermath=after)).warnings
+    assert warnings == ["default/trainer is still unschedulable afterward: a claim is taken."]
+    assert rows[0] == ("note", "ns/waits loses the nomination to this node")
+    assert rows[1][1].startswith("ns/v is evaluated with the old volumes or devices")

@@ -1,0 +1,81 @@
+"""Each command line gives one screen, which names the state and keeps the command's own table."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from kschedctl.objects.report_object import NamedObject
+from kschedctl.reports.explain.pod_states import present_state
+from kschedctl.reports.model import WorkloadStatus
+from tests.support.builders import node, pod
+
+FIXTURES = Path(__file__).parents[3] / "fixtures"
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+
+def write(name, *objects):
+    Path(name).write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    return name
+
+
+@pytest.mark.parametrize(
+    ("kind", "ready", "desired", "stage", "state"),
+    [
+        ("Deployment", 1, 2, "schedule", "shop/web has 1 of 2 pods"),
+        ("Deployment", 1, 2, "start", "shop/web has 1 of 2 pods ready"),
+        ("Deployment", 2, 2, "create", "the rollout of shop/web is stuck"),
+        ("Job", 0, 1, "create", "Job shop/web cannot create pods"),
+        ("RayCluster", 1, None, "schedule", "1 pod of RayCluster shop/web is pending"),
+        ("Pod", 0, None, "schedule", "shop/web is pending"),
+    ],
+)
+def test_state_of_an_existing_workload(kind, ready, desired, stage, state):
+    workload = NamedObject(kind=kind, namespace="shop", name="web")
+
+    assert present_state(WorkloadStatus(workload=workload, ready=ready, desired=desired, lacking=1), stage) == state
+
+
+@pytest.mark.parametrize(
+    ("target", "state"),
+    [
+        ("pod/waits", "default/waits is pending:"),
+        ("pod/runs", "default/runs would stay pending if it were recreated:"),
+        ("new.json", "default/new would stay pending:"),
+    ],
+)
+def test_only_what_exists_gets_the_present_tense(run, target, state):
+    write("new.json", pod("new"))
+    cluster = write("cluster.json", node("n1", cordoned=True), pod("runs", "n1"), pod("waits"))
+
+    assert run("explain", target, "-c", cluster, "--no-fixes").out.startswith(f"✗ {state}")
+
+
+@pytest.mark.parametrize(
+    ("command", "manifest", "titles"),
+    [("explain", "pod.yaml", ["TOTAL", "FILTERED OUT"]), ("preempt", "trainer.yaml", ["VICTIM"])],
+)
+def test_quickstart_has_its_tables_on_one_screen(run, command, manifest, titles):
+    screen = run(command, str(FIXTURES / "quickstart" / manifest), "-c", str(FIXTURES / "quickstart/cluster.yaml")).out
+
+    assert all(title in screen for title in titles)
+    assert len(screen.splitlines()) <= 24
+
+
+def test_pods_with_one_cause_share_a_screen_with_the_filter_reasons(run):
+    pending = (pod(f"p{index}", cpu=f"{index + 1}00m") for index in range(5))
+    cluster = write("cluster.json", node("n1", cordoned=True), *pending)
+
+    screen = run("explain", "-c", cluster, "--no-fixes").out
+
+    assert (screen.count("✗"), screen.count("FILTERED OUT")) == (1, 1)
+    assert len(screen.splitlines()) <= 24
+
+
+def test_gang_that_does_not_fit_is_the_cause_of_each_member(run):
+    gang = FIXTURES / "gang"
+
+    result = run("explain", str(gang / "too-big.yaml"), "-c", str(gang / "cluster.yaml"), "--no-fixes", "-o", "json")
+
+    reasons = {entry["cause"]["reason"] for entry in json.loads(result.out)["blocked"]}
+    assert reasons == {"PodGroup ml/train needs 4 pods at once, but only 1 fits"}
