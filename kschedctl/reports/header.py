@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from datetime import datetime
 from typing import TYPE_CHECKING
 
 from kschedctl.objects.phrases import format_names
 from kschedctl.reports.model import ClusterSummary
-from kschedctl.reports.sentences import snapshot_age_text
+from kschedctl.reports.sentences import join_names, snapshot_age_text
 
 if TYPE_CHECKING:
     from kschedctl.reports.capacity.model import Capacity
@@ -57,3 +58,9 @@ def already_pending_facts(cluster: ClusterSummary, *, is_only_cause: bool = Fals
         ". Nothing else fails; use --ignore-pending to exclude such pods from the verdict." if is_only_cause else ""
     )
     return [("already pending", format_names(cluster.already_pending) + ignore_pending_hint)]
+
+
+def already_pending_warnings(cluster: ClusterSummary) -> Iterator[str]:
+    """Name the pods that were pending before any change, and still are."""
+    if pods := cluster.already_pending:
+        yield f"{join_names(pods, 2)} {'are' if pods[1:] else 'is'} already pending."

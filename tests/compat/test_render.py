@@ -106,7 +106,7 @@ def test_legacy_helpers_render_explain_report_sections():
     assert "hostname" in printed(old("background:background_parts")(fits.background, most_rows=1))
     assert "metadata.name" in printed(old("explanation_table:problem_lines")(invalid))
     (text,) = old("explanation_table:stacked")([pending], LOOK, lambda *a: [old("reason_table:reason_table")(*a)])
-    assert text.index("unschedulable") < text.index("REASON")
+    assert text.index("pending") < text.index("REASON")
     overview = overview_of(requests_for_pending_pods(cluster))
     assert "urgent" in old("overview:overview_text")(overview, "title", Format.TABLE, LOOK)
     assert old("overview:overview_text")(overview, "title", Format.JSON, LOOK) == ""

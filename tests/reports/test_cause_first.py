@@ -88,7 +88,10 @@ def test_output_with_cloud_node_names_fits_80_columns(report, golden, command):
 def test_already_pending_pods_have_their_own_label(report, command):
     out = report(command, objects=[STALE]).stdout
 
-    assert re.search(r"Already pending: +default/stale", report(command, "-o", "wide", objects=[STALE]).stdout)
+    assert re.search(
+        r"Already pending: +default/stale|default/stale is already pending",
+        report(command, "-o", "wide", objects=[STALE]).stdout,
+    )
     assert ("--ignore-pending" in out) == (command in WITH_IGNORE_PENDING)
 
 

@@ -1,11 +1,12 @@
 """A plan shows all that it gives up, however little of the report fits on the screen."""
 
 import json
-import re
 from pathlib import Path
 
+import msgspec
 import pytest
 
+from kschedctl.writers.report_kinds import REPORT_KINDS
 from tests.support.cases import Case
 from tests.support.check_clusters import NODES, app
 from tests.support.node_pools import POOL, RECREATE, move
@@ -17,21 +18,18 @@ PLANS = {
 }
 
 
-def lost_margins(screen):
-    match = re.search(r"^  Gives up:(.*\n(?:   .*\n)*)", screen, re.MULTILINE)
-    return match and match[1].split()
-
-
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize("plan", PLANS)
 def test_lost_margins_are_never_cut(run, monkeypatch, plan):
     Path("report.json").write_text(PLANS[plan].run().stdout)
-    expected = lost_margins(run("view", "report.json", "-o", "wide").out)
-    assert "Surviving" in expected
+    data = json.loads(Path("report.json").read_text())
+    report = msgspec.convert(data, REPORT_KINDS[data["kind"]].type())
+    warnings = REPORT_KINDS[report.kind].document(report).diagnostic.warnings
+    assert any("loss of" in warning for warning in warnings)
 
     for max_lines in (1, 12, 24):
         monkeypatch.setattr("kschedctl.writers.terminal.document.SCREEN_LINES", max_lines)
-        assert lost_margins(run("view", "report.json", "-o", "table").out) == expected
+        assert " ".join(warnings) in " ".join(run("view", "report.json", "-o", "table").out.split())
 
 
 @pytest.mark.usefixtures("in_tmp_path")

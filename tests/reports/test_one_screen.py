@@ -84,8 +84,8 @@ def run(in_tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("command", "causes"),
     [
-        ("simulate bad.json", ["api-0", "ResourceQuota limited/team", "missing-0", "trainer", "huge"]),
-        ("gate gate.json -f bad.json", ["api-0", "shop/debug", "missing-0", "Too many pods stay pending"]),
+        ("simulate bad.json", ["api-0", "ResourceQuota limited/team", "db-0", "trainer", "huge"]),
+        ("gate gate.json -f bad.json", ["api-0", "missing-0", "more causes"]),
         (f"drain {' '.join(NODES[:3])}", ["shop/debug", "PDB shop/ledger-0", "cpu", "worker-0"]),
         ("plan bad.json --catalogue catalogue.json --trials 2", ["ResourceQuota limited/team", "huge"]),
         ("capacity api.json", ["cpu"]),
@@ -99,7 +99,6 @@ def test_a_no_has_its_causes_and_next_step_on_one_screen(run, command, causes):
     assert not result.passed
     assert "Next step" in result.stdout
     assert len(lines) <= 24
-    print(result.stdout)
     assert [cause for cause in causes if cause not in " ".join(result.stdout.split())] == []
 
 

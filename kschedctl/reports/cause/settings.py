@@ -187,6 +187,14 @@ def change_sentences(blocked: Sequence[Blocked]) -> list[str]:
     return list(map(_change_sentence, changed[:1]))
 
 
+def since_sentences(caveats: Iterable[Caveat]) -> list[str]:
+    """Say which changes `--since` blames. If one workload needs several to fail, say which of them to undo."""
+    notes = [caveat for caveat in caveats if caveat.code == "since-changed"]
+    changes = list(dict.fromkeys(_change_sentence(setting) for note in notes for setting in note.settings))
+    counts = [as_sentence(note.message) for note in notes[:1] if note.settings[1:]]
+    return [*changes[:_MAX_CHANGE_ROWS], *counts]
+
+
 def _change_sentence(setting: Setting) -> str:
     label = setting.label or _subject(setting)
     if setting.before is None or not setting.path:

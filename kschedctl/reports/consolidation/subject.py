@@ -15,11 +15,11 @@ from kschedctl.reports.diagnostic.model import Action, NextStep
 from kschedctl.reports.diagnostic.subject import Answer, Subject
 from kschedctl.reports.drain.scale_down_summary import autoscaler_removes_nodes, with_scale_down
 from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.header import already_pending_warnings
 from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
 from kschedctl.reports.next_steps import failure_step
 from kschedctl.reports.node_names import failure_phrase
 from kschedctl.reports.plan.subject import state_in_plan
-from kschedctl.reports.plan.warnings import already_pending_warnings
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.stored import blocked_of_groups

@@ -106,6 +106,7 @@ def _of_workloads(
         list(dict.fromkeys(evidence)),
         untested_step(cause.next_step, cause.commands, answer.cluster),
         location=finding_statement(blocker, None).location if blocker else _location(first),
+        workload=short_name(first.workload),
         scope=list(_other_workloads(group)),
     )
     return StatedCause(

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.reports.cause.settings import change_sentences, setting_rows
+from kschedctl.reports.cause.settings import change_sentences, setting_rows, since_sentences
 from kschedctl.reports.diagnostic.causes import StatedCause, stated_causes
 from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
 from kschedctl.reports.diagnostic.subject import Answer, Subject
@@ -20,9 +20,11 @@ def failure_diagnostic(subject: Subject, answer: Answer) -> tuple[str, Diagnosti
     statement = first.statement
     headline = f"{subject.failure}: {statement.text}" if first.needs_lead and subject.failure else statement.text
     fixes = answer.shown_fixes
+    since = since_sentences(answer.caveats)  # the user has asked for these, so no screen leaves them out
+    changes = [sentence for sentence in change_sentences(first.entries) if sentence not in since]
     return headline, Diagnostic(
-        evidence=[*change_sentences(first.entries), *statement.evidence, *subject.evidence],
-        warnings=statement.scope,
+        evidence=[*changes, *statement.evidence, *subject.evidence],
+        warnings=[*since, *statement.scope],
         steps=_steps(first, fixes, subject, answer),
         other_causes=[_with_own_step(cause, first, fixes, answer) for cause in others],
         details=setting_rows(answer.blocked),

@@ -60,6 +60,7 @@ class Statement(Struct, frozen=True):
         step: What to do about it.
         location: The responsible line in the manifests.
         scope: Whole sentences on what else it affects.
+        workload: The first workload that it blocks, for a list that has no room for `text`.
         is_tabulated: Whether the command's own table lists it, so that the default view need not.
     """
 
@@ -68,6 +69,7 @@ class Statement(Struct, frozen=True):
     step: NextStep | None = None
     location: str = ""
     scope: Sequence[str] = ()
+    workload: str = ""
     is_tabulated: bool = False
 
     @property

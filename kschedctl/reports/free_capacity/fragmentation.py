@@ -101,9 +101,9 @@ def measure_fragmentation(
 
 
 def node_size_text(node_capacity: NodeRoom) -> str:
-    """Describe a node's size: `4 cpu, 16Gi memory, 2 nvidia.com/gpu`."""
+    """Describe a node's size: `4000m cpu, 16Gi memory, 2 nvidia.com/gpu`. Scripts look up groups by this name."""
     amount_texts = [
-        f"{format_resource_amount(name, amount)} {name}"
+        f"{amount}m cpu" if name == "cpu" and amount else f"{format_resource_amount(name, amount)} {name}"
         for name, amount in node_capacity.allocatable.items()
         if name in ("cpu", "memory") or "/" in name
     ]

@@ -11,12 +11,13 @@ from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state, short_name
+from kschedctl.reports.header import already_pending_warnings
 from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.next_steps import failure_step
 from kschedctl.reports.node_names import failure_phrase
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, UselessShape
-from kschedctl.reports.plan.warnings import already_pending_warnings, preemption_warnings
+from kschedctl.reports.plan.warnings import preemption_warnings
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.sentences import join_names

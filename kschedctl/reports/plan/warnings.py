@@ -6,7 +6,6 @@ from collections.abc import Iterator, Sequence
 
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.blocked import short_title
-from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.model import EvictedVictim
 
@@ -18,9 +17,3 @@ def preemption_warnings(victims: Sequence[EvictedVictim]) -> Iterator[str]:
         yield f"{plural(len(victims), 'running pod')} of {workloads} would be preempted."
     if lost := [victim.pod for victim in victims if not (victim.recreated or victim.rolled)]:
         yield f"No controller recreates {join_names(lost, 2)}."
-
-
-def already_pending_warnings(cluster: ClusterSummary) -> Iterator[str]:
-    """Name the pods that were pending before any change, and still are."""
-    if pods := cluster.already_pending:
-        yield f"{join_names(pods, 2)} {'are' if pods[1:] else 'is'} already pending."

@@ -15,6 +15,7 @@ from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.diagnostic.model import Statement
 from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state, short_name
 from kschedctl.reports.document import ReportDocument
+from kschedctl.reports.header import already_pending_warnings
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.simulate import sentences
@@ -41,6 +42,8 @@ def simulation_subject(report: Simulation) -> Subject:
     is_blocked = any(caveat.blocks for caveat in report.cluster.caveats)
     if report.only_already_pending and not (is_blocked or is_about_pending_pods(report)):
         warnings.append(ONLY_ALREADY_PENDING)
+    elif report.fits:
+        warnings += already_pending_warnings(report.cluster)
     rollouts = [*sentences.completed_rollouts(report, is_brief=True), *sentences.partial_rollouts(report)]
     subject = Subject(
         result=sentences.verdict(report),

@@ -7,6 +7,7 @@ from typing import Final
 from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import Subject, predicted_state
+from kschedctl.reports.header import already_pending_warnings
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.sweep.model import SweepReport, SweepTrial
 
@@ -21,6 +22,7 @@ def sweep_subject(report: SweepReport) -> Subject:
     if max_nodes := max((trial.new_nodes or 0 for trial in report.trials), default=0):
         warnings.append(f"Autoscaling adds up to {plural(max_nodes, 'node')} in a scenario.")
     if not failed:
+        warnings += already_pending_warnings(report.cluster)
         evidence = [as_sentence(report.description)] if report.description else []
         return Subject(result=f"{report.name}: {count}", question=_QUESTION, evidence=evidence, warnings=warnings)
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 from math import ceil
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 from rich.text import Text
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.diagnostic import paragraphs
 from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, ShownEdit
 from kschedctl.reports.diagnostic.paragraphs import Paragraph
@@ -21,20 +21,29 @@ from kschedctl.writers.terminal.wrapping import wrap_text
 _INDENT: Final = "  "
 _MAX_SENTENCES: Final = 3
 _EVIDENCE_ROWS: Final = 4
-_STEP_ROWS: Final = 12
+_OUTLINE_ROWS: Final = 5
 _MAX_STATEMENTS: Final = 4
 _MAX_CHARACTERS: Final = 640
 _NOUNS: Final = {paragraphs.OTHER_CAUSE: "cause", paragraphs.DOUBT: "doubt", paragraphs.NOTE: "note"}
 _EDIT_STYLES: Final = {"-": "red", "+": "green"}
 
 
-def screen_passages(diagnostic: Diagnostic, width: int, max_entries: int, wide_command: str) -> list[list[Paragraph]]:
-    """Return the default view, with up to `max_entries` of each list. `wide_command` prints the whole of it."""
-    evidence = _leading_sentences(diagnostic.evidence[: min(_MAX_SENTENCES, max_entries)], width)
+class ScreenLimits(NamedTuple):
+    """How many entries each list may show, and how many rows the next step may take with its commands."""
+
+    entries: int
+    step_rows: int = 13
+
+
+def screen_passages(
+    diagnostic: Diagnostic, width: int, limits: ScreenLimits, wide_command: str
+) -> list[list[Paragraph]]:
+    """Return the default view. `wide_command` prints the whole of it."""
+    evidence = _leading_sentences(diagnostic.evidence[: min(_MAX_SENTENCES, limits.entries)], width)
     passages = [
         paragraphs.evidence_paragraphs(evidence, diagnostic.warnings),
-        list(_steps(diagnostic, width, wide_command)),
-        list(_statements(diagnostic, min(_MAX_STATEMENTS, max_entries))),
+        list(_steps(diagnostic, width, limits.step_rows, wide_command)),
+        list(_statements(diagnostic, min(_MAX_STATEMENTS, limits.entries))),
     ]
     return list(filter(None, passages))
 
@@ -50,30 +59,30 @@ def _leading_sentences(sentences: Sequence[str], width: int) -> Sequence[str]:
     return list(map(clipped, sentences))
 
 
-def _steps(diagnostic: Diagnostic, width: int, wide_command: str) -> Iterator[Paragraph]:
+def _steps(diagnostic: Diagnostic, width: int, max_rows: int, wide_command: str) -> Iterator[Paragraph]:
     if diagnostic.lists_all_steps:
         for index, step in enumerate(diagnostic.steps):
             yield from paragraphs.step_paragraphs(step, "Or" if index else "Next step")
         return
     if diagnostic.steps:
-        yield from _step_within_rows(diagnostic.steps[0], width, wide_command)
-    alternatives = (step for step in diagnostic.steps[1:] if len(step.actions) == 1)
-    if alternative := next(alternatives, None):
-        yield paragraphs.brief_alternative(alternative)
+        first, *others = diagnostic.steps
+        whole = paragraphs.step_paragraphs(first)
+        if _row_count(whole, width) > max_rows:
+            yield from _outline(first, width, wide_command)
+        else:
+            alternatives = [step for step in others if len(step.actions) == 1]
+            yield from [*whole, *map(paragraphs.brief_alternative, alternatives[:1])]
     if diagnostic.acceptance:
         yield Paragraph(diagnostic.acceptance)
 
 
-def _step_within_rows(step: NextStep, width: int, wide_command: str) -> list[Paragraph]:
-    """Show all commands of a step or none, since a part of them was not tested."""
-    whole = paragraphs.step_paragraphs(step)
-    if _row_count(whole, width) <= _STEP_ROWS:
-        return whole
+def _outline(step: NextStep, width: int, wide_command: str) -> list[Paragraph]:
+    """Describe a step that is too long. It gets none of its commands, since a part of them was not tested."""
     shown = [
         replace(paragraph, commands=(), edits=[ShownEdit(edit.location) for edit in paragraph.edits[:1]])
-        for paragraph in whole
+        for paragraph in paragraphs.step_paragraphs(step)
     ]
-    while shown[2:] and _row_count(shown, width) > _STEP_ROWS - 3:
+    while shown[2:] and _row_count(shown, width) > _OUTLINE_ROWS:
         shown.pop()
     omitted = "the whole change" if len(step.actions) == 1 else f"all {len(step.actions)} changes in full"
     if not wide_command:
@@ -89,7 +98,9 @@ def _statements(diagnostic: Diagnostic, max_entries: int) -> Iterator[Paragraph]
             if label == paragraphs.NOTE and statement is statements[0] and statement.step and not diagnostic.steps:
                 yield from paragraphs.step_paragraphs(statement.step)
         if omitted := statements[max_entries:]:
-            yield Paragraph(f"{plural(len(omitted), f'more {_NOUNS[label]}')}, see -o wide")
+            count = plural(len(omitted), f"more {_NOUNS[label]}")
+            names = list(dict.fromkeys(statement.workload for statement in omitted if statement.workload))
+            yield Paragraph(f"{count} ({format_names(names, 4)}), see -o wide" if names else f"{count}, see -o wide")
 
 
 def _row_count(passage: Iterable[Paragraph], width: int) -> int:

@@ -40,7 +40,7 @@ from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.headings import sentence_case
 from kschedctl.writers.short_node_names import with_short_node_names
 from kschedctl.writers.terminal.columns import GAP
-from kschedctl.writers.terminal.diagnostic import clipped, passage_lines, screen_passages
+from kschedctl.writers.terminal.diagnostic import ScreenLimits, clipped, passage_lines, screen_passages
 from kschedctl.writers.terminal.reasons import render_reasons
 from kschedctl.writers.terminal.table import omitted_note, render_table
 from kschedctl.writers.terminal.wrapped_text import WrappedText
@@ -49,7 +49,7 @@ from kschedctl.writers.terminal.wrapping import wrap_text
 _INDENT: Final = 2
 SCREEN_WIDTH: Final = 80
 SCREEN_LINES: Final = 24
-_LIST_LENGTHS: Final = (12, 8, 5, 4, 3, 2, 1)
+_LIMITS: Final = (*map(ScreenLimits, (12, 8, 5, 4, 3, 2, 1)), ScreenLimits(1, step_rows=8))
 _COLOR_CODE: Final = re.compile(r"\x1b\[[0-9;]*m")
 _MAX_CHANGES_LINES: Final = 1
 _MARKS: Final = MappingProxyType(
@@ -134,28 +134,26 @@ def _on_one_screen(document: ReportDocument, display: DisplayOptions) -> str:
     A narrow terminal gets the same content as one of the standard width, on more lines.
     """
     standard = replace(display, width=max(display.width, SCREEN_WIDTH))
-    for max_entries in _LIST_LENGTHS:
-        text = render_to_string(_screen_parts(document, standard, max_entries), standard)
+    for limits in _LIMITS:
+        text = render_to_string(_screen_parts(document, standard, limits), standard)
         lines = _COLOR_CODE.sub("", text).splitlines()
         if sum(ceil(cell_len(line) / standard.width) or 1 for line in lines) <= SCREEN_LINES:
             break
-    return text if standard == display else render_to_string(_screen_parts(document, display, max_entries), display)
+    return text if standard == display else render_to_string(_screen_parts(document, display, limits), display)
 
 
-def _screen_parts(document: ReportDocument, display: DisplayOptions, max_entries: int) -> Iterator[RenderableType]:
+def _screen_parts(document: ReportDocument, display: DisplayOptions, limits: ScreenLimits) -> Iterator[RenderableType]:
     assert document.diagnostic is not None
     medium = OutputMedium.TABLE
     width = max(display.width, SCREEN_WIDTH) - _INDENT
     headline = replace(document.verdict, text=clipped(document.verdict.text))
     yield from _head(replace(document, verdict=headline), display, medium)
-    yield from _spaced_passages(
-        screen_passages(document.diagnostic, width, max_entries, display.wide_command), display
-    )
+    yield from _spaced_passages(screen_passages(document.diagnostic, width, limits, display.wide_command), display)
     for block in blocks_for_medium(
         document.blocks if document.screen_blocks is None else document.screen_blocks, medium
     ):
         is_asked_for = document.screen_blocks is None  # an option such as --node asks for more than a screen
-        yield from _spaced_block(block if is_asked_for else _shortened(block, max_entries), display, medium)
+        yield from _spaced_block(block if is_asked_for else _shortened(block, limits.entries), display, medium)
     changes = document.changes
     if changes[1:] and len("; ".join(changes)) > _MAX_CHANGES_LINES * width:
         changes = [plural(len(changes), "change")]
