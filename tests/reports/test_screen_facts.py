@@ -64,7 +64,7 @@ def test_result_of_since_is_no_caveat():
 
     text = screen("gate --since old.json", [*earlier, *app("big", "a1", cpu=3800)], [web()], old=earlier)
 
-    assert "shop/big is new since old.json" in text.partition("Next step")[0]
+    assert "was 0 in old.json" in text.partition("Next step")[0]
 
 
 @pytest.mark.parametrize(("reason", "is_same"), [("Done", True), ("ProgressDeadlineExceeded", False)])

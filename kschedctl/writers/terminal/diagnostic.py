@@ -29,9 +29,16 @@ _EDIT_STYLES: Final = {"-": "red", "+": "green"}
 
 
 class ScreenLimits(NamedTuple):
-    """How many entries each list may show, and how many rows the next step may take with its commands."""
+    """How much of each part a screen shows.
+
+    Attributes:
+        entries: The entries of each list and table.
+        causes: The further causes that are stated. Of the others, only the workloads are named.
+        step_rows: The rows that the next step may take with its commands.
+    """
 
     entries: int
+    causes: int = _MAX_STATEMENTS
     step_rows: int = 13
 
 
@@ -43,7 +50,7 @@ def screen_passages(
     passages = [
         paragraphs.evidence_paragraphs(evidence, diagnostic.warnings),
         list(_steps(diagnostic, width, limits.step_rows, wide_command)),
-        list(_statements(diagnostic, min(_MAX_STATEMENTS, limits.entries))),
+        list(_statements(diagnostic, limits)),
     ]
     return list(filter(None, passages))
 
@@ -90,9 +97,10 @@ def _outline(step: NextStep, width: int, wide_command: str) -> list[Paragraph]:
     return [*shown, Paragraph(f"To print {omitted}:", commands=[wide_command])]
 
 
-def _statements(diagnostic: Diagnostic, max_entries: int) -> Iterator[Paragraph]:
+def _statements(diagnostic: Diagnostic, limits: ScreenLimits) -> Iterator[Paragraph]:
     for label, all_statements in paragraphs.labeled_statements(diagnostic):
         statements = [statement for statement in all_statements if not statement.is_tabulated]
+        max_entries = min(limits.entries, limits.causes if label == paragraphs.OTHER_CAUSE else _MAX_STATEMENTS)
         for statement in statements[:max_entries]:
             yield paragraphs.brief_statement(label, replace(statement, text=clipped(statement.text)))
             if label == paragraphs.NOTE and statement is statements[0] and statement.step and not diagnostic.steps:

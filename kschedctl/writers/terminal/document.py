@@ -49,7 +49,12 @@ from kschedctl.writers.terminal.wrapping import wrap_text
 _INDENT: Final = 2
 SCREEN_WIDTH: Final = 80
 SCREEN_LINES: Final = 24
-_LIMITS: Final = (*map(ScreenLimits, (12, 8, 5, 4, 3, 2, 1)), ScreenLimits(1, step_rows=8))
+_LIMITS: Final = (
+    *map(ScreenLimits, (12, 8, 5, 4, 3, 2, 1)),
+    ScreenLimits(1, causes=0),
+    ScreenLimits(1, causes=0, step_rows=8),
+)
+"""From the longest screen to the shortest."""
 _COLOR_CODE: Final = re.compile(r"\x1b\[[0-9;]*m")
 _MAX_CHANGES_LINES: Final = 1
 _MARKS: Final = MappingProxyType(
