@@ -6,6 +6,7 @@ than the general clause in `filter_wording.py`.
 """
 
 from __future__ import annotations
+from kschedctl.causes.filter_wording import WORDING, wording_of
 
 from collections.abc import Callable, Mapping
 from typing import Final
@@ -92,6 +93,8 @@ def _taint(attempt: FailedAttempt, nodes: NamedNodes) -> str:
     key = attempt.main.cause.key
     if key.startswith(STATUS_TAINTS):
         return f"{nodes.are} {_NODE_STATES.get(key, 'out of service')}, with taint {key}"
+    if wording_of(attempt.main) is WORDING["ControlPlane"] and key not in (attempt.spec.node_selector or {}):
+        return f"it has no worker node to run on, and {nodes.have} the taint {key}"
     taints = (taint for taint in attempt.node(nodes.names[0]).spec.taints if taint.key == key and taint.is_hard)
     taint = next((taint for taint in taints if not is_tolerated(attempt.spec.tolerations, taint)), key)
     return f"it does not tolerate the taint {taint} on {nodes}"

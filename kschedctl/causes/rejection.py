@@ -183,7 +183,9 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         """Say what keeps the pod off other nodes, unless the reason does."""
         origins = [origin for origin in self.limit_origins if not self._is_named(origin)]
         demands = [origin.demand or f"{origin.requirement} rules them out" for origin in origins]
-        if demands:
+        if demands and self.lead and self.lead.code == "EmptiestDomain":  # its reason is about those other nodes
+            yield Remark("Selection", listed(demands))
+        elif demands:
             yield Remark("Selection", f"it cannot use other nodes, because {listed(demands)}")
 
     def _is_named(self, limit: Origin) -> bool:

@@ -216,7 +216,9 @@ def too_few_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
     if not has_volume and (replicas := replica_count(workload) or 0) > len(attempt.eligible_nodes):
         nodes = plural(len(attempt.eligible_nodes), "usable node")
         reason = f"its anti-affinity allows one pod per node, but its {replicas} replicas have only {nodes}"
-        yield Remark("TooFewNodes", "", reason=reason, covers_symptom=True)
+        count = len(attempt.eligible_nodes)
+        hint = f"Add {plural(replicas - count, 'node')} like {attempt.nodes[0]}, or set replicas to {count}"
+        yield Remark("TooFewNodes", "", hint, reason=reason, covers_symptom=True)
 
 
 def host_port_origin(_cause: Cause, pod: AdmittedPod, _objects: ObjectStore) -> Iterator[Origin]:

@@ -297,8 +297,9 @@ def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
     if cause.is_decisive or all(record.reason != "NotTriggerScaleUp" for record in facts.records):
         return cause
     remark = Remark("ScaleUpDeclined", "Cluster Autoscaler declined to add a node")
-    is_explained = any(remark.code == "NoScaleUp" and remark.reason for remark in cause.remarks)
-    if is_explained or not (groups := _unknown_pools(facts.pool_reasons)):
+    if any(other.code == "NoScaleUp" and other.reason for other in cause.remarks):
+        return cause.with_remarks(replace(remark, is_detail=True))
+    if not (groups := _unknown_pools(facts.pool_reasons)):
         return cause.with_remarks(remark)
     hint = (
         f"Check that the cloud tags or template of node group {format_names(groups, 2)} declare every label and "
