@@ -6,12 +6,12 @@ than the general clause in `filter_wording.py`.
 """
 
 from __future__ import annotations
-from kschedctl.causes.filter_wording import WORDING, wording_of
 
 from collections.abc import Callable, Mapping
 from typing import Final
 
 from kschedctl.causes.facts import FailedAttempt, Origin
+from kschedctl.causes.filter_wording import WORDING, wording_of
 from kschedctl.causes.naming import (
     USABLE,
     NamedNodes,

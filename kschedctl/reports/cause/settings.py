@@ -184,7 +184,11 @@ def _change_text(label: str, setting: Setting) -> str:
 def change_sentences(blocked: Sequence[Blocked]) -> list[str]:
     """Say what was different when the first of some workloads with one cause last worked."""
     changed = [setting for entry in blocked[:1] for setting in entry.cause.settings if setting.source]
-    return list(map(_change_sentence, changed[:1]))
+    return [
+        _change_sentence(setting)
+        for setting in changed[:1]
+        if f"from {setting.before} to {setting.value}" not in blocked[0].cause.text  # the cause says so itself
+    ]
 
 
 def since_sentences(caveats: Iterable[Caveat]) -> list[str]:
