@@ -16,6 +16,7 @@ from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
 from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.cause.settings import with_evidence
 from kschedctl.reports.gate.errors import error_text
 from kschedctl.reports.gate.model import (
     ChangedPool,
@@ -136,7 +137,10 @@ def scenario_report(
         repository_sources=list(repository_sources),
         remedies=_remedy_reports(fixes),
         fixes=fixes,
-        causes=[_with_event_advice(entry, verdict) for entry in diagnosis.blocked],
+        causes=[
+            _with_event_advice(entry, verdict)
+            for entry in with_evidence(diagnosis.blocked, simulation.cluster.caveats, fixes)
+        ],
     )
 
 
