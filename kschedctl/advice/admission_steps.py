@@ -30,7 +30,7 @@ from kschedctl.objects.json_patch import (
 )
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.pod_requests import parse_quantities, to_resource_units
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.units import format_quantity
 from kschedctl.simulation.stages import Stage
@@ -177,6 +177,8 @@ def limit_range_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         ]
         cluster = failures.definitions.cluster
         spec = apply_limit_ranges(pod_template(workload).spec, ranges)
+        if step := _own_limits_step(trials, key, pod_template(workload).spec, spec):
+            yield (step,)
         for violation in limit_range_violations(spec, ranges):
             if not _needed_bounds(violation, cluster.descendant_pods(key)[:1]):
                 if step := _minimum_step(trials, key, violation, spec):
@@ -194,6 +196,34 @@ def limit_range_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             bounds[rule] = violation, widest
     if bounds:
         yield tuple(_widening_step(target, *bound) for (target, _), bound in bounds.items())
+
+
+def _own_limits_step(trials: Trials, key: WorkloadKey, written: PodSpec, defaulted: PodSpec) -> ChangeStep | None:
+    """Replace each default limit that is below its request with the lowest one that is valid."""
+    question = trials.question
+    document = question.what_changed.document(key)
+    operations = []
+    texts = []
+    for (field, index, own), (*_, admitted) in zip(
+        written.indexed_containers(), defaulted.indexed_containers(), strict=True
+    ):
+        limits = parse_quantities(admitted.resources.limits)
+        for name, request in parse_quantities(own.resources.requests).items():
+            if name not in own.resources.limits and request > limits.get(name, request):
+                path = (*template_path(key.kind), "spec", field, index, "resources", "limits", name)
+                operations.append(add_with_parents(document, str(request), *path))
+                document = apply_patch(document, operations[-1:])
+                texts.append(f"resources.limits.{name} of container {own.name} to {request}")
+    if not operations:
+        return None
+    return ChangeStep(
+        FixKind.SETTING,
+        f"Set {' and '.join(texts)}",
+        changes=tuple(patch_changes(Reference(*key), operations, question.definitions)),
+        consequence="Choose a higher limit if the container uses more than it requests.",
+        workloads=frozenset([key]),
+        places=(str(key),),
+    )
 
 
 def _needed_bounds(violation: BrokenBound, pods: Iterable[Pod]) -> list[Quantity | None]:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, TypeVar
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.causes.base import BlockCause, BlockedWorkload
+from kschedctl.causes.base import BlockCause, BlockedWorkload, named
 from kschedctl.causes.blocked import blocked_workloads
 from kschedctl.causes.blocked_cluster import BlockedCluster
 from kschedctl.causes.diagnose import diagnose
@@ -110,7 +110,7 @@ def named_by_findings(
             entries.append(_with_checks(simulated[key], checked.get(key, ())))
         else:
             entries.append(blocked_by_finding(checked.get(key, blockers)[0], key))
-    return entries or list(simulated.values())
+    return [_with_stalled_step(entry, caveats) for entry in entries or simulated.values()]
 
 
 def _blockers_by_workload(findings: Iterable[Caveat]) -> dict[WorkloadKey, list[Caveat]]:
@@ -128,7 +128,7 @@ def _with_checks(entry: BlockedWorkload, blockers: Sequence[Caveat]) -> BlockedW
             cause.reason, text=same.message, next_step=same.next_step, wording=wording_of(same) or cause.reason.wording
         )
         return replace(entry, cause=replace(cause, reason=reason))
-    if same := next((blocker for blocker in blockers if blocker.code == cause.reason.rule), None):
+    if same := next((blocker for blocker in blockers if _states(blocker, cause.reason)), None):
         reason = replace(cause.reason, next_step=same.next_step, wording=wording_of(same))
         return replace(entry, cause=replace(cause, reason=reason))
     other = blocked_by_finding(blockers[0], entry.workload)
@@ -137,6 +137,23 @@ def _with_checks(entry: BlockedWorkload, blockers: Sequence[Caveat]) -> BlockedW
     stages = [*Stage, None]
     is_earlier = stages.index(other.stage) < stages.index(entry.stage)
     return replace(entry, stage=other.stage, cause=other.cause) if is_earlier else entry
+
+
+def _states(finding: Caveat, reason: BlockReason) -> bool:
+    """Return whether a finding reports the same fault under another code."""
+    is_invalid = reason.code == BlockCode.INVALID and reason.stage is Stage.APPLY
+    return finding.code == reason.rule or (is_invalid and finding.code == "apply-rejected")
+
+
+def _with_stalled_step(entry: BlockedWorkload, caveats: Sequence[Caveat]) -> BlockedWorkload:
+    """Word the wait for a hook or a sync wave as the finding does that says why it never ends."""
+    cause = entry.cause
+    if isinstance(cause, StageCause) and cause.code in (BlockCode.HELM_HOOK, BlockCode.SYNC_WAVE):
+        awaited = [named(cause.reason.blocker)] if cause.reason.blocker else None
+        for finding in caveats:
+            if finding.blocks and not finding.workloads and finding.objects == awaited:
+                return replace(entry, cause=replace(cause, reason=replace(cause.reason, wording=wording_of(finding))))
+    return entry
 
 
 def blocked_by_finding(finding: Caveat, workload: WorkloadKey) -> BlockedWorkload:

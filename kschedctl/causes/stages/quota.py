@@ -125,6 +125,8 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
             return f"{self._quota} allows no {limit.name}, and a new pod needs {requested}"
         if limit.requested > limit.hard:
             return f"a new pod needs {requested} {limit.name}, but {self._quota} allows {hard} in total"
+        if limit.used > limit.hard:
+            return f"{self._quota} limits {limit.name} to {hard}, but the namespace already uses {used}"
         if limit.name in ("pods", "count/pods"):
             return f"{self._quota} is full, with {used} of {hard} pods used"
         subject = "it" if _counts_controllers(limit) else "a new pod"
