@@ -46,6 +46,8 @@ class RuleViolation(FieldProblem, frozen=True, kw_only=True):
     """The kind, namespace and name of the object that holds the rule, or that is missing."""
     required: str = ""
     """The value that the rule demands, if it is a single one."""
+    expression: str = ""
+    """The expression of a policy that is false for the request."""
     required_values: RequiredValues = ()
     """The fields of the pod that it demands, with their values. They are tried as a fix."""
     is_certain: bool = True

@@ -139,9 +139,12 @@ def _limit_range(refusal: Refusal) -> Wording:
     detail = refusal_wording(AdmissionRejection((refusal.first,)).explained, refusal.culprit.namespace)
     origins = list(dict.fromkeys(violation.origin for violation in refusal.violations if violation.origin))
     if not origins:
-        return Wording(f"{title_of(refusal.culprit)} {refusal.rejects} {refusal.target}", (refusal.quoted,))
-    evidence = (f"The API server {refusal.rejects} the pods: {refusal.errors}.", *map(as_sentence, origins[1:]))
-    return Wording(f"in {titles_of(refusal.subjects)}, {origins[0]}", evidence, detail.advice)
+        return Wording(
+            f"{title_of(refusal.culprit)} {refusal.rejects} {refusal.target}", (refusal.quoted,), detail.advice
+        )
+    evidence = (*map(as_sentence, origins), refusal.quoted)
+    reason = re.sub("^its ", "the ", re.sub("^it ", "a container ", detail.reason))
+    return Wording(f"in {titles_of(refusal.subjects)}, {reason}", evidence, detail.advice)
 
 
 def _priority_without_quota(refusal: Refusal) -> Wording:
@@ -157,8 +160,14 @@ def _policy(refusal: Refusal) -> Wording:
     # The API server puts the message of the policy's author last.
     reason = refusal.first.message.partition(" denied request: ")[2]
     with_reason = f'{message} with "{reason}"'
+    expression = refusal.first.expression
+    is_quotable = refusal.part in ("", "Pod") and 0 < len(expression) <= MAX_CLAUSE and expression not in reason
+    place = "pod template" if refusal.part else "manifest"
+    advice = f"Change the {place} so that `{expression}` is true, or ask the policy's owner for an exemption"
     return Wording(
-        with_reason if reason and len(with_reason) <= MAX_CLAUSE else message, (as_sentence(refusal.errors),)
+        with_reason if reason and len(with_reason) <= MAX_CLAUSE else message,
+        (as_sentence(refusal.errors),),
+        advice if is_quotable else "",
     )
 
 

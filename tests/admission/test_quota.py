@@ -82,5 +82,5 @@ def test_shortage_is_reported_only_if_requests_exceed_the_quota():
     used = total_usage(quota, pods)
     total = {name: unseen[name] + used[name] for name in used}
     result = first_exceeded_entry(quota, total, total_usage(quota, pods[:1]))
-    assert (result.name, result.formatted_amounts) == ("requests.cpu", ("4000m", "3500m", "1500m"))
+    assert (result.name, result.formatted_amounts) == ("requests.cpu", ("4", "3500m", "1500m"))
     assert first_exceeded_entry(quota, used, total_usage(quota, [_admitted(pod("c", cpu="1"))])) is None

@@ -85,15 +85,15 @@ _BOTH = pytest.mark.parametrize("effects", ["in-flight", "immediate"])
 @pytest.mark.parametrize(
     ("quota", "why"),
     [
-        pytest.param(_quota(requests_cpu="2"), "(requests.cpu: 2000m of 2000m used, 1000m requested)", id="requests"),
-        pytest.param(_quota(pods="2"), "(pods: 2 of 2 used, 1 requested)", id="pods"),
+        pytest.param(_quota(requests_cpu="2"), "has 2 of 2 requests.cpu used, and a new pod needs 1", id="requests"),
+        pytest.param(_quota(pods="2"), "is full, with 2 of 2 pods used", id="pods"),
     ],
 )
 def test_replicas_over_resource_quota_are_not_created(asked, effects, quota, why):
     code, output = asked("simulate", [_web(3, "i:1")], [node("n1", cpu="9"), quota], "--effects", effects)
     assert code == 1
-    assert "2 of 3 pods scheduled, 1 not created" in output
-    assert f"waiting for ResourceQuota default/q {why}" in output
+    assert "PODS SCHEDULED PENDING NOT CREATED NODES Deployment/web 3 2 0 1" in output
+    assert f"ResourceQuota default/q {why}" in output
 
 
 @_BOTH
@@ -101,7 +101,7 @@ def test_pod_without_limit_required_by_quota_is_not_created(asked, effects):
     cluster = [node("n1"), _quota(limits_memory="9Gi")]
     code, output = asked("simulate", [_web(1, "i:1")], cluster, "--effects", effects)
     assert code == 1
-    assert "waiting for limits.memory in container c, which ResourceQuota default/q requires" in output
+    assert "ResourceQuota default/q requires limits.memory, missing in container c" in output
 
 
 @pytest.mark.slow(keep=2)
@@ -112,13 +112,13 @@ def test_pod_without_limit_required_by_quota_is_not_created(asked, effects):
         pytest.param(
             {"maxSurge": 1, "maxUnavailable": 0},
             1,
-            "waiting for ResourceQuota default/q (requests.cpu: 2000m of 2000m used, 1000m requested)",
+            "ResourceQuota default/q has 2 of 2 requests.cpu used, and a new pod needs 1",
             id="a surge that never comes",
         ),
         pytest.param(
             {"maxSurge": 1, "maxUnavailable": 1},
             0,
-            "a quota may stall Deployment/web",
+            "a ResourceQuota may delay the last pod of Deployment default/web",
             id="a surge that comes later",
         ),
         pytest.param({"maxSurge": 0, "maxUnavailable": 1}, 0, "steps: 2 updated", id="no surge"),
@@ -149,7 +149,7 @@ def test_preemption_works_in_namespace_with_resource_quota(asked, effects):
     boss = pod("boss", cpu="1", priorityClassName="u")
     cluster = [node("n1", cpu="1"), urgent, _quota(requests_cpu="3"), *_running(1)]
     code, output = asked("simulate", [boss], cluster, "--effects", effects)
-    assert (code, "1 running pod preempted" in output) == (1, True)
+    assert (code, "preempted by pod default/boss" in output) == (1, True)
 
 
 @pytest.mark.parametrize("verb", ["simulate", "gate"])
@@ -174,7 +174,7 @@ def test_gate_fails_when_resource_quota_is_exhausted(run, asked, tmp_path):
     asked("simulate", [_web(3, "i:1")], [node("n1", cpu="9"), _quota(requests_cpu="2")])
     code, reported = _gated(run, tmp_path)
     assert code == 1
-    assert "cannot be created: waiting for ResourceQuota default/q" in reported
+    assert "cannot create pods: ResourceQuota default/q" in reported
 
 
 def _gated(run, tmp_path):
@@ -197,5 +197,28 @@ def _gated(run, tmp_path):
 def test_pod_that_fits_but_exceeds_quota_exits_1(asked, verb):
     code, output = asked(verb, [pod("new", cpu="1")], [node("n1"), pod("runs", "n1", cpu="1"), _quota(pods="1")])
     assert code == 1
-    assert output.startswith("✗ ResourceQuota/q would reject the pod")
-    assert "ResourceQuota default/q (pods: 1 of 1 used" in output
+    assert output.startswith("✗ default/new would exceed")
+    assert "ResourceQuota default/q" in output
+    assert "1 of 1" in output
+
+
+@pytest.mark.parametrize(
+    ("release", "why", "needed"), [(_web(5, "i:1"), "from 2 to 5 replicas", 5), (_web(2, "i:2"), "surge pod", 3)]
+)
+def test_quota_cause_says_why_and_how_much_more_is_needed(asked, release, why, needed):
+    cluster = [node("n1", cpu="9"), _quota(requests_cpu="2"), *_running(2)]
+    _, output = asked("simulate", [release], cluster, "--rollout", "rolling", "--no-fixes", "-o", "json")
+    (entry,) = json.loads(output)["blocked"]
+    assert why in entry["cause"]["evidence"][0]
+    assert entry["cause"]["nextStep"].endswith(f"requests.cpu to at least {needed}")
+
+
+@pytest.mark.parametrize(("maximum", "is_enough"), [("2", True), ("500m", False)])
+def test_own_limit_replaces_a_default_below_the_request(asked, maximum, is_enough):
+    release = _web(1, "i:1")
+    del release["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"]
+    cluster = [node("n1"), _limit_range(default={"cpu": "200m"}, max={"cpu": maximum})]
+    report = json.loads(asked("simulate", [release], cluster, "-o", "json")[1])
+    single_steps = [fix["steps"][0]["text"] for fix in report["fixes"] if len(fix["steps"]) == 1]
+    assert any("limits.cpu of container c to 1" in text for text in single_steps) == is_enough
+    assert report["blocked"][0]["cause"]["reason"] in [caveat["reason"] for caveat in report["cluster"]["caveats"]]

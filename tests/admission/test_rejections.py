@@ -223,7 +223,7 @@ def test_eviction_that_fails_a_job_is_a_caveat(ask, case):
     for command in ("drain a1", "simulate --remove-node a1"):
         assert ("job-fails" in caveats(ask(f"{command} -c s.json")[1])) == fails
         headline = cli.run(*command.split(), "-c", "s.json").stdout.partition("kube-scheduler")[0]
-        assert ("Job/batch would fail" in " ".join(headline.split())) == fails
+        assert ("Job shop/batch would fail" in " ".join(headline.split())) == fails
     _, report = ask("gate g.json -c s.json", g=scenario({"drainable": "a1"}))
     assert ("job-fails" in caveats(report["scenarios"][0]["simulation"])) == fails
 
@@ -273,9 +273,7 @@ def test_rejected_replacement_or_pvc_suggests_updating_the_template(ask, command
     assert ask(f"{command} -c c.json", c=cluster, g=scenario({"drainable": "a1"}), m=database)[0] == 1
     step = " ".join(cli.run(*command.split(), "-c", "c.json").stdout.split()).partition("Next step:")[2]
     advice = (
-        "in the template that LimitRange limits allows"
-        if "m.json" in command
-        else "correct priorityClassName in the template"
+        "resources.requests.storage to at" if "m.json" in command else "set priorityClassName to a class that exists"
     )
     assert advice in step
 

@@ -111,7 +111,8 @@ def test_each_misspelled_field_is_a_separate_sarif_result(run, scenario):
 def test_text_output_names_the_helm_template(run, scenario):
     result = run("gate", scenario({"noUnread": True}))
 
-    assert "at release.yaml:22 (shop/templates/web.yaml)" in result.out
+    assert "release.yaml:3 (shop/templates/budget.yaml)" in result.out
+    assert "release.yaml:22 (shop/templates/web.yaml)" in run("gate", scenario({"noUnread": True}), "-o", "wide").out
 
 
 WHERE = "stdin:16 (shop/templates/web.yaml)"
@@ -140,7 +141,7 @@ def test_findings_from_stdin_are_annotated_on_the_scenario_file(run, scenario, o
     line = Path(path).read_text().splitlines().index("  schedulable: all") + 1
     assert f"file=one.yaml,line={line}" in told(result.out)
     assert told(result.out).endswith(
-        f"requests 8000m, 4000m allocatable). Event: 0/1 nodes are available: 1 Insufficient cpu, at {WHERE}"
+        f"8 cpu, but node n1 has only 4 allocatable. Event: 0/1 nodes are available: 1 Insufficient cpu, at {WHERE}"
     )
 
 
@@ -167,8 +168,8 @@ def test_stdin_cannot_be_used_for_two_inputs(run, scenario):
 
 
 CAVEAT = (
-    "pods created by these custom resources are not counted: 1 ThanosRuler "
-    "(monitoring.coreos.com/v1) (describe them with --pod-templates, or declare pods: [] there)"
+    "any pods that an operator creates for ThanosRuler objects are not counted. "
+    "The manifests have 1 ThanosRuler (monitoring.coreos.com/v1)."
 )
 
 

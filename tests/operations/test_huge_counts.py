@@ -99,8 +99,8 @@ def test_billion_replica_workload_fills_nodes_and_counts_the_rest(run, workload,
 def test_text_output_reports_full_pending_pod_count(run):
     Path("w.json").write_text(json.dumps(WORKLOADS[0]))
     output = run_bounded(run, "simulate", "-f", "w.json", "-c", "cluster.json").out
-    assert "4 of 1,000,000,000 pods scheduled, 999,999,996 pending" in output
-    assert "d/Deployment/w: 999,999,996 pods" in output
+    assert "999,999,996 pods of d/w would stay pending" in output
+    assert "d/Deployment/w 1000000000 4 999999996" in " ".join(output.split())
     wide = run_bounded(run, "simulate", "-f", "w.json", "-c", "cluster.json", "-o", "wide").out
     assert "and 999,999,000 more" in " ".join(wide.split())
 
@@ -111,7 +111,7 @@ def test_replicas_of_another_scheduler_are_counted_separately(run):
     spec = WORKLOADS[0]["spec"] | {"template": other}
     Path("w.json").write_text(json.dumps(WORKLOADS[0] | {"spec": spec}))
     output = run_bounded(run, "simulate", "-f", "w.json", "-c", "cluster.json").out
-    assert "0 of 1,000,000,000 pods scheduled, 1,000,000,000 left to another scheduler" in " ".join(output.split())
+    assert "1,000,000,000 pods of d/w would be left to another scheduler" in " ".join(output.split())
 
 
 @pytest.mark.slow
@@ -125,7 +125,7 @@ def test_gate_counts_all_pending_replicas(run):
         "expectations": {"maxPending": 2_000},
     }
     Path("s.json").write_text(json.dumps(scenario))
-    result = run_bounded(run, "gate", "s.json", "-c", "cluster.json")
+    result = run_bounded(run, "gate", "s.json", "-c", "cluster.json", "-o", "json")
     assert result.code == 1
     assert "999,999,996 pods stay pending, expected at most 2000" in " ".join(result.out.split())
 
@@ -228,7 +228,7 @@ def test_huge_count_in_flag_is_rejected(run, arguments):
 def test_huge_capacity_target_reports_shortfall(run, target):
     result = run_bounded(run, "capacity", "pod.json", "--target", str(target), "-c", "cluster.json")
     assert result.code == 1
-    assert f"{target - 4} short of the target of {target}" in " ".join(result.out.split())
+    assert f"Only 4 more pods like default/p fit not {target}" in " ".join(result.out.replace(",", "").split())
 
 
 @pytest.mark.slow

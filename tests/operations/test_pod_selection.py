@@ -62,26 +62,23 @@ def caveats_of(done):
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
-    ("candidate", "subject", "pods"),
+    ("candidate", "pods"),
     [
-        (workload(replicas=5), "Deployment shop/api (5 replicas)", 5),
-        (workload("StatefulSet", replicas=2), "StatefulSet shop/api (2 replicas)", 2),
-        (workload("Job", version="batch/v1", parallelism=3), "Job shop/api (3 in parallel)", 3),
+        (workload(replicas=5), 5),
+        (workload("StatefulSet", replicas=2), 2),
+        (workload("Job", version="batch/v1", parallelism=3), 3),
         (
             workload("Job", version="batch/v1", parallelism=3, completions=2),
-            "Job shop/api (2 in parallel)",
             2,
         ),
     ],
 )
-def test_report_says_only_one_replica_was_evaluated(asked, verb, candidate, subject, pods):
+def test_report_says_only_one_replica_was_evaluated(asked, verb, candidate, pods):
     result = asked(verb, [candidate])
-    assert f"✓ A pod of {subject} " in text_of(result)
-    assert (
-        "Only one replica was evaluated. To schedule all of them: kschedctl simulate -f pod.yaml -c cluster.yaml"
-        in text_of(result)
-    )
-    assert f"A pod of {subject}" in asked(verb, [candidate], (), "-q").out
+    assert "✓ A pod of shop/api " in text_of(result)
+    assert f"Only one of its {pods} pods was evaluated" in text_of(result)
+    assert "kschedctl simulate -f pod.yaml -c cluster.yaml" in text_of(asked(verb, [candidate], (), "-o", "wide"))
+    assert "A pod of shop/api" in asked(verb, [candidate], (), "-q").out
     report = json.loads(asked(verb, [candidate], (), "-o", "json").out)
     assert report["pod"]["workload"] == {
         "kind": candidate["kind"],
@@ -97,15 +94,16 @@ def test_report_says_only_one_replica_was_evaluated(asked, verb, candidate, subj
 @pytest.mark.parametrize("replicas", [0, 1])
 def test_single_replica_workload_gets_no_simulate_hint(asked, verb, replicas):
     output = text_of(asked(verb, [workload(replicas=replicas)]))
-    assert "A pod of Deployment shop/api" in output
+    assert "A pod of shop/api" in output
     assert "simulate" not in output
 
 
 @pytest.mark.parametrize("verb", VERBS)
 def test_cronjob_is_reported_without_replica_count(asked, verb):
-    cron = plain("CronJob", "nightly", "batch/v1", spec={"jobTemplate": {"spec": {"template": template()}}})
-    output = text_of(asked(verb, [cron]))
-    assert "A pod of CronJob default/nightly " in output
+    job = workload("Job", version="batch/v1")["spec"]
+    cron = plain("CronJob", "nightly", "batch/v1", spec={"schedule": "@daily", "jobTemplate": {"spec": job}})
+    output = text_of(asked(verb, [cron], (), "-o", "wide"))
+    assert "A pod of default/nightly " in output
     assert "simulate -f pod.yaml" in output
 
 
@@ -115,8 +113,8 @@ def test_cronjob_is_reported_without_replica_count(asked, verb):
     "reference", ["deployment/api", "deploy/api", "deployments/api", "deployment.apps/api", "Deployment/api"]
 )
 def test_existing_workload_is_evaluated_as_one_more_replica(asked, verb, reference):
-    output = text_of(asked(verb, [], [workload(replicas=5)], reference, "-n", "shop"))
-    assert "✓ An additional replica of Deployment shop/api " in output
+    output = text_of(asked(verb, [], [workload(replicas=5)], reference, "-n", "shop", "-o", "wide"))
+    assert "✓ One more pod of shop/api " in output
     assert "To see how many fit: kschedctl capacity deployment/api -n shop -c cluster.yaml" in output
 
 
@@ -159,8 +157,8 @@ def test_bare_pod_is_reported_by_name_without_workload(asked, verb):
     ],
 )
 def test_caveat_lists_cluster_objects_added_or_replaced_by_manifest(asked, verb, beside, cluster, told):
-    result = asked(verb, [*beside, pod("web")], cluster)
-    assert (f"Caveat: pod.yaml also {told}" in text_of(result)) == (told is not None)
+    result = asked(verb, [*beside, pod("web")], cluster, "-o", "wide")
+    assert (f"pod.yaml also {told}" in text_of(result)) == (told is not None)
     assert ("pod.yaml also" in result.out) == (told is not None)
 
 
@@ -172,7 +170,8 @@ def test_node_added_by_manifest_does_not_fail_strict_caveats(asked, verb):
 @pytest.mark.parametrize("verb", VERBS)
 def test_pod_with_node_name_gets_scheduler_bypass_caveat(asked, verb):
     result = asked(verb, [pod("web", "n1")])
-    reported = "spec.nodeName is set to n1: kube-scheduler never sees this pod; the kubelet of n1 admits or rejects it"
+    reported = "spec.nodeName is set to n1, so kube-scheduler never sees this pod"
+    assert "The kubelet of n1 admits or rejects it" in text_of(result)
     assert reported in text_of(result)
     assert result.code == 0
     assert asked(verb, [pod("web", "n1")], (), "--strict-caveats").code == 2
@@ -181,8 +180,8 @@ def test_pod_with_node_name_gets_scheduler_bypass_caveat(asked, verb):
 
 MEMBER = {"schedulingGroup": {"podGroupName": "train-w"}}
 OLD_MEMBER = {"workloadRef": {"name": "train", "podGroup": "train-w", "podGroupReplicaKey": "0"}}
-LEFT_OUT = "pod group default/train-w is ignored: it requires feature gate GenericWorkload, which is off by default in"
-BOTH_GATES = "(--feature-gates GenericWorkload=true,GangScheduling=true)"
+LEFT_OUT = "pod group default/train-w is ignored, because feature gate GenericWorkload is off by default in"
+BOTH_GATES = "--feature-gates GenericWorkload=true,GangScheduling=true"
 
 
 @pytest.mark.slow(keep=4)
@@ -194,16 +193,16 @@ BOTH_GATES = "(--feature-gates GenericWorkload=true,GangScheduling=true)"
             "1.37",
             MEMBER,
             "pod-groups-dropped",
-            f"{LEFT_OUT} 1.37 (--feature-gates GenericWorkload=true)",
+            [f"{LEFT_OUT} 1.37", "--feature-gates GenericWorkload=true."],
             id="1.37",
         ),
-        pytest.param("1.36", MEMBER, "pod-groups-dropped", f"{LEFT_OUT} 1.36 {BOTH_GATES}", id="1.36"),
-        pytest.param("1.35", OLD_MEMBER, "pod-groups-dropped", f"{LEFT_OUT} 1.35 {BOTH_GATES}", id="1.35"),
+        pytest.param("1.36", MEMBER, "pod-groups-dropped", [f"{LEFT_OUT} 1.36", BOTH_GATES], id="1.36"),
+        pytest.param("1.35", OLD_MEMBER, "pod-groups-dropped", [f"{LEFT_OUT} 1.35", BOTH_GATES], id="1.35"),
         pytest.param(
             "1.34",
             MEMBER,
             "pod-groups-unknown",
-            "pod group default/train-w is ignored: Kubernetes 1.34 does not support pod groups",
+            ["pod group default/train-w is ignored", "Kubernetes 1.34 does not support pod groups"],
             id="1.34",
         ),
     ],
@@ -211,7 +210,9 @@ BOTH_GATES = "(--feature-gates GenericWorkload=true,GangScheduling=true)"
 def test_caveat_says_pod_group_is_ignored_without_feature_gate(asked, verb, version, membership, code, told):
     candidates = [pod("w-0", **membership)]
     options = ("--kubernetes-version", version)
-    assert told in text_of(asked(verb, candidates, (), *options))
+    output = text_of(asked(verb, candidates, (), *options))
+    for fact in told:
+        assert fact in output
     strict = asked(verb, candidates, (), "--strict-caveats", *options).code
     assert strict == (2 if code == "pod-groups-dropped" else 0)
     assert code in caveats_of(asked(verb, candidates, (), "-o", "json", *options))
@@ -232,7 +233,7 @@ def test_existing_pod_with_scheduling_group_implies_feature_gate(asked, options,
     result = asked("explain", [pod("web")], [pod("w-0", "n1", **MEMBER)], "-o", "json", *options)
     assert [code for code in caveats_of(result) if code.startswith("gate-")] == codes
     if codes:
-        text = text_of(asked("explain", [pod("web")], [pod("w-0", "n1", **MEMBER)], *options))
+        text = text_of(asked("explain", [pod("web")], [pod("w-0", "n1", **MEMBER)], *options, "-o", "wide"))
         assert (
             "feature gate GenericWorkload is assumed to be enabled: Pod default/w-0 has spec.schedulingGroup, "
             "which the API server drops without it" in text
@@ -253,7 +254,7 @@ def test_pod_group_members_are_evaluated_together_when_gate_is_on(asked):
     assert "PodGroup default/train: 2 of 2 pods scheduled (minCount 2)" in text_of(result)
     alone = asked("explain", [pod("t-0", **member)], [group], *options)
     assert alone.code == 1
-    assert "PodGroup default/train is waiting for more pods: minCount 2, 1 created" in text_of(alone)
+    assert "PodGroup default/train needs 2 pods at once, but only 1 exists" in text_of(alone)
 
 
 @pytest.mark.parametrize("verb", [*VERBS, "simulate", "capacity"])
@@ -290,7 +291,7 @@ def test_pod_group_with_negative_min_count_is_rejected(asked, verb):
 
 
 def test_pending_pod_waits_for_missing_pod_group(asked):
-    result = asked("explain", [], [pod("w-0", **MEMBER)], "pod/w-0")
+    result = asked("explain", [], [pod("w-0", **MEMBER)], "pod/w-0", "-o", "wide")
     assert result.code == 1
     assert 'waiting for pods\'s pod group "train-w" to appear in scheduling queue' in text_of(result)
 
@@ -298,7 +299,7 @@ def test_pending_pod_waits_for_missing_pod_group(asked):
 @pytest.mark.parametrize("verb", VERBS)
 def test_bound_pod_is_evaluated_as_if_recreated(asked, verb):
     output = text_of(asked(verb, [], [pod("web", "n1")], "pod/web"))
-    assert "Already bound to n1; evaluated as if it were recreated" in output
+    assert "It runs on n1 now, and was evaluated as if it were recreated" in output
     assert "spec.nodeName" not in output
 
 
@@ -358,7 +359,7 @@ def test_wrong_api_version_error_suggests_the_correct_one(asked, verb, version, 
 def test_object_in_unsupported_api_version_is_ignored_with_caveat(asked, verb):
     claim = plain("ResourceClaim", "c", "resource.k8s.io/v1alpha3", spec={})
     result = asked(verb, [claim, pod("web")])
-    assert "1 ResourceClaim in version resource.k8s.io/v1alpha3 ignored" in text_of(result)
+    assert "ignores 1 ResourceClaim in version resource.k8s.io/v1alpha3" in text_of(result)
     assert asked(verb, [claim, pod("web")], "--strict-caveats").code == 2
 
 

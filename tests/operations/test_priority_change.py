@@ -68,7 +68,7 @@ def asked(run, tmp_path):
             "preempt",
             ["pod/waits", "--priority", "pod/waits=urgent"],
             [],
-            "preemption is not allowed",
+            "preemptionPolicy: Never",
             id="by the policy of its class",
         ),
         pytest.param(
@@ -82,7 +82,7 @@ def asked(run, tmp_path):
             "explain",
             ["--priority", "pod/new=high"],
             [pod("new", cpu="1")],
-            "Preemption: Possible on n1",
+            "picks n1, evicting default/batch-1",
             id="a candidate of a manifest",
         ),
         pytest.param(
@@ -106,7 +106,7 @@ def test_priority_flag_overrides_pod_priority_for_preemption(asked, verb, argume
     assert result.err == ""
     text = " ".join(result.out.split())
     assert told in text
-    assert f"After priority {arguments[-1]}" in text
+    assert f"Simulated: priority {arguments[-1]}" in text
 
 
 @pytest.mark.parametrize(

@@ -37,7 +37,7 @@ def test_simulate_drain_warns_that_the_pdb_would_block_it(ask):
     drain(ask, 3, maxUnavailable=1)
     result = cli.run("simulate", "--drain", "a", "-c", "c.json")
     assert not result.passed
-    assert result.stdout.startswith("✗ PodDisruptionBudget/web would block the drain")
+    assert result.stdout.startswith("✗ PodDisruptionBudget default/web would block this drain")
     assert "cannot apply maxUnavailable 1" in " ".join(result.stdout.split())
 
 

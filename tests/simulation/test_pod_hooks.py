@@ -163,6 +163,8 @@ def test_report_names_the_blocker(answer, register, controller, stage, command):
         "settings": [],
         "rule": "",
         "nextStep": "",
+        "unsetIn": "",
+        "wording": None,
     }
 
 

@@ -167,5 +167,5 @@ def test_replacement_loses_a_default_that_was_removed(template, limit_ranges, ex
 
 def test_drain_advises_no_higher_quota_for_a_missing_limit():
     output = " ".join(run_with_fix("drain a1", defaulted_cluster({}, [ELSEWHERE])[1:]).stdout.split())
-    assert "Set limits.cpu" in output
-    assert "Raise" not in output
+    assert "set limits.cpu" in output
+    assert "raise" not in output.lower()

@@ -104,6 +104,13 @@ class MutatingPolicies(PolicyEvaluator):
         )
 
 
+def _failed_expression(bound: BoundPolicy, refusal: PolicyRefusal) -> str:
+    match split_pointer(refusal.path):
+        case ["spec", "validations", index] if refusal.is_certain:
+            return " ".join(bound.policy.spec.validations[int(index)].expression.split())
+    return ""
+
+
 def _denial_settings(bound: BoundPolicy, refusal: PolicyRefusal, request: AdmissionRequest) -> Iterator[Setting]:
     """Yield the validation, the field that it reads, and what makes it apply."""
     yield replace(setting_of(key_of(bound.policy)), path=refusal.path)
@@ -152,6 +159,7 @@ class ValidatingPolicies(PolicyEvaluator):
             rule="admission-policy",
             culprit=key_of(bound.policy),
             settings=tuple(_denial_settings(bound, refusal, views.request)),
+            expression=_failed_expression(bound, refusal),
             is_certain=refusal.is_certain,
             next_step="" if refusal.is_certain else _ASK_SERVER if has_dry_run else _ASK_KUBECTL,
         )
