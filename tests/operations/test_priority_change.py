@@ -96,7 +96,7 @@ def asked(run, tmp_path):
             "simulate",
             ["--priority", "pod/new=high"],
             [pod("new", cpu="1")],
-            "1 running pod preempted",
+            "preempted by pod default/new",
             id="in a simulation",
         ),
     ],

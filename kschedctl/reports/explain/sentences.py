@@ -11,6 +11,7 @@ from kschedctl.reports.explain.model import Explanation, FaultReport, NodeReport
 from kschedctl.reports.explain.pod_group_sentences import member_verdict
 from kschedctl.reports.explain.pod_states import pod_title
 from kschedctl.reports.explain.rejection_reasons import count_rejecting_plugins, group_by_failures, natural_key
+from kschedctl.reports.model import PodSummary
 from kschedctl.reports.sentences import UNEVALUATED_VERDICTS, UNREADABLE_DEPENDENCIES_TEXT, join_names
 from kschedctl.scheduler.plugins.affinity_counts import REASON_AFFINITY
 from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
@@ -61,6 +62,13 @@ def eviction_warnings(preemption: PreemptionReport) -> Iterator[str]:
     yield f"kube-scheduler picks {preemption.nominated}{tie}{_victims_text(preemption)}"
     yield from _lasting_effects(preemption)
     yield from preemption_remarks(preemption)[:1]
+
+
+def unevaluated_replicas(pod: PodSummary) -> Iterator[str]:
+    """Warn that a pass is about one pod of a manifest that has several."""
+    workload = pod.workload
+    if workload and not workload.from_cluster and (workload.pods or 0) > 1:
+        yield f"Only one of its {workload.pods:,} pods was evaluated; kschedctl simulate schedules them all"
 
 
 def preemption_obstacles(preemption: PreemptionReport) -> Iterator[str]:

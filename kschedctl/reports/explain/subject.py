@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.objects.phrases import as_sentence, lower_first, plural
+from kschedctl.objects.phrases import as_sentence, lower_first
 from kschedctl.reports.diagnostic.subject import Answer, Subject, short_name
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation
@@ -118,11 +118,8 @@ def _rejection_facts(report: Explanation) -> Iterator[str]:
 
 
 def _warnings(report: Explanation) -> Iterator[str]:
-    workload = report.pod.workload
-    is_partial_pass = report.scheduled and report.verdict != "no" and report.group is None
-    if is_partial_pass and workload and not workload.from_cluster and (workload.pods or 0) > 1:
-        replicas = plural(workload.pods or 0, "pod")
-        yield f"Only one of its {replicas} was evaluated; kschedctl simulate schedules them all"
+    if report.scheduled and report.verdict != "no" and report.group is None:
+        yield from sentences.unevaluated_replicas(report.pod)
     if report.fault is not None:
         yield sentences.known_bug_text(report.fault)
     if report.preemption is not None and report.needs_preemption:

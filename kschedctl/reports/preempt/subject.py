@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.reports.diagnostic.subject import Answer, Subject
 from kschedctl.reports.explain.pod_states import pod_state, pod_title
+from kschedctl.reports.explain.sentences import unevaluated_replicas
 from kschedctl.reports.kueue.document import with_kueue_subject
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.preempt import sentences
@@ -52,6 +53,10 @@ def _state(report: Preemption, entry: Blocked) -> str:
 
 
 def _warnings(report: Preemption) -> Iterator[str]:
+    if report.pod.running_on:
+        yield f"It runs on {report.pod.running_on} now, and was evaluated as if it were recreated"
+    if report.verdict != "no" and report.group is None:
+        yield from unevaluated_replicas(report.pod)
     if report.message == REASON_POLICY_NEVER:
         yield "It evicts no other pod, because it has preemptionPolicy: Never"
     elif report.outcome == "Unschedulable" and report.group is not None and report.group.outcome == "Scheduled":
