@@ -219,7 +219,9 @@ def shortage_clause(reason: ReasonGroup, nodes: NamedNodes, demand: str) -> str:
     amount, state = (reason.max_allocatable, "allocatable") if reason.too_large else (reason.closest_free, "free")
     needs, available = format_request(resource, reason.needs or 0, amount or 0)
     if amount and amount > 0:
-        supply = nodes.have_at_most(f"{available} {state}")
+        supply = nodes.have_at_most(
+            f"{available} cpu {state}" if resource == "cpu" and available.isdecimal() else f"{available} {state}"
+        )
     else:
         supply = f"{nodes.none} has any" if nodes.is_group else f"{nodes.have} none"
         supply += "" if reason.too_large else " free"

@@ -64,11 +64,11 @@ def test_toleration_with_the_wrong_effect(value, is_cause):
 def test_fragmentation(cpu, is_fragmented):
     cluster = [*ZONES, *running("db", ["a1", "a2", "b1"], cpu)]
     cause = result("simulate", cluster, m.pod("web", m.pod_spec(3000)))["cause"]
-    assert ("6 of 12 cpu" in cause["text"]) == is_fragmented
+    assert ("6 cpu free in total" in cause["text"]) == is_fragmented
 
 
 def test_free_capacity_is_not_fragmented_if_no_pod_could_move_into_it():
     cluster = [*ZONES, *running("db", ["a1", "a2", "b1"], 2500)]
     cause = result("simulate", cluster, m.pod("web", m.pod_spec(2000)))["cause"]
     assert "fragmented" not in cause["text"]
-    assert "7500m of the 12 cpu" in cause["text"]
+    assert "7500m cpu, 62%" in cause["text"]

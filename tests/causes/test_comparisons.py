@@ -280,7 +280,7 @@ def test_sides_have_their_values_and_the_manifest_its_line(in_tmp_path):
     assert '"cpu"' in text.splitlines()[needs["line"] - 1]
     assert (has["side"], has["value"], has["file"]) == ("has", "4000m", None)
     screen = " ".join(cli.run(*command).stdout.split())
-    assert all(part in screen for part in ("requests 9 cpu", "4 allocatable", f"r.json:{needs['line']}"))
+    assert all(part in screen for part in ("requests 9 cpu", "4 cpu allocatable", f"r.json:{needs['line']}"))
 
 
 @pytest.mark.parametrize(

@@ -42,7 +42,7 @@ def test_only_a_whole_group_of_nodes_is_named_by_its_scope(nodes, text):
 @pytest.mark.parametrize(
     ("cluster", "replicas", "spec", "words"),
     [
-        (NODES, 1, m.pod_spec(9000), ["9 cpu", "4 allocatable"]),
+        (NODES, 1, m.pod_spec(9000), ["9 cpu", "4 cpu allocatable"]),
         (NODES, 1, m.pod_spec(100, nodeSelector={"pool": "genral"}), ["pool=genral", "pool=general"]),
         (NODES, 1, m.pod_spec(100, topologySpreadConstraints=[SPREAD]), ["label pol,", "has pool"]),
         (NODES, 3, m.pod_spec(100, affinity=APART), ["3 replicas", "2 usable nodes"]),

@@ -325,6 +325,7 @@ def _mislabeled(
             f"Set {key}={value} on {subject} and in the node pool's labels, or change the nodeSelector to {label}",
             reason=f"{demand}, but {subject.have} {found}",
             covers_symptom=reason is attempt.main,
+            is_detail=reason is attempt.main,
         )
 
 

@@ -183,7 +183,7 @@ def _obstacle_text(reason: ReasonGroup, attempt: FailedAttempt) -> str:
     if code == CauseCode.INSUFFICIENT_RESOURCE:
         return f"where too little {key} is free"
     if code == CauseCode.CORDONED:
-        return f"where {'the drain' if attempt.is_departing(reason.nodes[0]) else 'a cordon'} keeps it out"
+        return f"which is {'being drained' if attempt.is_departing(reason.nodes[0]) else 'cordoned'}"
     if code == CauseCode.VOLUME_TOPOLOGY:
         return "where it cannot reach its volume"
     if requirement := attempt.origins.by_cause.get(reason.cause, Origin()).requirement:

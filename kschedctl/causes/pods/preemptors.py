@@ -56,7 +56,12 @@ class Preempted(BlockCause, frozen=True, kw_only=True):
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         yield Remark(self.symptom.code, f"the replacement does not fit, because {self.symptom.text()}")
-        yield Remark("PreemptorConflict", self.preemption.conflict)
+        # That the preemptor's request is in the way goes without saying, but not that its anti-affinity or port is.
+        is_obvious = all(
+            "/resources/" in setting.path or setting.path.endswith(_PRIORITY_CLASS)
+            for setting in self.preemption.settings
+        )
+        yield Remark("PreemptorConflict", self.preemption.conflict, is_detail=is_obvious)
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""

@@ -25,7 +25,7 @@ from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import parse_quantities, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, Quantity
 from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.units import amount_phrase
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.workloads import WorkloadKey
@@ -213,9 +213,8 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
     free = (cluster.nodes.allocatable[rows, column] - cluster.usage.requested[rows, column]).clip(0).tolist()
     consumer = _consumer_text(owner, len(own_amounts), is_own=owner == attempt.workload)
     if nodes[1:] and own_amounts[1:] and _is_fragmented(main.needs or 0, total, free, movable):
-        free_text, total_text = format_distinct_amounts(resource, (sum(free), total))
         yield Remark(
-            "Fragmented", f"the nodes have {free_text} of {total_text} {resource} free in total, but it is fragmented"
+            "Fragmented", f"the nodes have {amount_phrase(resource, sum(free))} free in total, but it is fragmented"
         )
         yield Remark("LargestConsumer", f"{consumer} the most")
     elif sum(own_amounts) > total * (0.5 if nodes[1:] else _MIN_SHARE_OF_ONE_NODE):
@@ -223,9 +222,11 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
         spec = next(record for record in attempt.pods_on(nodes) if attempt.owner_of(record) == owner).pod.spec
         paths = ["/spec/replicas"] if is_scalable else []
         paths.append(pointer(*template_path(owner.kind)) + resource_setting(spec, "requests", resource).path)
-        held_text, total_text = format_distinct_amounts(resource, (sum(own_amounts), total))
+        held = sum(own_amounts)
         share_text = (
-            f"all the {resource}" if sum(own_amounts) == total else f"{held_text} of the {total_text} {resource}"
+            f"all the {resource}"
+            if held >= total
+            else f"{amount_phrase(resource, held)}, {100 * held // total}% of the total"
         )
         yield Remark(
             "LargestConsumer",
