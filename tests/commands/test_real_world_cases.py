@@ -45,7 +45,7 @@ _EXPLAINED = {
     ],
     "22-request-larger-than-node-unresolvable": [
         "individually without preemption, and 1 with it",
-        "no node has more than 16 allocatable",
+        "no node has more than 16 cpu allocatable",
     ],
     "24-added-affinity-vs-daemonset": ["The scheduler profile's addedAffinity requires"],
     "26-prefer-noschedule-is-score-only": ["small can be scheduled on n2", "large can be scheduled on n1"],

@@ -263,7 +263,8 @@ def test_finding_points_to_manifest_line_that_blocks_scheduling(findings, releas
     [
         pytest.param(
             deployment(TOLERANT, "containers: [{name: c, image: app, resources: {requests: {cpu: 8}}}]"),
-            "requests 8 cpu, but node n1 has only 4 allocatable. Event: 0/1 nodes are available: 1 Insufficient cpu",
+            "requests 8 cpu, but node n1 has only 4 cpu allocatable. "
+            "Event: 0/1 nodes are available: 1 Insufficient cpu",
             id="the numbers",
         ),
         pytest.param(
