@@ -53,6 +53,7 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "sampled(name='seed'): without --full, run this parameter's first values")
     config.addinivalue_line("markers", "slow(*ids, keep=0): without --full, run only these cases, or this many")
     config.addinivalue_line("markers", "all_orders: always repeat tight simulations as often as the program does")
+    config.addinivalue_line("markers", "golden: compares with a stored file (set for every user of that fixture)")
     if not config.getoption("--full") and not config.getoption("--hypothesis-profile"):
         settings.load_profile("quick")
     corpus = config.getoption("--corpus")
@@ -83,6 +84,12 @@ def pytest_generate_tests(metafunc):
         cases = list(find_cases(corpus.resolve())) if corpus else []
         skip = pytest.mark.skip(reason="needs recordings from --corpus=DIR")
         metafunc.parametrize(names, cases or [pytest.param(*[None] * len(names), marks=skip, id="no corpus")])
+
+
+def pytest_itemcollected(item):
+    """Let `-m golden` select every test that `--regenerate` affects."""
+    if "golden" in item.fixturenames:
+        item.add_marker("golden")
 
 
 @pytest.hookimpl(trylast=True)
@@ -196,7 +203,7 @@ def golden(request):
 
     def check(path: Path, text: str) -> None:
         if request.config.getoption("--regenerate"):
-            path.parent.mkdir(exist_ok=True)
+            path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(text)
         assert path.read_text() == text
 

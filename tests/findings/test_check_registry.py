@@ -57,12 +57,10 @@ def test_every_blocker_and_unknown_has_a_next_step():
     ] == []
 
 
-def test_manual_lists_every_check(request):
+def test_manual_lists_every_check(golden):
     page = ROOT / "docs/reference/caveats.md"
     weights = list(Weight)
     checks = sorted(all_checks().values(), key=lambda check: (weights.index(check.weight), check.id))
     rows = "".join(f"| `{c.id}` | {c.weight} | {c.stage} | {c.description} |\n" for c in checks)
     expected = page.read_text("utf-8").partition(TABLE)[0] + TABLE + rows
-    if request.config.getoption("--regenerate"):
-        page.write_text(expected, "utf-8")
-    assert page.read_text("utf-8") == expected
+    golden(page, expected)
