@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO, TypeVar
 from msgspec import Struct
 
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
 
 if TYPE_CHECKING:
     from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import NodeGroupFile
@@ -56,6 +57,7 @@ class AutoscalingSettings(Struct, frozen=True):
         failed_domains: The labels of failed zones and other failure domains.
         obeys_records: Whether a pod gets no node if the autoscaler has recorded that it adds none.
         unrelated_pods: The pending pods that the question is not about. They get nodes only if another pod needs one.
+        removed_nodes: The last version of each deleted node, which Cluster Autoscaler may still copy.
     """
 
     loaded: LoadedCluster
@@ -67,6 +69,7 @@ class AutoscalingSettings(Struct, frozen=True):
     failed_domains: frozenset[tuple[str, str]] = frozenset()
     obeys_records: bool = True
     unrelated_pods: frozenset[tuple[str, str]] = frozenset()
+    removed_nodes: Mapping[str, Node] = {}
 
     def is_in_failed_domain(self, labels: Mapping[str, str]) -> bool:
         """Return whether a node with these labels would be in a failed domain, where none can be added."""

@@ -277,6 +277,11 @@ class ApiState(Store):
         """Keep autoscalers from adding nodes with any of these labels."""
         self.autoscaling = replace(self.autoscaling, failed_domains=self.autoscaling.failed_domains.union(labels))
 
+    def remember_removed_nodes(self, nodes: Iterable[Node]) -> None:
+        """Keep the last version of deleted nodes for the autoscalers."""
+        removed_nodes = {**self.autoscaling.removed_nodes, **{node.name: node for node in nodes}}
+        self.autoscaling = replace(self.autoscaling, removed_nodes=removed_nodes)
+
     def pods_on(self, nodes: Iterable[str], *, finished: bool = False) -> list[Pod]:
         """Like `Store.pods_on`, but omit pods that name a node whose kubelet has not admitted them."""
         pods = super().pods_on(nodes, finished=finished)

@@ -286,6 +286,7 @@ def remove_nodes(world: ApiState, nodes: Sequence[Node], mode: FailMode = FailMo
             world.evict_pod(pod)
     for node in nodes:
         world.drop(node)
+    world.remember_removed_nodes(nodes)
 
 
 def _track_missing_replacement(api_state: ApiState, pod: Pod) -> None:

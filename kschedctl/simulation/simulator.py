@@ -54,9 +54,10 @@ class Simulator:
         self.api_state = api_state
         self.session = session
         if api_state.session is None:  # a fork keeps the settings of its parent
-            failed_domains = api_state.autoscaling.failed_domains
+            from_changes = api_state.autoscaling
             api_state.autoscaling = session.autoscaling
-            api_state.fail_domains(failed_domains)
+            api_state.fail_domains(from_changes.failed_domains)
+            api_state.remember_removed_nodes(from_changes.removed_nodes.values())
         api_state.session = session
         api_state.configure(session)
         self.controllers = controllers or [controller_type() for controller_type in all_controllers()]

@@ -184,6 +184,9 @@ class _GroupFinder:
             unavailable_reason=NOT_READY if status.unhealthy else _BACKOFF if status.backoff else "",
             priority=priority if entry.priority is None else entry.priority,
             assumptions=tuple(_group_assumptions(name, status, member_nodes, copied_nodes)),
+            members={} if entry.like else {node.name: node for node in member_nodes},
+            declares_taints=entry.template.taints is not None,
+            declared_labels=frozenset(entry.template.labels),
         )
 
     def _validate_entry(self, entry: GroupEntry, name: str, *, has_sample_nodes: bool, has_templates: bool) -> None:

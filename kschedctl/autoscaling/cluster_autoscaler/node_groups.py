@@ -40,6 +40,9 @@ class AutoscaledGroup(Struct, frozen=True, eq=False):
         unavailable_reason: Why the autoscaler skips it, in upstream's words.
         priority: Its priority for the priority expander.
         assumptions: What is uncertain about it. These become caveats if it grows.
+        members: The loaded nodes that its templates follow, by name. Empty if `--node-groups` names a node to copy.
+        declares_taints: Whether `--node-groups` sets its taints.
+        declared_labels: The keys of the labels that `--node-groups` sets.
     """
 
     name: str
@@ -53,6 +56,9 @@ class AutoscaledGroup(Struct, frozen=True, eq=False):
     priority: int | None = None
     assumptions: tuple[str, ...] = ()
     sampled_zones: frozenset[str] = frozenset()
+    members: Mapping[str, Node] = {}
+    declares_taints: bool = False
+    declared_labels: frozenset[str] = frozenset()
 
 
 class GroupMembership(Struct, frozen=True, dict=True):

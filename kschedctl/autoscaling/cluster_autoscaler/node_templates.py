@@ -100,7 +100,7 @@ def _new_node(entry: GroupEntry, sample_node: Node, labels: dict[str, str], flag
         metadata=ObjectMeta(
             name=name, labels=labels | {HOSTNAME: name}, annotations={NODE_GROUP_ANNOTATION: entry.name}
         ),
-        spec=NodeSpec(taints=tuple(taint for taint in taints if not _is_transient(taint, flags))),
+        spec=NodeSpec(taints=tuple(taint for taint in taints if not is_transient(taint, flags))),
         status=_template_status(sample_node.status, entry.template),
     )
 
@@ -111,6 +111,7 @@ def _template_status(sample_status: NodeStatus, template: GroupTemplate) -> Node
     return replace(sample_status, allocatable=allocatable, capacity=capacity, images=(), conditions=())
 
 
-def _is_transient(taint: Taint, flags: AutoscalerFlags) -> bool:
+def is_transient(taint: Taint, flags: AutoscalerFlags) -> bool:
+    """Return whether the autoscaler removes a taint when it copies a node."""
     is_status_taint = taint.key in _TRANSIENT_TAINTS + flags.status_taint or taint.key.startswith(_STATUS_PREFIX)
     return is_status_taint or is_startup_taint(taint, flags)

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from kschedctl.autoscaling.cluster_autoscaler.changed_members import with_current_templates
 from kschedctl.autoscaling.cluster_autoscaler.cluster_snapshot import ClusterSnapshot
 from kschedctl.autoscaling.cluster_autoscaler.discovery import discover
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import ClusterAutoscaler
 from kschedctl.autoscaling.cluster_autoscaler.scale_up import run_scale_up
 from kschedctl.autoscaling.results import NewNode, ScaleUp
+from kschedctl.objects.node import Node
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.framework.configuration import load_configuration
 from kschedctl.scheduler.framework.runtime import Framework
@@ -33,7 +35,8 @@ def scale_up(api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> ScaleUp
 def discover_autoscaler(api_state: ApiState) -> ClusterAutoscaler:
     """Return the flags and node groups of a world's autoscaler."""
     assert api_state.session is not None
-    return discover(api_state.autoscaling, api_state.session.scheduler.configuration.version)
+    autoscaler = discover(api_state.autoscaling, api_state.session.scheduler.configuration.version)
+    return with_current_templates(autoscaler, partial(api_state.find, Node), api_state.autoscaling.removed_nodes)
 
 
 def trial_cluster(api_state: ApiState) -> ClusterSnapshot:
