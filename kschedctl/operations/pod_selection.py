@@ -15,6 +15,7 @@ from kschedctl.findings.checks.admission import write_findings
 from kschedctl.findings.checks.cluster_input import missing_pod_findings, unexplained_deployments
 from kschedctl.findings.checks.failed_lists import failed_list_findings
 from kschedctl.findings.checks.handwritten import supplied_pods, workloads_without_pods
+from kschedctl.findings.checks.quotas import exceeded_quotas
 from kschedctl.findings.finding import Weight
 from kschedctl.findings.kind_roles import Activity
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, SinglePod
@@ -40,15 +41,15 @@ from kschedctl.reports.model import Caveat, ClusterSummary, PodSummary, Workload
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats, workload_summary
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.framework.recorded_message import recorded_scheduler_message
 from kschedctl.simulation.controllers.kueue import KueueController
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.evaluation.candidates import (
     build_candidates,
     candidates_from_manifests,
-    fits,
     one_per_daemon_set,
 )
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
@@ -259,19 +260,39 @@ def _during_rollout(request: PodEvaluationRequest, workload: Workload) -> PodEva
     pod = request.pod
     assert isinstance(pod, Pod)
     is_recreated = cluster.rollout is RolloutMode.RECREATE
-    if cluster.rollout is RolloutMode.ADD or (not is_recreated and fits(cluster.session, pod)):
+    if cluster.rollout is RolloutMode.ADD:
+        return request
+    blocking_stages = _blocking_stages(cluster, pod)
+    if not (blocking_stages or is_recreated):
         return request
     from kschedctl.findings.checks.rollouts import old_pods_deleted  # most pods fit beside the old ones
     from kschedctl.whatif.old_pods import pods_deleted_by_rollout, without_pods
 
+    best_request = request
     for old_pods in pods_deleted_by_rollout(
         request.loaded_cluster.session, request.release, workload, cluster.rollout
     ):
         emptied = cluster.with_objects(without_pods(cluster.session, old_pods))
-        if is_recreated or fits(emptied.session, pod):
+        remaining_stages = set() if is_recreated else _blocking_stages(emptied, pod)
+        # Freeing only the quota helps too, because an autoscaler may then add a node.
+        if is_recreated or remaining_stages < blocking_stages:
             note = caveat_of(old_pods_deleted(workload_key(workload), len(old_pods)), cluster.allowed_caveats)
-            return replace(request, cluster=emptied, caveats=(*request.caveats, note))
-    return request
+            best_request = replace(request, cluster=emptied, caveats=(*request.caveats, note))
+            blocking_stages = remaining_stages
+        if not remaining_stages:
+            break
+    return best_request
+
+
+def _blocking_stages(cluster: Cluster, pod: Pod) -> set[Stage]:
+    """Return the stages that a new pod does not pass without preemption. The scheduler's decision ignores quotas."""
+    with evaluate_pod(cluster.session, pod) as decision:
+        if isinstance(decision, AdmissionRejection):
+            return {Stage.CREATE, Stage.SCHEDULE}
+        stages = set() if decision.outcome is Outcome.SCHEDULED else {Stage.SCHEDULE}
+        if any(exceeded_quotas([decision.pod], decision.cluster)):
+            stages.add(Stage.CREATE)
+        return stages
 
 
 def _possible_gang_members(pod: Pod, pods: Sequence[Pod]) -> tuple[Pod, ...]:
