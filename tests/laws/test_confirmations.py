@@ -13,6 +13,7 @@ from tests.laws.questions import QUESTIONS, ask
 from tests.laws.trial import assume, law
 from tests.support import manifests as m
 from tests.support.own_formats import catalogue
+from tests.support.running_workloads import on_nodes
 
 OUTAGES = {
     "node-loss": {"survives": {"nodes": 1}},
@@ -33,6 +34,8 @@ def harmless_changes(trial):
 def test_counted_replicas_fit_and_one_more_does_not(trial, subject):
     changes = trial.changes(trial.rng.choice(["cordon", "add-node"]))
     assume(not trial.cluster.has_hpa)
+    # Pending pods may preempt before the count, which --no-preemption would forbid.
+    assume(not any(pod["evicts"] for pod in ask(f"simulate {trial.autoscale}", *changes).report["pods"]))
     capacity = ask(f"{QUESTIONS[f'capacity-{subject}']} --pending {trial.autoscale}", *changes)
     assume(capacity.verdict != "unknown")
     replicas = capacity.report["sets"]
@@ -45,6 +48,17 @@ def test_counted_replicas_fit_and_one_more_does_not(trial, subject):
         question += " -f new.json"
     assert_passes(ask(question, *changes, Change("scale", f"{workload}={replicas}")))
     assert_fails(ask(question, *changes, Change("scale", f"{workload}={replicas + 1}")))
+
+
+@law()
+def test_replicas_are_counted_after_a_pending_pod_has_preempted(trial):
+    """The pending pod fills one node, so the other has free capacity for only one more replica."""
+    web = on_nodes(m.deployment("web", 2, m.pod_spec(1200)), "n1", "n2")
+    urgent = m.pod("urgent", m.pod_spec(4000, priority=100))
+    write_objects("cluster.json", [m.node("n1"), m.node("n2"), *web, urgent])
+    assert ask(f"capacity {WEB} --pending").report["sets"] == 1
+    assert_passes(ask("simulate", Change("scale", f"{WEB}=3")))
+    assert_fails(ask("simulate", Change("scale", f"{WEB}=4")))
 
 
 @law(seeds=3)
