@@ -58,7 +58,7 @@ def assert_change_equals_its_result(question, kind, *later_changes):
     if question == QUESTIONS["plan"] and kind == "replace-pool":
         # Given the size of a pool, `plan` evaluates that size and adds no nodes.
         assert changed.verdict == answer_in(after, QUESTIONS["simulate"], later_changes).verdict
-    elif question.startswith("drain") and kind == "add-node":
+    elif question.startswith("drain") and "--replace" not in question and kind == "add-node":
         # A selector does not drain added nodes, because they are there to take the pods.
         _, nodes, *options = question.split()
         old_nodes = ["n1"] if nodes == "n1" else ["n1", "n2"]

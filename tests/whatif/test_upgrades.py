@@ -5,6 +5,8 @@ import pytest
 from kschedctl import Cluster, DrainQuestion, UpgradeSettings, drain
 from tests.accuracy.consistency.clusters import GeneratedCluster
 from tests.support import cli
+from tests.support import manifests as m
+from tests.support.cluster_autoscaler import asg, group, status
 from tests.support.own_formats import caveats, scenario
 from tests.support.two_zones import SPREAD, WEB, manifest, pdb
 from tests.support.whatif import controlled, node, pod, replica, workload
@@ -204,7 +206,6 @@ def test_invalid_upgrade_flags_are_rejected(ask, flags, message):
     "command",
     [
         "drain {} --add-node like=a1",
-        "drain {} --add-node like=a1 --replace --max-surge 0 --max-unavailable 2",
         "simulate --add-node like=a1 --drain {}",
         "explain p.json --add-node like=a1 --drain {}",
         "capacity p.json --add-node like=a1 --drain {}",
@@ -215,6 +216,27 @@ def test_selector_does_not_drain_added_nodes(ask, command, target):
     gate = scenario({"drainable": {"nodes": target, "together": True}}, changes=[{"add-node": "like=a1"}])
     files = {"c": [*pool("gke", "a1"), replica("w", "a1")], "p": pod("new", cpu="1"), "g": gate}
     assert ask(f"{command.format(target)} -c c.json", **files)[0] == 0
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize(("max_unavailable", "verdict"), [(1, "yes"), (2, "no")])
+@pytest.mark.parametrize("command", [UPGRADE + " --max-surge 0 --max-unavailable {}", "gate g.json -c c.json"])
+def test_upgrade_replaces_added_nodes_too(ask, command, max_unavailable, verdict):
+    gate = scenario({"upgradable": {"nodes": "pool=web", "maxSurge": 0, "maxUnavailable": max_unavailable}})
+    files = {"c": [*pool("gke", "a1"), replica("w", "a1"), m.pdb("api", maxUnavailable=1)], "g": gate}
+    _, report = ask(f"{command.format(max_unavailable)} --add-node like=a1 --no-fixes", **files)
+    assert report["verdict"] == verdict
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize("option", ["--add-node like=a1", "--autoscale"])
+@pytest.mark.parametrize("command", [UPGRADE, "gate g.json -c c.json"])
+def test_pdb_on_an_added_node_blocks_the_upgrade(ask, command, option):
+    cluster = [*pool("eks", "a1"), replica("w", "a1", cpu="3"), status(group(asg("web")))]
+    for max_unavailable, exit_code in ((0, 1), (1, 0)):
+        release = [m.deployment("api", 1, m.pod_spec(3000)), m.pdb("api", maxUnavailable=max_unavailable)]
+        files = {"c": cluster, "r": release, "g": scenario({"upgradable": "pool=web"})}
+        assert ask(f"{command} -f r.json {option} --no-fixes", **files)[0] == exit_code
 
 
 def test_added_node_can_be_drained_by_name(ask):

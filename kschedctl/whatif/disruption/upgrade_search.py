@@ -94,8 +94,8 @@ class UpgradeTrials(Struct, frozen=True):
         with self.start_simulator() as simulator:
             if self.spec.measures_slack:
                 simulator.measure_slack()
-            simulator.finish_changes()
-            nodes = find_nodes_to_drain(simulator.api_state, *self.targets)
+            simulator.settle()  # an upgrade also replaces the nodes that changes and autoscalers have added
+            nodes = find_nodes_to_drain(simulator.api_state, *self.targets, together=False)
             pools = upgrade_pools(nodes, platform, upgrade_settings)
             if simulator.api_state.all(NodePool):
                 from kschedctl.whatif.disruption.upgrade_karpenter import limit_surge_to_node_pool
