@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.advice.fix import Fix
 from kschedctl.causes.base import BlockedWorkload
 from kschedctl.errors import KschedError, UsageError
-from kschedctl.findings.subjects import CheckedScenario
+from kschedctl.findings.subjects import CheckedScenario, NodeAutoscaling
 from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster, announce_failure
 from kschedctl.operations.gate_baseline import Baseline, optional_check
@@ -33,9 +33,10 @@ from kschedctl.reports.gate.build import (
 )
 from kschedctl.reports.gate.errors import error_text, skipped_document
 from kschedctl.reports.gate.model import ScenarioResult, ScenarioVerdict
-from kschedctl.reports.model import Blocked, Caveat
+from kschedctl.reports.model import Blocked, Caveat, ClusterSummary
 from kschedctl.reports.summaries import caveat_of
 from kschedctl.whatif.base_revision import pruned_objects, with_unchanged_resources
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.margins import LostMargin, lost_margins
@@ -123,7 +124,7 @@ def _evaluate(
         announce_failure(cluster, baseline.observer)
     base_error = "" if revisions.base_error is None else error_text(revisions.base_error)
     summary = cluster.checked(
-        run.report.cluster,
+        _without_unrelated_doubt(baseline, run, outcomes),
         CheckedScenario(cluster.input, run.result, expectations, outcomes, unused_paths, base_error),
         *repeat_scenario(baseline.inputs(release), expectations, release, run.result, outcomes),
     )
@@ -143,6 +144,25 @@ def _explain_preemptions(
     from kschedctl.operations.gate_preemptors import with_preemption_causes  # only a failure needs it
 
     return with_preemption_causes(outcome, baseline, result)
+
+
+def _without_unrelated_doubt(
+    baseline: Baseline, run: SimulationRun, outcomes: Sequence[ExpectationResult]
+) -> ClusterSummary:
+    """Drop the doubt whether pods that were already pending get a new node, if the scenario passes without them."""
+    summary = run.report.cluster
+    result = run.result
+    if not result.api_state.autoscaling.enabled or baseline.expectations.max_new_nodes is not None:
+        return summary
+    if not (all(outcome.passed for outcome in outcomes) and all(pod.was_pending for pod in result.unscheduled)):
+        return summary
+    scale_up = ScaleUpOutcome.from_simulation(result)
+    with_pending, without_pending = (
+        baseline.cluster.caveats(NodeAutoscaling(result.session, outcome, counted=True))
+        for outcome in (scale_up, replace(scale_up, unscheduled=()))
+    )
+    unrelated = [caveat for caveat in with_pending if caveat not in without_pending]
+    return replace(summary, caveats=[caveat for caveat in summary.caveats if caveat not in unrelated])
 
 
 def _explain_drains(

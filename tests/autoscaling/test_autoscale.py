@@ -121,6 +121,31 @@ def test_pod_larger_than_known_instance_types_gives_unknown_verdict(ask):
     assert "scale-up-unknown" in counting_caveats(report)
 
 
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize(
+    ("expectations", "web_cpu", "is_doubted"),
+    [
+        ({"drainable": "n1"}, 100, False),
+        ({"schedulable": "manifests"}, 100, False),
+        ({"schedulable": "all"}, 100, True),
+        ({"maxNewNodes": 0, "maxPending": 1}, 100, True),
+        ({"drainable": "n1"}, 16000, True),
+    ],
+)
+def test_unknown_scale_up_counts_in_a_gate_only_if_the_pod_matters(ask, expectations, web_cpu, is_doubted):
+    nodes = [m.node("n1"), m.node("n2")]
+    [pool] = karpenter(nodes, spare=None)
+    pool["spec"]["template"]["spec"]["requirements"] = []
+    _, report = ask(
+        "gate gate.json -f web.json --autoscale --no-fixes --allow-caveat autoscaler-not-modeled",  # KWOK node class
+        cluster=[*nodes, pool, m.pod("large", m.pod_spec(16000), "other"), m.pdb("web", maxUnavailable=1)],
+        web=web(1, web_cpu),
+        gate=own("Scenario", expectations=expectations),
+    )
+    assert ("scale-up-unknown" in counting_caveats(report["scenarios"][0]["simulation"])) == is_doubted
+    assert (report["verdict"] == "yes") != is_doubted
+
+
 def test_autoscale_flag_without_an_autoscaler_is_a_caveat(ask):
     code, report = ask(f"{SIMULATE} --autoscale", cluster=[m.node("n1")], web=web(8))
     assert code == 1
