@@ -139,4 +139,4 @@ def _last_line(node: Any) -> int:
     """Return the zero-based last line of a value. The end mark of a block is already on the next entry."""
     while (children := _children(node)) and not node.flow_style:
         node = children[-1]
-    return int(node.end_mark.line) - (node.end_mark.column == 0)
+    return int(node.end_mark.line) - int(node.end_mark.column == 0)

@@ -88,7 +88,7 @@ def _from_diagnosis(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[
             )
 
 
-def _release_order(entry: BlockedWorkload, _: WorkloadStates) -> Iterator[LinkCandidate]:
+def _release_order(entry: BlockedWorkload, _states: WorkloadStates) -> Iterator[LinkCandidate]:
     reason = entry.cause.reason if isinstance(entry.cause, StageCause) else None
     if reason and reason.blocker and reason.code in (BlockCode.HELM_HOOK, BlockCode.SYNC_WAVE):
         text = "$waiter is applied only after $awaited, which is in an earlier sync wave or dependency."

@@ -165,7 +165,7 @@ def _missing_node_pools(session: Session, gaps: Gaps) -> Iterator[Finding]:
     if gap is not None and (gap.text or gap.reason == "OtherVersion"):
         cause = "its NodePools were not read"
         detail = gap.text or gap.detail or "only karpenter.sh/v1 is supported"
-        step, commands = "Write the NodePools as karpenter.sh/v1, and add that file with another -c", []
+        step, commands = "Write the NodePools as karpenter.sh/v1, and add that file with another -c", list[str]()
     elif cluster.objects.all(NodePool) or not any(NODE_POOL in node.metadata.labels for node in cluster.nodes.objects):
         return
     elif gap is not None:

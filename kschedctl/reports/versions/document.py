@@ -160,11 +160,15 @@ def _simulation_headline(report: SimulationVersions) -> str:
     return f"{first} pods scheduled in {first_version}, {second} in {second_version}; {difference_text}"
 
 
+def _answer_by_version(report: Report) -> dict[str, Explanation | Simulation]:
+    return {version: report.answers[index] for index, version in enumerate(report.versions)}
+
+
 def _subject(report: Report) -> Subject:
     def state(entry: Blocked) -> str:
         versions = [
             version
-            for version, answer in zip(report.versions, report.answers, strict=True)
+            for version, answer in _answer_by_version(report).items()
             if any(other.workload == entry.workload for other in _entries(answer))
         ]
         counted = entry if isinstance(report, SimulationVersions) else replace(entry, pods=None)
@@ -201,7 +205,7 @@ def _scale_up_is_same(report: Report) -> bool:
 def _scale_up_blocks(report: Report) -> list[Block]:
     if _scale_up_is_same(report):
         return scale_up_blocks(report.answers[0].cluster)
-    pairs = zip(report.versions, report.answers, strict=True)
+    pairs = _answer_by_version(report).items()
     return [Section(f"Autoscaling in {version}", scale_up_blocks(answer.cluster)) for version, answer in pairs]
 
 
