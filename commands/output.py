@@ -113,19 +113,24 @@ class ReportedAnswers:
         result = worst_answer(self._answers)
         is_blocked = any(caveat.blocks for caveat in self._caveats)
         verdict_exit_code = ExitCode.NO if is_blocked and result != "error" else _EXIT_CODES[result]
-        self._print_unevaluated(verdict_exit_code)
+        is_on_screen = options.output in _TERMINAL_FORMATS and not options.quiet
+        self._print_unevaluated(verdict_exit_code, is_on_screen=is_on_screen)
         if options.quiet:
             for text in self._messages("other-version"):
                 print_stderr(text, "warning")
         open_caveats = [caveat for caveat in self._caveats if caveat.is_open]
         if not options.strict_caveats or not open_caveats or is_blocked:
             return verdict_exit_code
-        for text in dict.fromkeys(map(_strict_error, open_caveats)):
+        for text in dict.fromkeys(_strict_error(caveat, is_on_screen=is_on_screen) for caveat in open_caveats):
             print_stderr(text, "error")
         return ExitCode.FAILED
 
-    def _print_unevaluated(self, verdict_exit_code: ExitCode) -> None:
+    def _print_unevaluated(self, verdict_exit_code: ExitCode, *, is_on_screen: bool) -> None:
         unevaluated_messages = self._messages("not-judged")
+        if is_on_screen:
+            if unevaluated_messages and verdict_exit_code is ExitCode.FAILED:
+                print_stderr("some pods cannot be evaluated", "error")
+            return
         for text in unevaluated_messages:
             print_stderr(text, "error" if verdict_exit_code is ExitCode.FAILED else "warning")
         if any(caveat.code == "kind-missing" for caveat in self._caveats) and unevaluated_messages:
@@ -140,10 +145,11 @@ def exit_code(report: Report, options: ReportOptions) -> ExitCode:
     return ReportedAnswers([report]).exit_code(options)
 
 
-def _strict_error(caveat: Caveat) -> str:
+def _strict_error(caveat: Caveat, *, is_on_screen: bool) -> str:
     if caveat.code == "unknown-fields":  # a warning has already named each field
         return f"the answer may be wrong (caveat {caveat.code}). {caveat.next_step}"
-    return f"the answer may be wrong: {caveat.message} (to accept: --allow-caveat {caveat.code})"
+    finding = "" if is_on_screen else f": {caveat.message}"
+    return f"the answer may be wrong{finding} (to accept: --allow-caveat {caveat.code})"
 
 
 def observer_for(options: ReportOptions) -> Observer:

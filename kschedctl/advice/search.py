@@ -42,6 +42,7 @@ from kschedctl.advice.workload_steps import nodes_may_help, workload_repairs, wo
 from kschedctl.causes.steps.costs import fix_cost
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps, highest_risk
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
@@ -108,6 +109,7 @@ class FixSearch:
         fixes[:0] = self._with_reserved_nodes(review, fix) if fix.is_complete else ()
         if fix.harms and fix.steps[0].kind is not FixKind.REVERT:
             fixes.sort(key=lambda other: other.risk is not Risk.SAFE or other.depends_on_order)
+        fixes.sort(key=lambda other: not _restores_lowered_request(other))
         return [within(self._finished(fix, blocked), answer) for fix in fixes]
 
     def _finished(self, fix: Fix, blocked: frozenset[WorkloadKey]) -> Fix:
@@ -334,3 +336,19 @@ def _is_pod_of(blocked: PodToFix, pod: TrackedPod) -> bool:
 def _approach(step: ChangeStep) -> str:
     """Return what makes a step an alternative to another, and not the same one again."""
     return step.text if step.kind == FixKind.PDB else FixKind.TYPO if step.kind == FixKind.REVERT else step.kind
+
+
+def _restores_lowered_request(fix: Fix) -> bool:
+    """A request is lowered to save capacity. If an HPA turns that into a shortage, more nodes defeat its purpose."""
+    fields = [field for step in fix.steps for field in step.evidence]
+    return (
+        bool(fields)
+        and all(step.kind is FixKind.UNDO for step in fix.steps)
+        and all(
+            field.path.endswith(("/requests/cpu", "/requests/memory"))
+            and field.now
+            and field.before
+            and parse_quantity(field.now) < parse_quantity(field.before)
+            for field in fields
+        )
+    )

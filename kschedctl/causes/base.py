@@ -177,8 +177,13 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         if not (has and has.source and has.object and has.path.startswith(_RESTORED_FIELDS)):
             return ""
         kind, name = split_pointer(has.path)[1:3]
-        field = f"label {name}" if kind == "labels" else f"allocatable {name}"
-        return f"Restore the {field} that {has.object.kind} {has.object.name} had when its pods were scheduled"
+        holder = f"{has.object.kind} {has.object.name}"
+        if kind == "labels":
+            return f"Restore the label {name}{f'={has.before}' if has.before else ''} on {holder}"
+        if name.startswith("hugepages-"):
+            return f"Restore the {name} of {holder} in its kernel settings, and restart its kubelet"
+        provider = "device plugin" if "/" in name else "kubelet configuration"
+        return f"Restore the allocatable {name} of {holder} by repairing its {provider}"
 
     def with_remarks(self, *remarks: Remark) -> Self:
         """Return a copy with further facts."""

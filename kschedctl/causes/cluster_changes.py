@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.causes.base import ComparisonCause, Remark
@@ -59,6 +60,9 @@ class LostZone(ComparisonCause, frozen=True, kw_only=True):
             requirement = self.origin.requirement
             return f"Replace {requirement} with a preferred node affinity, or allow more zones"
         return f"Add a node that matches {self.origin.requirement} in another zone"
+
+
+_HPA_REACTS: Final = "makes its HPA scale"
 
 
 def lost_zone(attempt: FailedAttempt) -> LostZone | None:
@@ -126,6 +130,8 @@ def growth(attempt: FailedAttempt) -> Iterator[Remark]:
             if is_about_count
             else Remark("Growth", text)
         )
+        if _HPA_REACTS in text:
+            yield Remark("Growth", "the HPA aims at a percentage of the request, so the same load needs more pods")
     if (old_request < new_request or old_count < new_count) and _is_updated(*versions) and not attempt.main.too_large:
         yield from _outlook(versions[1], attempt)
 
@@ -140,7 +146,7 @@ def _scaling_text(old: Deployment | StatefulSet, new: Deployment | StatefulSet, 
         demand = replicas_for_requests(autoscaler, [old.spec.template.spec] * _replicas(old), attempt.spec)
         if min(demand.replicas, autoscaler.spec.max_replicas) == count:
             resource = "cpu" if _request(new, "cpu") != _request(old, "cpu") else "memory"
-            return f"the new {resource} request makes its HPA scale {span} pods"
+            return f"the new {resource} request {_HPA_REACTS} {span} pods"
         if count in (autoscaler.spec.min_replicas, autoscaler.spec.max_replicas):
             bound = "maxReplicas" if count == autoscaler.spec.max_replicas else "minReplicas"
             return f"it grows {span} pods, the {bound} of its HPA"

@@ -109,6 +109,7 @@ class Finding(Struct, frozen=True):
         command: The kschedctl command that completes the next step, without the options of the question.
         evidence: Whole sentences that support `message`.
         commands: Shell commands for the next step.
+        diagnosis: Replaces `evidence` on the screen. `full_message` stays comparable with that of a base revision.
     """
 
     check: CheckResult
@@ -122,6 +123,7 @@ class Finding(Struct, frozen=True):
     command: tuple[str, ...] = ()
     evidence: tuple[str, ...] = ()
     commands: tuple[str, ...] = ()
+    diagnosis: tuple[str, ...] = ()
 
     @property
     def full_message(self) -> str:

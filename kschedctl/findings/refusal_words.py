@@ -62,6 +62,13 @@ class Refusal(NamedTuple):
         """The errors as a sentence."""
         return as_sentence(f"The error {'is' if self.first.is_certain else 'would be'}: {self.errors}")
 
+    def origin(self, reason: str) -> str:
+        """Say whose rule it is, if `reason` has the rest of the error, so that a screen need not quote it again."""
+        policy, _, message = self.first.message.partition(" denied request: ")
+        if message and message in reason:
+            return f"The rule is in {policy}."
+        return as_sentence(self.first.origin) if self.first.is_immutable and self.first.origin else ""
+
     def words(self) -> Wording:
         """Return the message and the evidence of its finding."""
         return _WORDS_BY_RULE.get(self.first.rule, _rejected)(self)
@@ -78,7 +85,7 @@ def _rejected(refusal: Refusal) -> Wording:
     message = f"the API server {refusal.rejects} {refusal.target}"
     field = first.path.removeprefix("spec.template.spec.")
     if first.is_immutable and field:
-        message += f", because its {field} cannot be changed"
+        message += f", because its {field} field is immutable"
     elif first.culprit and field:
         message = f"the {field.partition('[')[0]} of {refusal.target} conflicts with {title_of(refusal.culprit)}"
     elif first.culprit:
@@ -172,7 +179,8 @@ def _policy(refusal: Refusal) -> Wording:
 
 
 def _mutation(refusal: Refusal) -> Wording:
-    return Wording(f"a policy may change {pods_of(refusal.subjects, 'the pods')}", (as_sentence(refusal.errors),))
+    evidence = (as_sentence(refusal.errors), "kschedctl does not run such policies.")
+    return Wording(f"a policy may change {pods_of(refusal.subjects, 'the pods')}", evidence)
 
 
 def _rejected_dry_run(refusal: Refusal) -> Wording:

@@ -47,8 +47,8 @@ def webhook_problems(
                 yield _immutable(f"spec.template.spec.{json_name}", hint)
 
 
-def _immutable(path: str, hint: str) -> FieldProblem:
-    return FieldProblem(path, "Invalid value: field is immutable", f"Undo that change, because {hint}")
+def _immutable(path: str, rule: str) -> FieldProblem:
+    return FieldProblem(path, "Invalid value: field is immutable", "Undo that change", origin=rule)
 
 
 def _shape(spec: PodSpec) -> PodSpec:

@@ -15,6 +15,8 @@ class PodlessKinds(ProductFact, frozen=True):
         groups: Their API groups, separated by spaces.
         kinds: Their names or shell-style patterns, separated by spaces. Empty covers the whole groups.
         mutation_key: The key in a manifest that makes it change other objects, if one does.
+        engine: The name of the policy engine that runs such rules.
+        value_path: Where a rule has the value for the field that its `mutation_key` names, if it names one.
         generation_key: The key of a rule that creates objects of some `kind`, if it can have one.
     """
 
@@ -22,6 +24,8 @@ class PodlessKinds(ProductFact, frozen=True):
     kinds: str = ""
     mutation_key: str = ""
     generation_key: str = ""
+    engine: str = "policy"
+    value_path: tuple[str, ...] = ()
 
 
 PODLESS_KINDS: Final = (
@@ -50,7 +54,9 @@ PODLESS_KINDS: Final = (
     ),
     PodlessKinds(
         "mutations.gatekeeper.sh",
+        engine="Gatekeeper",
         mutation_key="location",
+        value_path=("spec", "parameters", "assign", "value"),
         source="open-policy-agent/gatekeeper v3.23.0: apis/mutations/v1/",
     ),
     PodlessKinds("gateway.envoyproxy.io", "Backend *Filter *Policy", source="envoyproxy/gateway fbc86faa0: charts/"),
@@ -67,6 +73,7 @@ PODLESS_KINDS: Final = (
     PodlessKinds(
         "kyverno.io",
         "CleanupPolicy ClusterCleanupPolicy ClusterPolicy Policy PolicyException",
+        engine="Kyverno",
         mutation_key="mutate",
         generation_key="generate",
         source="kyverno/kyverno v1.19.0: config/crds/kyverno",

@@ -34,6 +34,20 @@ class Stall(NamedTuple):
     is_proven: bool
     waiting: Collection[WorkloadKey]
 
+    @property
+    def next_step(self) -> str:
+        """What to do about it."""
+        step = f"Check that {self.component} runs and reaches the API server, and read its logs"
+        return f"{step}. On a managed cluster, ask the provider" if self.commands else step
+
+    @property
+    def commands(self) -> tuple[str, ...]:
+        """The commands for `next_step`. They use the label that kubeadm gives the control plane's pods."""
+        if self.component not in (SCHEDULER_LEASE, CONTROLLER_MANAGER_LEASE):
+            return ()
+        pods = f"-n kube-system -l component={self.component}"
+        return f"kubectl get pods {pods}", f"kubectl logs {pods} --tail=50"
+
 
 def is_untried(records: Records, pod: Pod) -> bool:
     """Return whether a pod has had no scheduling attempt, although nothing keeps it out of the queue."""

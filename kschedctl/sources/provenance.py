@@ -49,12 +49,14 @@ class ManifestDocument(Struct, frozen=True):
             custom resource.
         position: Its document.
         path: Its path in that document.
+        patches: The place of each change that has patched `data`, with the data before it.
     """
 
     data: Mapping[str, Any]
     object_indexes: range
     position: DocumentPosition
     path: FieldPath
+    patches: tuple[tuple[Place | None, Mapping[str, Any]], ...] = ()
 
     @property
     def place(self) -> Place:

@@ -56,7 +56,6 @@ from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals,
 from kschedctl.workloads.workload import is_status_outdated, key_of, pod_template
 
 CONTROLLER_STALLED: Final = "control-plane-stalled"
-_STALL_STEP: Final = "Check that kube-controller-manager runs and reaches the API server, and read its logs"
 _NAMED_CONTAINERS: Final = re.compile(r'(?:cpu|memory) for: ([-a-z0-9,]+)(?=;|$)|\bcontainers? "([-a-z0-9]+)"')
 """How ResourceQuota and Pod Security name containers."""
 
@@ -107,7 +106,10 @@ def find_shortfalls(
     stall = controller_manager_stall(records)
     for workload in workloads:
         if stall is not None and key_of(workload) in stall.waiting:
-            reason = BlockReason(Stage.CREATE, CONTROLLER_STALLED, None, stall.text, next_step=_STALL_STEP)
+            wording = Wording(stall.text, advice=stall.next_step, commands=stall.commands)
+            reason = BlockReason(
+                Stage.CREATE, CONTROLLER_STALLED, None, stall.text, next_step=stall.next_step, wording=wording
+            )
             count = max(desired_count(workload) - len(records.store.pods_of(workload)), 1)
             shortfalls.append(Shortfall(root_key(records, workload), reason, count, is_certain=stall.is_proven))
         else:

@@ -6,8 +6,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.document import DocumentContext, ReportDocument
 from kschedctl.reports.gate.failures import failing_workloads, findings_about, workload_state
 from kschedctl.reports.gate.model import Expectation, Gate, GateFinding, Margin, ScenarioResult
@@ -45,14 +46,24 @@ def finding_text(finding: GateFinding, scenario: ScenarioResult) -> str:
         # The victims of one workload share their wording, and only the message tells them apart.
         evidence = [as_sentence(finding.message)] if finding.cause == "preemption" else finding.wording.evidence
         return " ".join([as_sentence(finding.wording.reason), *evidence])
-    workload = finding.workload and named_workload(finding.workload)
-    for entry in failing_workloads(scenario):
-        if entry.workload == workload and findings_about(scenario, entry)[:1] == [finding]:
-            cause = entry.cause
-            text = cause.reason if cause.names_workload else f"{workload_state(scenario, entry)}: {cause.reason}"
-            event = "".join(finding.message.partition(" Event: ")[1:])
-            return " ".join([as_sentence(text), *cause.evidence]) + event
-    return finding.message
+    parts = finding.parts or [finding]
+    # The cause of a workload has the figures of its first finding, and does not describe the others.
+    entries = [
+        entry
+        for entry in failing_workloads(scenario)
+        if any(part.workload and named_workload(part.workload) == entry.workload for part in parts)
+        and any(first in parts for first in findings_about(scenario, entry)[:1])
+    ]
+    if not entries:
+        return finding.message
+    entry = entries[0]
+    cause = entry.cause
+    text = cause.reason if cause.names_workload else f"{workload_state(scenario, entry)}: {cause.reason}"
+    sentences = [as_sentence(text), *cause.evidence]
+    workloads = dict.fromkeys(named_workload(part.workload) for part in parts if part.workload)
+    if others := [short_name(workload) for workload in workloads if workload != entry.workload]:
+        sentences.append(f"{format_names(others)} would also be short of pods.")
+    return " ".join(sentences) + "".join(findings_about(scenario, entry)[0].message.partition(" Event: ")[1:])
 
 
 def diagnosed(report: Gate) -> ReportDocument:

@@ -53,19 +53,8 @@ def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
         return cause
     main = cause.main.cause
     covers_symptom = main.code not in SHORTAGES or main.key == mismatch.key
-    hint = _hint(mismatch) if main.code in (CauseCode.DEVICES, CauseCode.STORAGE_CAPACITY) else ""
+    hint = _Sides(mismatch, facts).hint() if main.code in (CauseCode.DEVICES, CauseCode.STORAGE_CAPACITY) else ""
     return cause.with_remarks(Remark("Comparison", "", hint, reason=reason, covers_symptom=covers_symptom))
-
-
-def _hint(mismatch: Mismatch) -> str:
-    needs = mismatch.needs
-    has = mismatch.has
-    if not (needs and needs.object and has and has.object):
-        return ""
-    field = f"{_field_name(needs)} of {title(needs.object)}"
-    if not has.path:
-        return f"Create {title(has.object)}, or correct the {field}"
-    return f"Change the {field} to what {title(has.object)} has, unless that side is the wrong one"
 
 
 def _says_more(mismatch: Mismatch, cause: FilterRejection) -> bool:
@@ -121,6 +110,23 @@ class _Sides:
             else f"{_field_name(needs)} {value_text(wanted)}"
         )
         return f"{_subject(needs)} asks for {demand}, but {holder} has {self._field_text(has)}"
+
+    def hint(self) -> str:
+        """Return how to make two objects agree, or an empty string if a side is not known."""
+        needs = self._mismatch.needs
+        has = self._mismatch.has
+        if not (needs and needs.object and has and has.object):
+            return ""
+        name = _field_name(needs)
+        holder = title(has.object)
+        if "/labels/" in has.path:
+            return f"Make {title(needs.object)} and {holder} use the same label, by correcting the one that is wrong"
+        field = f"{name} of {title(needs.object)}"
+        if not has.path:
+            return f"Create {holder}, or correct the {field}"
+        if name == "count" and isinstance(devices := self._value(has), list | tuple) and devices:
+            return f"Lower the {field}, or add devices. {holder} has {len(devices)} in total"
+        return f"Correct the {field}. If it is right, repair the driver that publishes {holder}"
 
     def _value(self, setting: Setting) -> Any:
         if setting.object:

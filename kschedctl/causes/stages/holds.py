@@ -50,7 +50,7 @@ class OtherScheduler(StageCause, frozen=True, kw_only=True):
         """See `StageCause.own_words`."""
         name = f"the scheduler {self.pod.spec.scheduler_name}" if self.pod else "another scheduler"
         return Wording(
-            f"its schedulerName asks for {name}, so kube-scheduler ignores it",
+            f"its schedulerName asks for {name}, not for default-scheduler",
             ("Unless that scheduler runs in the cluster, the pod stays Pending without any Event.",),
             "Check that it runs, or remove spec.schedulerName. If it is based on kube-scheduler, pass its "
             "configuration with --scheduler-config",

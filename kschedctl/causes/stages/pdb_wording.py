@@ -112,8 +112,8 @@ def _advice(store: Store, pdb: PdbState, blocking: BlockingPdb) -> list[str]:
         return [f"Before draining, fix what keeps {format_names(blocking.pending_pods, 2)} pending"]
     if (operator := pdb.source.metadata.controller) and pdb.healthy >= pdb.expected_pods:
         return [
-            f"Change the replicas or the disruption settings in {operator.kind} {operator.name}, whose operator would "
-            "undo an edit of the PDB. Some operators lift their PDB by themselves after a cordon"
+            f"Add a replica in {operator.kind} {operator.name}, or turn off its PDB there and accept downtime. "
+            "Its operator would undo an edit of the PDB, but may lift it by itself after a cordon"
         ]
     if spec.min_available is None and spec.max_unavailable is None:
         return [f"Ask the owner of {title} to set minAvailable or maxUnavailable"]
@@ -130,7 +130,10 @@ def _advice(store: Store, pdb: PdbState, blocking: BlockingPdb) -> list[str]:
     if pdb.healthy < pdb.expected_pods:
         return [f"Find out why some pods of {title} are missing, and restore them first", describe]
     if pdb.expected_pods == 1:
-        return ["Agree on downtime with the pod's owner. If it is a primary, switch over to a replica elsewhere first"]
+        return [
+            "When its owner accepts the downtime, cordon the node and delete the pod, which bypasses the PDB. "
+            "If it is a primary, switch over to a replica elsewhere first"
+        ]
     return [f"Ask the owner of {title} whether it can allow one disruption"]
 
 

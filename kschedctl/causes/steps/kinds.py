@@ -84,7 +84,7 @@ class FixKind(StrEnum):
         "autoscale",
         0.5,
         Risk.SAFE,
-        "That needs no action. Pass --autoscale to count those nodes.",
+        "It does so by itself, so just run this again with --autoscale.",
     )
     REVERT = ("revert", 0.6, Risk.TRADE_OFF, "")
     SETTING = ("setting", 1.2, Risk.TRADE_OFF, "First find out why it is set.")

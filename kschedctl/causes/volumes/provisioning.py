@@ -91,7 +91,7 @@ class ReleaseOrder(BlockCause, frozen=True, kw_only=True):
         if not tool.hooks:
             return f"Move {self.name} to this pod's Kustomization, or to one that it depends on"
         if tool.has_waves:
-            return f"Give {self.name} this pod's hook phase and a {tool.weights[0]} no later than its own"
+            return f"Give {self.name} this pod's hook phase, and the same or a lower {tool.weights[0]}"
         hint = (
             f"Make {self.name} an earlier hook, with the same {next(iter(tool.hooks))} and a lower {tool.weights[0]}"
         )

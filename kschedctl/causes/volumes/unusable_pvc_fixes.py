@@ -44,9 +44,12 @@ def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: Stora
     if not provisioning_classes(catalog) and "standard" not in catalog.classes:
         step = create_storage_class_step("standard", catalog)
         claim = new_claim(claim_use.key.namespace, claim_use.key.name, "standard", None)
-        fix_text = f"If the cluster has no PVC {claim.name}, create it and a StorageClass for it"
+        fix_text = f"Create PVC {claim.name} and a StorageClass that provisions it"
         edits = (*step.edits, ObjectCreation((claim,)))
-        note = "The volume starts empty."
+        note = (
+            "The volume starts empty. If the PVC exists already, export the PVCs, PVs and StorageClasses instead, "
+            "and add them with another -c."
+        )
         yield replace(step, text=fix_text, edits=edits, consequence=note, risk=Risk.TRADE_OFF)
     if not is_from_stateful_set:
         yield from context.typo_steps(f"volumes/{volume_index(context, claim_use)}/")

@@ -24,12 +24,16 @@ from kschedctl.findings.requested_pods import requested_pods
 from kschedctl.findings.subjects import AppliedObjects, CreatedPods, SettledCluster, SinglePod
 from kschedctl.findings.wording import kubectl_on, option_reference, title_of
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.json_patch import pointer_tokens
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.report_object import Setting
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.stages import REFUSED_REQUEST, Stage
+from kschedctl.sources.line_map import FieldPath
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.workload import setting_of
 
 APPLY_REJECTED = register(
@@ -267,18 +271,22 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
     if path:
         settings = (*(setting_of(subject, *path) for subject in subjects[:1]), *violation.settings)
     is_blocking = is_proven or check in (NAMESPACE_MISSING, PRIORITY_NEEDS_QUOTA)
-    words = Refusal(subjects, first.violations, first.part, first.is_sent).words()
+    refusal = Refusal(subjects, first.violations, first.part, first.is_sent)
+    words = refusal.words()
     step, commands = _step_at_culprit(violation) or (_next_step(objections, subjects, check, is_proven=is_proven), [])
-    return replace(check, stage=first.stage or check.stage).finding(
+    finding = replace(check, stage=first.stage or check.stage).finding(
         words,
         [WorkloadKey(*violation.culprit)] if violation.culprit and check.id in _ABOUT_CULPRITS else subjects,
         weight=Weight.NOTE if check.weight is Weight.NOTE else blocker_if(is_proven),
-        place=release.locate_field(subjects[0], path) or release.locate_in_document(first.place, path),
+        place=release.locate_field(subjects[0], path or _pod_field_path(subjects[0], settings))
+        or release.locate_in_document(first.place, path),
         blocks=_subjects_with_pods(subjects, first.stage) if is_blocking else [],
         next_step=step,
         commands=commands,
         settings=settings,
     )
+    origin = refusal.origin(words.reason)
+    return replace(finding, diagnosis=(origin, *finding.evidence)) if origin else finding
 
 
 def _subjects_with_pods(subjects: Sequence[WorkloadKey], stage: Stage | None) -> list[WorkloadKey]:
@@ -299,6 +307,12 @@ def _next_step(
     if is_proven and is_disruption and check is not APPLY_REJECTED:
         return REFUSED_REQUEST
     return hint if first.stage or first.violations[0].path else ""
+
+
+def _pod_field_path(workload: WorkloadKey, settings: Iterable[Setting]) -> FieldPath:
+    """Return where a workload's manifest has the first of its pods' fields that is at fault."""
+    path = next((setting.path for setting in settings if setting.object is None), "")
+    return (*template_path(workload.kind), *pointer_tokens(path)) if path else ()
 
 
 def _step_at_culprit(violation: RuleViolation) -> tuple[str, list[str]] | None:

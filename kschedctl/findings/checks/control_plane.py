@@ -22,11 +22,6 @@ CONTROL_PLANE_STALLED = register(
 )
 
 
-def repair_step(component: str) -> str:
-    """Say what to do about a component that does not work."""
-    return f"Check that {component} runs and reaches the API server, and read its logs"
-
-
 @runs_on(CreatedPods)
 def stalled_components(created: CreatedPods) -> Iterator[Finding]:
     """Report each component that the pods need and that does not work."""
@@ -62,5 +57,6 @@ def stalled_components(created: CreatedPods) -> Iterator[Finding]:
                 evidence=[as_sentence(stall.text) if stall.is_proven else "", "No new pod runs without it."],
                 weight=blocker_if(stall.is_proven),
                 blocks=workloads if stall.is_proven else (),
-                next_step=repair_step(stall.component),
+                next_step=stall.next_step,
+                commands=stall.commands,
             )

@@ -138,16 +138,17 @@ def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
     for controller in _controllers(settled):
         if controller.stall and (reason := controller.blocker):
             assert reason.blocker is not None
+            field = next((name for name in ("paused", "suspend") if name in controller.stall), "")
             assert reason.wording is not None
-            step = (
-                f"{'Delete' if 'failed' in controller.stall else 'Resume'} {title_of(reason.blocker)}, or deploy "
-                "it last"
-            )
+            wait = f"it waits for that {reason.blocker.kind} to become healthy" if field else reason.wording.reason
+            verb = "Delete" if "failed" in controller.stall else "Resume"
+            means = f" with {field}: false" if field else ""
+            step = f"{verb} {title_of(reason.blocker)}{means}, or deploy it last"
             yield WAVE_DEADLOCK.finding(
                 f"{title_of(reason.blocker)} {controller.stall}",
                 [reason.blocker],
-                evidence=[f"The release never finishes, because {reason.wording.reason}."],
-                place=_manifests(settled).locate_field(reason.blocker),
+                evidence=[f"The release never finishes, because {wait}."],
+                place=_manifests(settled).locate_field(reason.blocker, ("spec", field) if field else ()),
                 next_step="" if reason.blocker.kind == "PersistentVolumeClaim" else step,
             )
 

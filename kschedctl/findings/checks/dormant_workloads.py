@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
 from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.pod_diagnosis import with_pod_cause
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.findings.wording import title_of, titles_of
@@ -29,6 +31,7 @@ from kschedctl.workloads.workload import pod_template
 if TYPE_CHECKING:
     from kschedctl.simulation.api_state import ApiState
     from kschedctl.simulation.simulator import Simulator
+    from kschedctl.simulation.tracked_pod import TrackedPod
     from kschedctl.whatif.simulate import SimulationResult
     from kschedctl.workloads.replica_bounds import ReplicaBounds
 
@@ -69,18 +72,19 @@ def dormant_workloads(settled: SettledCluster) -> Iterator[Finding]:
         if isinstance(workload, Job) and (manager := _manager_of(workload)):
             outlook = ""
             if workload.spec.suspend:
-                problem = _trial(simulator, replace(workload, spec=replace(workload.spec, suspend=False)))
-                outlook = f"If it started now, {problem}." if problem else "Its pods would fit now."
+                failed = _trial(simulator, replace(workload, spec=replace(workload.spec, suspend=False)))
+                outlook = f"If it started now, {_problem(failed)}." if failed else "Its pods would fit now."
             yield FOREIGN_SUSPEND.finding(
                 f"{manager} decides when and where {title_of(key)} runs", [key], evidence=[outlook]
             )
         elif isinstance(workload, Deployment | StatefulSet):
             starter, replicas = _later_scale(api_state, workload, bounds_by_workload.get(key))
             scaled = replace(workload, spec=replace(workload.spec, replicas=min(replicas, _MAX_TRIAL_PODS)))
-            if replicas > (replica_count(workload) or 0) and (problem := _trial(simulator, scaled)):
-                yield LATER_PODS_PENDING.finding(
-                    f"pods would be missing when {starter}", [key], evidence=[f"{problem}."]
+            if replicas > (replica_count(workload) or 0) and (failed := _trial(simulator, scaled)):
+                finding = LATER_PODS_PENDING.finding(
+                    f"pods would be missing when {starter}", [key], evidence=[f"{_problem(failed)}."]
                 )
+                yield with_pod_cause(finding, failed[0])
 
 
 @runs_on(SettledCluster)
@@ -94,7 +98,7 @@ def deferred_updates(settled: SettledCluster) -> Iterator[Finding]:
     if not updates:
         return
     reasons = {workload_key(workload): reason for workload, _, reason in updates}
-    with result.simulator.fork() as fork:
+    with _inspected_fork(result.simulator) as fork:
         for workload, mode, _ in updates:
             apply_object(fork.api_state, workload, mode)
         fork.settle()
@@ -110,12 +114,13 @@ def deferred_updates(settled: SettledCluster) -> Iterator[Finding]:
         for quota, limit in fork.session.quotas.exceeded_limits(blocked_pods):
             needed = format_quantity(limit.name, str(limit.used + limit.requested))
             increases.append(f"ResourceQuota {quota.full_name} to at least {limit.name}: {needed}")
-    yield LATER_PODS_PENDING.finding(
+    finding = LATER_PODS_PENDING.finding(
         f"pods with the new template of {titles_of(reasons)} would not run",
         reasons,
         evidence=evidence,
         next_step=f"Raise {' and '.join(increases)}" if increases else "",
     )
+    yield with_pod_cause(finding, failed[0])
 
 
 def _deferred_updates(result: SimulationResult) -> Iterator[tuple[Workload, RolloutMode, str]]:
@@ -208,17 +213,27 @@ def _later_scale(
     return "", 0
 
 
-def _trial(simulator: Simulator, started: Deployment | StatefulSet | Job) -> str:
-    """Return why pods of a workload would not run in this form, or "" if they would."""
-    with simulator.fork() as fork:
+def _trial(simulator: Simulator, started: Deployment | StatefulSet | Job) -> Sequence[TrackedPod]:
+    """Return the pods that would not run with a workload in this form."""
+    with _inspected_fork(simulator) as fork:
         fork.api_state.put(started)
         fork.api_state.scaled_workloads[workload_key(started)] = None
         fork.settle()
-        if not (failed := fork.newly_unscheduled):
-            return ""
+        failed = fork.newly_unscheduled
         fork.explain(failed[:1])
-        # Without generated names, a gate can tell that the base revision has the same failure.
-        return (
-            f"{plural(len(failed), 'pod')} of {failed[0].workload.full_name} would not run: "
-            f"{failed[0].cause.rstrip('.')}"
-        )
+        return failed
+
+
+@contextmanager
+def _inspected_fork(simulator: Simulator) -> Iterator[Simulator]:
+    from kschedctl.simulation.scheduler.loop import ReportingOptions
+
+    with simulator.fork() as fork:
+        fork.reporting = ReportingOptions(simulator.reporting.inspect)
+        yield fork
+
+
+def _problem(failed: Sequence[TrackedPod]) -> str:
+    """Describe pods without their generated names, so that a gate can tell if the base revision fails alike."""
+    first = failed[0]
+    return f"{plural(len(failed), 'pod')} of {first.workload.full_name} would not run: {first.cause.rstrip('.')}"

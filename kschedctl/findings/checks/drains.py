@@ -109,7 +109,7 @@ def bypassed_budgets(settled_cluster: SettledCluster) -> Iterator[Finding]:
             f"PodDisruptionBudget {listed(sorted(pdb.name for pdb in pdbs))} would block this drain",
             sorted(workload_key(pdb.source) for pdb in pdbs),
             evidence=[
-                as_sentence(pdbs[0].blocking_reason()) if is_exhausted else "",
+                _exhaustion(pdbs[0].blocking_reason()) if is_exhausted else "",
                 "kubectl drain would not finish. This result shows what happens if the pods are evicted anyway.",
             ],
             settings=[Setting(object=named(pdb.source), path="/spec") for pdb in pdbs],
@@ -217,3 +217,8 @@ def waiting_replicas(workloads: Set[WorkloadKey]) -> Iterator[Finding]:
     if names := titles_of(sorted(workloads)):
         message = f"a replica of {names} cannot move, and stays pending until its node is back"
         yield REPLICA_WAITS_FOR_NODE.finding(message, sorted(workloads))
+
+
+def _exhaustion(reason: str) -> str:
+    """Make a sentence of why a PDB allows no eviction, which may be only a count of pods."""
+    return as_sentence(f"it has {reason}" if reason[:1].isdecimal() else reason)

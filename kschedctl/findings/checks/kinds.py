@@ -109,8 +109,8 @@ def absent_kinds(created: CreatedPods) -> Iterator[Finding]:
     for kind in KINDS:
         if kind.type in affects_verdict:
             yield KIND_ABSENT.finding(
-                f"the input has no {kind.kind}, although the cluster may have some",
-                evidence=[as_sentence(kind.if_missing)],
+                f"the input has no {kind.kind}, so {kind.if_missing.replace('assuming', 'this result assumes')}",
+                evidence=["The cluster may have some."],
                 weight=unknown_if(affects_verdict[kind.type]),
                 commands=[export_command(kind.plural)],
             )

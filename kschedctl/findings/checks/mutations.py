@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from kschedctl.admission.validation.field import Field
+from kschedctl.errors import Place
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
@@ -80,14 +81,20 @@ def applied_mutators(manifests: AppliedObjects) -> Iterator[Finding]:
         generators = repr([rule[row.generation_key].value for rule in spec["rules"].items]) if row else ""
         limits = [kind for kind in ("ResourceQuota", "LimitRange") if f"{kind}'" in generators]
         changed = (obj for obj in release.skipped_objects if not obj.is_unchanged)
-        if (mutates or limits) and any(obj.place == document.place for obj in changed):
+        if row and (mutates or limits) and any(obj.place == document.place for obj in changed):
             title = f"{manifest['kind'].text} {manifest.at('metadata.name').text}"
             effect = "change new pods" if mutates else f"create a {limits[0]} that restricts new pods"
             step = "Copy what the rule sets into the pod templates" if mutates else f"Add that {limits[0]} with -f"
+            evidence = "kschedctl does not run such rules."
+            place: Place | None = document.place
+            if row.value_path and (field := spec[row.mutation_key].text):
+                evidence = f"It sets {field}, and {evidence}"
+                step = f"Copy the rule's value to {field} in the pod templates"
+                place = release.locate_in_document(place, row.value_path)
             yield MUTATION_UNKNOWN.finding(
-                f"the rule {title} in the release may {effect}",
-                evidence=["kschedctl does not run the rules of policy engines, so this result ignores it."],
-                place=document.place,
+                f"the {row.engine} rule {title} may {effect}",
+                evidence=[evidence],
+                place=place,
                 next_step=f"{step}, and run this again",
             )
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kschedctl.autoscaling.results import AutoscalerName, ScaleUp
+from kschedctl.autoscaling.results import AutoscalerName, NoScaleUpCode, ScaleUp
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, NodeAutoscaling, SettledCluster, SinglePod
@@ -18,6 +18,7 @@ from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.tracked_pod import TrackedPod
 
 AUTOSCALER_NOT_MODELED = register(
     "autoscaler-not-modeled",
@@ -63,10 +64,6 @@ _HOLD_KARPENTER: Final = (
     'If these pods must not move now, first add a NodePool budget with nodes: "0" for these hours. '
     "Otherwise, check the nodes with kschedctl drain"
 )
-_MAY_SCALE_UP: Final = SCALE_UP_UNKNOWN.finding(
-    "the input does not show whether an autoscaler would add a node for the pending pods",
-    evidence=["They count as unschedulable."],
-)
 _CLOUD_CAPACITY: Final = CLOUD_CAPACITY_UNKNOWN.finding(
     "new nodes are assumed to launch, although cloud quota and instance availability are unknown"
 )
@@ -90,9 +87,20 @@ def scale_up(autoscaling: NodeAutoscaling) -> Iterator[Finding]:
         return
     yield from _unmodeled_findings(scale_up_outcome.scale_up, counts_new_nodes=autoscaling.counted)
     if autoscaling.counted and scale_up_outcome.is_unknown:
-        yield _MAY_SCALE_UP
+        yield _may_scale_up(scale_up_outcome.unscheduled)
     if scale_up_outcome.scale_up.nodes:
         yield _CLOUD_CAPACITY
+
+
+def _may_scale_up(pods: Iterable[TrackedPod]) -> Finding:
+    """Name the pools whose new nodes are not known."""
+    reasons = (reason for pod in pods for reason in pod.no_scale_up_reasons)
+    pools = sorted({reason.pool for reason in reasons if reason.pool and reason.code is NoScaleUpCode.UNKNOWN})
+    target = f"to pool {format_names(pools, 2)}" if pools else "for the pending pods"
+    return SCALE_UP_UNKNOWN.finding(
+        f"the input does not show whether an autoscaler would add a node {target}",
+        evidence=["The pending pods count as unschedulable."],
+    )
 
 
 def _unmodeled_findings(scale_up_result: ScaleUp, *, counts_new_nodes: bool = True) -> Iterator[Finding]:
@@ -108,7 +116,7 @@ def autoscalers_of_simulation(settled_cluster: SettledCluster) -> Iterator[Findi
     from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 
     if result.api_state.autoscaling.enabled and ScaleUpOutcome.from_simulation(result).is_unknown:
-        yield _MAY_SCALE_UP
+        yield _may_scale_up(result.unscheduled)
     if result.pending:
         yield from _missing_node_pools(result.session, settled_cluster.cluster.gaps)
 

@@ -16,16 +16,18 @@ from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, S
 from kschedctl.products.platforms import EKS_FARGATE
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
-from kschedctl.scheduler.cache.mutation.fargate import is_pinned_to_fargate, unmet_needs
+from kschedctl.scheduler.cache.mutation.fargate import UnmetNeed, is_pinned_to_fargate, unmet_needs
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.stages import Stage
+from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
 from kschedctl.workloads.daemon_set import pinned_node
-from kschedctl.workloads.workload import pod_template
+from kschedctl.workloads.pod_template import template_path
+from kschedctl.workloads.workload import pod_template, setting_of
 
 PLATFORM_UNSUPPORTED = register(
     "platform-unsupported",
@@ -60,11 +62,20 @@ def serverless_pods(created: CreatedPods) -> Iterator[Finding]:
         workload = root_owner(pod, cluster.objects)
         drivers = _storage_drivers(pod, cluster.objects)
         manifest = manifest_by_key.get(workload, pod.source)
-        features = [
+        fields = dict(_fields_in_use(pod, manifest))
+        needs = [
             *unmet_needs(pod),
-            *sorted(set(_fields_in_use(pod, manifest)).intersection(row.unsupported_fields)),
-            *(f"volumes of {driver}" for driver in sorted(set(drivers).intersection(row.unsupported_drivers))),
+            *(
+                UnmetNeed(name, f"remove {name}", fields[name])
+                for name in sorted(fields)
+                if name in row.unsupported_fields
+            ),
+            *(
+                UnmetNeed(f"volumes of {driver}", f"replace the volumes of {driver}", ("volumes",))
+                for driver in sorted(set(drivers).intersection(row.unsupported_drivers))
+            ),
         ]
+        features = [need.text for need in needs]
         # A pod that was pending and stays so counts as such, unless the user ignores those.
         stays_pending = bool(created.simulator and cluster.pods.node[record.id] < 0 and not awaits_admission(pod))
         if features and (workload, stays_pending) not in reported:
@@ -74,22 +85,35 @@ def serverless_pods(created: CreatedPods) -> Iterator[Finding]:
                 [workload],
                 weight=Weight.NOTE if stays_pending else None,
                 blocks=[workload],
-                place=created.session.admission_inputs.release.locate_field(workload),
-                next_step=f"Remove {listed(features)} from the pod template, or run the workload on ordinary nodes",
+                place=created.session.admission_inputs.release.locate_field(
+                    workload, (*template_path(workload.kind), "spec", *needs[0].path)
+                ),
+                next_step=f"If the pods can do without, {' and '.join(need.edit for need in needs)}. "
+                f"Otherwise, run them on ordinary nodes, outside the {row.name} profile",
             )
 
 
-def _fields_in_use(pod: AdmittedPod, manifest: TopLevel | None) -> Iterator[str]:
-    containers = pod.spec.all_containers
+def _fields_in_use(pod: AdmittedPod, manifest: TopLevel | None) -> Iterator[tuple[str, FieldPath]]:
+    """Yield the name of each field that a platform may refuse, and its path in the pod's spec."""
     if pod.spec.host_network:
-        yield "hostNetwork"
-    elif any(port.host_port for container in containers for port in container.ports):
-        yield "hostPort"
+        yield "hostNetwork", ("hostNetwork",)
+    else:
+        yield from (("hostPort", path) for path in _host_port_paths(pod))
     template = pod_template(manifest) if isinstance(manifest, WORKLOAD_TYPES) else manifest
     if isinstance(spec := getattr(template, "spec", None), ManifestPodSpec):
         written = mapping_at(spec.written, "spec")
-        for container in (*(written.get("initContainers") or ()), *(written.get("containers") or ())):
-            yield from (field for field, value in mapping_at(container, "securityContext").items() if value is True)
+        for group in ("initContainers", "containers"):
+            for index, container in enumerate(written.get(group) or ()):
+                enabled = (field for field, value in mapping_at(container, "securityContext").items() if value is True)
+                yield from ((field, (group, index, "securityContext", field)) for field in enabled)
+
+
+def _host_port_paths(pod: AdmittedPod) -> Iterator[FieldPath]:
+    for group, containers in (("initContainers", pod.spec.init_containers), ("containers", pod.spec.containers)):
+        for index, container in enumerate(containers):
+            for port_index, port in enumerate(container.ports):
+                if port.host_port:
+                    yield group, index, "ports", port_index, "hostPort"
 
 
 def _storage_drivers(pod: AdmittedPod, objects: ObjectStore) -> Iterator[str]:
@@ -124,12 +148,17 @@ def load_balancer_pods(created: CreatedPods) -> Iterator[Finding]:
             taken_ports = (port for port in ports if Rows(cluster).port_conflicts(port)[rows].all())
             if taken := sorted(f"{port[2]}/{port[1]}" for port in taken_ports):
                 pod = records[0].pod
+                daemon_set = root_owner(pod, cluster.objects)
                 yield LOAD_BALANCER_PORT.finding(
                     f"LoadBalancer {title_of(service)} needs host port {listed(taken)}, which is taken on every node",
                     [service],
-                    evidence=[
-                        f"{row.name} runs {title_of(root_owner(pod, cluster.objects))} for it, so the fix "
-                        "belongs in that Service."
+                    evidence=[f"{row.name} runs {title_of(daemon_set)} for it, whose pods stay pending."],
+                    next_step=f"Choose another port in spec.ports of {title_of(service)}, or use type ClusterIP "
+                    "and an Ingress",
+                    place=created.session.admission_inputs.release.locate_field(service, ("spec", "ports")),
+                    settings=[
+                        setting_of(daemon_set, "spec", "template", "spec", "containers", index, "ports")
+                        for index in range(len(pod.spec.containers))
                     ],
                     weight=Weight.NOTE if created.simulator is None or pod.metadata.creation_timestamp else None,
                 )

@@ -24,6 +24,7 @@ from kschedctl.scheduler.cache.mutation.existing_pods import find_workload, owne
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set import pinned_node, should_run_on
+from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.workload import pod_template
 
 POD_OS_MISMATCH = register(
@@ -77,7 +78,9 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
                 next_step=f"Add {OS}: {os_name} to the pod template's nodeSelector. If {os_name} is wrong, correct "
                 f"{setting}",
                 weight=blocker_if(is_proven),
-                place=created.session.admission_inputs.release.locate_field(key),
+                place=created.session.admission_inputs.release.locate_field(
+                    key, (*template_path(key.kind), "spec", "nodeSelector")
+                ),
                 blocks=[key] if is_proven else (),
             )
 

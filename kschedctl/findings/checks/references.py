@@ -202,6 +202,8 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
         elif weight is Weight.UNKNOWN and not is_pruned:
             step = f"Check that {kind} {name} exists, or that something creates it before the pods"
             commands = [kubectl_on("get", first_key)]
+        if not step and kind not in _CHECK_BY_KIND:
+            step = _configuration_step(first_key, workload, is_absent=text == ABSENT)
         yield _CHECK_BY_KIND.get(kind, CONFIG_MISSING).finding(
             message,
             keys,
@@ -214,3 +216,13 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
             commands=commands,
             settings=[Setting(path=path, value=name)] if path and weight is not Weight.NOTE else (),
         )
+
+
+def _configuration_step(missing: WorkloadKey, workload: WorkloadKey, *, is_absent: bool) -> str:
+    """Advise on a ConfigMap or Secret that `is_absent`, or else does not exist when the pods need it."""
+    if not is_absent:
+        return f"Let the release create {missing.in_words} before the pods of {workload.full_name}, and keep it"
+    return (
+        f"Add {missing.in_words} to the manifests, or correct that name in {workload.in_words}. "
+        f"If a controller creates it, use --allow-caveat {CONFIG_MISSING.id}"
+    )

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.pod_diagnosis import with_pod_cause
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ChangesBeforeCount, CheckedScenario, SettledCluster
 from kschedctl.findings.wording import title_of, titles_of
@@ -184,7 +185,9 @@ def unfinished_changes(changes: ChangesBeforeCount) -> Iterator[Finding]:
                 problems.setdefault(pod.workload, Wording(message, (as_sentence(pod.cause),)))
     for key, problem in problems.items():
         if key not in changes.counted:
-            yield CHANGE_UNFINISHED.finding(problem, [key], blocks=[key], command=["simulate"])
+            finding = CHANGE_UNFINISHED.finding(problem, [key], blocks=[key], command=["simulate"])
+            pending = next((pod for pod in result.pending if pod.workload == key), None)
+            yield with_pod_cause(finding, pending) if pending else finding
 
 
 @runs_on(CheckedScenario)

@@ -62,14 +62,28 @@ def unrendered_bundles(manifests: AppliedObjects) -> Iterator[Finding]:
     for bundles in bundles_by_kind.values():
         first = bundles[0]
         keys = [bundle.key for bundle in bundles]
-        command = first.text(first.row.commands, quote=shlex.quote)
+        step, commands = _render_step(first, is_only=len(keys) == 1)
         yield NOT_RENDERED.finding(
             f"the manifests of {titles_of(keys)} are not rendered, so their pods are not counted",
             keys,
-            # Only the user knows the chart and the files, so this command cannot be pasted.
-            next_step=f"Render {'them' if len(keys) == 1 else 'the first'} with {command}, and add the output with -f",
+            next_step=step,
+            commands=commands,
             place=first.skipped.place,
         )
+
+
+def _render_step(bundle: _Bundle, *, is_only: bool) -> tuple[str, list[str]]:
+    """Return the advice and its commands. `kschedctl render` needs a file, which piped manifests lack."""
+    file = (bundle.skipped.place.file or "stdin").removeprefix(KUSTOMIZE_PREFIX)
+    command = bundle.text(bundle.row.commands, quote=shlex.quote)
+    if file == "stdin" or file.startswith(("/dev/", "/proc/")):
+        return f"Render {'them' if is_only else 'the first'} with {command}, and add the output with -f", []
+    tool = " ".join(command.split()[:2])
+    return (
+        f"Render them in their Git checkout, and run this again with -f ../rendered/head. "
+        f"Or add the output of {tool} with -f",
+        [shlex.join(["kschedctl", "render", file, "--output", "../rendered"])],
+    )
 
 
 def _renderer_findings(bundle: _Bundle, annotations: Mapping[str, Any]) -> Iterator[Finding]:

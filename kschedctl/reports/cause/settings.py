@@ -142,6 +142,14 @@ def _setting_texts(settings: Iterable[Setting]) -> Iterator[str]:
         yield f"{text}, {_field_name(setting.path)}{value}{place}"
 
 
+def setting_location(setting: Setting) -> str:
+    """Return a field's file and line. Line 1, as of minified JSON, does not lead to it, so the field is named too."""
+    location = f"{setting.file}:{setting.line}"
+    if setting.line == 1 and setting.object and setting.path:
+        return f"{location}, {setting.object.kind} {setting.object.name}, at {_field_name(setting.path)}"
+    return location
+
+
 def _field_name(path: str) -> str:
     """Name a field by the end of its path, as in `containers[0].resources.requests.cpu`."""
     tokens = split_pointer(path)

@@ -37,9 +37,10 @@ def with_diagnostic(
         headline, diagnostic = _withheld(subject, answer, unaccepted, notes)
     else:
         headline, diagnostic = _yes(subject, answer, doubts, notes)
-    diagnostic = replace(
-        diagnostic, warnings=[*diagnostic.warnings, *subject.warnings], lists_all_steps=answer.lists_all_fixes
-    )
+    warnings = [*diagnostic.warnings, *subject.warnings]
+    if subject.autoscale_hint and not any("autoscale" in fix.kinds for fix in answer.shown_fixes[:1]):
+        warnings.append(subject.autoscale_hint)
+    diagnostic = replace(diagnostic, warnings=warnings, lists_all_steps=answer.lists_all_fixes)
     return replace(document, verdict=headline, diagnostic=diagnostic)
 
 

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.objects.report_object import NamedObject
+from kschedctl.reports.cause.settings import setting_location
 from kschedctl.reports.diagnostic.findings import finding_statement, untested_step
 from kschedctl.reports.diagnostic.model import Statement
 from kschedctl.reports.diagnostic.subject import Answer, Subject, short_name
@@ -53,18 +54,33 @@ class StatedCause(Struct, frozen=True):
 def stated_causes(subject: Subject, answer: Answer) -> list[StatedCause]:
     """Return all causes of a no, the worst first. Kinds take turns, so that many of one cannot hide another."""
     blockers = {caveat.reason or caveat.message: caveat for caveat in answer.caveats if caveat.blocks}
-    groups = taking_turns(grouped(answer.blocked, cause_key), lambda group: _root_cause(group[0]).type)
-    causes = [_of_workloads(group, subject, answer, blockers) for group in groups]
     stated_reasons = {_reason(cause) for entry in answer.blocked for cause in (entry.cause, _root_cause(entry))}
     other_blockers = [blocker for reason, blocker in blockers.items() if reason not in stated_reasons]
+    entries = list(answer.blocked)
     early = list[StatedCause]()
     late = list[StatedCause]()
     for blocker in taking_turns(other_blockers, lambda blocker: blocker.code):
         statement = finding_statement(blocker, answer.cluster)
+        effects = [
+            entry for entry in entries if _reason(entry.cause) not in blockers and _follows_from(entry, blocker)
+        ]
+        entries = [entry for entry in entries if entry not in effects]
         cause = StatedCause(statement, needs_lead=True, step_outlasts_fix=blocker.stage == "apply")
         # A blocked workload already leads with the first thing that stops it.
-        (late if blocker.workloads else early).append(cause)
+        (late if blocker.workloads and not effects else early).append(cause)
+    groups = taking_turns(grouped(entries, cause_key), lambda group: _root_cause(group[0]).type)
+    causes = [_of_workloads(group, subject, answer, blockers) for group in groups]
     return [*early, *causes, *late, *map(StatedCause, subject.failures)]
+
+
+def _follows_from(entry: Blocked, blocker: Caveat) -> bool:
+    """Return whether a workload's cause only restates a blocker, because it is about the same field."""
+    return entry.stage == blocker.stage and any(
+        own.object == setting.object and f"{own.path}/".startswith(f"{setting.path}/")
+        for own in entry.cause.settings[:1]
+        for setting in blocker.settings
+        if setting.object and setting.path
+    )
 
 
 def _reason(cause: BlockedCause) -> str:
@@ -147,7 +163,7 @@ def _other_workloads(group: Sequence[Blocked]) -> Iterator[str]:
 
 def _location(entry: Blocked) -> str:
     """Return the line in the manifests that is most likely at fault, if there is one."""
-    places = (
-        f"{setting.file}:{setting.line}" for setting in entry.cause.settings[:2] if setting.file and setting.line
-    )
-    return next(places, "")
+    settings = entry.cause.settings[:2]
+    if any(setting.source and not setting.file for setting in settings):
+        return ""  # what has changed is in the cluster
+    return next((setting_location(setting) for setting in settings if setting.file and setting.line), "")

@@ -22,13 +22,21 @@ def failure_diagnostic(subject: Subject, answer: Answer) -> tuple[str, Diagnosti
     fixes = answer.shown_fixes
     since = since_sentences(answer.caveats)  # the user has asked for these, so no screen leaves them out
     changes = [sentence for sentence in change_sentences(first.entries) if sentence not in since]
+    repeats = [sentence for sentence in statement.evidence if _quotes_again(sentence, headline)]
+    evidence = [sentence for sentence in statement.evidence if sentence not in repeats]
     return headline, Diagnostic(
-        evidence=[*changes, *statement.evidence, *subject.evidence],
+        evidence=[*changes, *evidence, *subject.evidence],
         warnings=[*since, *statement.scope],
         steps=_steps(first, fixes, subject, answer),
         other_causes=[_with_own_step(cause, first, fixes, answer) for cause in others],
-        details=setting_rows(answer.blocked),
+        details=[*(("message", sentence) for sentence in repeats), *setting_rows(answer.blocked)],
     )
+
+
+def _quotes_again(sentence: str, headline: str) -> bool:
+    """Return whether a sentence quotes a message whose conclusion already ends the headline."""
+    speaker, _, conclusion = sentence.rstrip(".").rpartition(": ")
+    return bool(speaker) and headline.rstrip('."').endswith(conclusion)
 
 
 def _fixes_for(cause: StatedCause, fixes: Sequence[FixReport]) -> list[FixReport]:
@@ -39,15 +47,32 @@ def _fixes_for(cause: StatedCause, fixes: Sequence[FixReport]) -> list[FixReport
 def _steps(cause: StatedCause, all_fixes: Sequence[FixReport], subject: Subject, answer: Answer) -> list[NextStep]:
     """Return the steps for the cause in the headline. Tested ones come first, unless they only work around it."""
     fixes = _fixes_for(cause, all_fixes)
-    tested = [step_of_fix(fix, answer.cluster) for fix in fixes]
+    tested = [step_of_fix(_starting_at(cause, fix), answer.cluster) for fix in fixes]
     own = cause.statement.located_step
     if own is None:
         return [*tested, *subject.steps]
     if not fixes or _only_works_around(fixes[0], cause):
         return [own, *tested, *subject.steps]
     if cause.step_outlasts_fix:
-        return [tested[0], own, *tested[1:], *subject.steps]
+        return [tested[0], *_beside(fixes[0], own), *tested[1:], *subject.steps]
     return [*tested, *subject.steps]
+
+
+def _starting_at(cause: StatedCause, fix: FixReport) -> FixReport:
+    """Put the edit for the headline's cause first. Unlike commands, edits of different objects have no order."""
+    if not all(step.edits and not step.further_commands for step in fix.steps):
+        return fix
+    workloads = cause.workloads
+    return replace(fix, steps=sorted(fix.steps, key=lambda step: step.edits[0].object not in workloads))
+
+
+def _beside(fix: FixReport, advice: NextStep) -> list[NextStep]:
+    """Return what untested advice adds to a fix. If both undo the change, that is only its alternative."""
+    (action,) = advice.actions
+    if {"revert", "undo"}.isdisjoint(fix.kinds) or not action.instruction.startswith(("Restore ", "Undo ")):
+        return [advice]
+    alternative = action.instruction.partition(". Or ")[2]
+    return [NextStep.untested(alternative)] if alternative else []
 
 
 def _only_works_around(fix: FixReport, cause: StatedCause) -> bool:

@@ -52,6 +52,7 @@ class Subject(Struct, frozen=True, kw_only=True):
         short_result: Replaces `result` with `-q`, if it is set.
         evidence: Whole sentences about the result. They follow those of the cause.
         warnings: Whole sentences that the reader must know before acting, such as a lost pod or safety margin.
+        autoscale_hint: The sentence that points to --autoscale, unless the next step does.
         is_qualified: Whether a yes gets `!` in place of a check mark.
         steps: The command's own next steps. They follow the fixes and the advice of the cause.
         failures: What fails without blocking a workload, such as an expectation about utilization.
@@ -64,6 +65,7 @@ class Subject(Struct, frozen=True, kw_only=True):
     short_result: str = ""
     evidence: Sequence[str] = ()
     warnings: Sequence[str] = ()
+    autoscale_hint: str = ""
     is_qualified: bool = False
     steps: Sequence[NextStep] = ()
     failures: Sequence[Statement] = ()

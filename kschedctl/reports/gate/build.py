@@ -18,6 +18,7 @@ from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause.settings import with_evidence
 from kschedctl.reports.gate.errors import error_text
+from kschedctl.reports.gate.failures import with_drain_steps
 from kschedctl.reports.gate.model import (
     ChangedPool,
     ChangedWorkload,
@@ -119,7 +120,7 @@ def scenario_report(
     """Build the report on a scenario that ran."""
     simulation = diagnosis.simulation
     fixes = _fix_reports(diagnosis.fixes)
-    return ScenarioResult(
+    report = ScenarioResult(
         name=scenario.name,
         description=scenario.description,
         source=SourcePlace.of(scenario.locate_field()),
@@ -142,6 +143,7 @@ def scenario_report(
             for entry in with_evidence(diagnosis.blocked, simulation.cluster.caveats, fixes)
         ],
     )
+    return with_drain_steps(report)
 
 
 def _with_event_advice(entry: Blocked, verdict: ScenarioVerdict) -> Blocked:

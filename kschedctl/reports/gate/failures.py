@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.objects.phrases import as_sentence, format_names, nodes_phrase
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.diagnostic.model import NextStep, Statement
@@ -92,9 +94,32 @@ def disruption_sentences(scenario: ScenarioResult, entry: Blocked) -> Iterator[s
     # The failures of nodes and of zones are separate expectations, which share one entry.
     failures = dict.fromkeys(" with ".join(finding.failed) for finding in findings if finding.failed != first.failed)
     if failures:
-        yield f"It also lacks pods after the loss of {format_names(list(failures), 3)}."
+        yield f"{short_name(entry.workload)} would also be short of pods if {_any_of(list(failures))} fails instead."
     if first.change and not scenario.unchanged and (entry.during or first.change != "new"):
         yield _ORIGINS[first.change]
+
+
+def _any_of(names: list[str]) -> str:
+    return " or ".join(names) if len(names) <= 2 else f"any of {format_names(names, 3)}"
+
+
+def with_drain_steps(scenario: ScenarioResult) -> ScenarioResult:
+    """Give each expectation about drains the advice of the causes that block them, unless a surge is enough."""
+    expectations = [
+        replace(expectation, next_steps=expectation.next_steps or _drain_steps(scenario, expectation))
+        for expectation in scenario.expectations
+    ]
+    return replace(scenario, expectations=expectations)
+
+
+def _drain_steps(scenario: ScenarioResult, expectation: Expectation) -> list[str]:
+    """Name with each step the first drain that needs it."""
+    nodes_by_step: dict[str, list[str]] = {}
+    for entry in scenario.causes if any(finding.drained for finding in expectation.findings) else ():
+        if entry.cause.next_step and _RULE_BY_EVENT.get(entry.during or "") == expectation.rule:
+            for finding in (finding for finding in findings_about(scenario, entry) if finding.drained):
+                nodes_by_step.setdefault(entry.cause.next_step, finding.drained)
+    return [f"To drain {nodes_phrase(nodes)}: {step}" for step, nodes in nodes_by_step.items()]
 
 
 def unmet_expectations(scenario: ScenarioResult, *, in_repository: bool) -> list[Statement]:

@@ -75,6 +75,7 @@ def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository
         failure="The release fails" if is_release else "The gate fails",
         state=partial(_state, scenarios),
         warnings=list(dict.fromkeys(warnings)),
+        autoscale_hint=_autoscale_hint(scenarios),
         is_qualified=bool(margins),
         steps=list(_surge_steps(first)),
         failures=list(_failures(stated, in_repository=in_repository)),
@@ -138,8 +139,12 @@ def _warnings(scenario: ScenarioResult) -> Iterator[str]:
     findings = scenario.findings
     if findings and not scenario.blockers and all(finding.already_pending for finding in findings):
         yield ONLY_ALREADY_PENDING if simulation.only_already_pending else "These pods were already pending."
-    if scenario.passes_with_autoscaling and simulation.cluster.scale_up is None:
-        yield "It passes with the nodes that an autoscaler would add, which count only with --autoscale."
+
+
+def _autoscale_hint(scenarios: Sequence[ScenarioResult]) -> str:
+    if not any(scenario.passes_with_autoscaling for scenario in scenarios):
+        return ""
+    return "It passes with the nodes that an autoscaler would add, which count only with --autoscale."
 
 
 def _notes(scenario: ScenarioResult) -> Iterator[str]:

@@ -18,7 +18,11 @@ def with_new_nodes_subject(subject: Subject, cluster: ClusterSummary) -> Subject
     if report.verdict != "fits-with-new-nodes":
         return replace(subject, evidence=[*subject.evidence, sentences.too_few_nodes(report)])
     if not report.counted:
-        return replace(subject, warnings=[*subject.warnings, sentences.uncounted_nodes(report)])
+        return replace(
+            subject,
+            warnings=[*subject.warnings, sentences.uncounted_nodes(report)],
+            autoscale_hint="New nodes count only with --autoscale.",
+        )
     clause = sentences.adds_nodes(report)
     return replace(
         subject,

@@ -32,7 +32,7 @@ def assumed_launch(report: ScaleUpReport) -> str:
 def uncounted_nodes(report: ScaleUpReport) -> str:
     """Say that the answer would be yes with the nodes that an autoscaler adds."""
     clause = adds_nodes(report)
-    return f"{clause[0].upper()}{clause[1:]}, which is enough. New nodes count only with --autoscale."
+    return f"{clause[0].upper()}{clause[1:]}, which is enough."
 
 
 def too_few_nodes(report: ScaleUpReport) -> str:

@@ -6,10 +6,12 @@ import json
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from kschedctl.objects.json_patch import apply_patch, describe_operation
+from kschedctl.errors import Place
+from kschedctl.objects.json_patch import apply_patch, describe_operation, pointer, value_at
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.suggest.fixes import ManifestEdit
-from kschedctl.sources.line_map import path_text
+from kschedctl.sources.line_map import FieldPath, path_text
+from kschedctl.sources.provenance import ManifestDocument
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, manifest_index, reference_key
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -45,6 +47,17 @@ class ReleaseEditor:
             yield ManifestEdit(object=owner, file=file, template=place.template, line=place.line, added=added)
             return
         for edit in text_edits(document, before, after):
+            if origin := _patched_at(document, patch, edit.parent):
+                yield ManifestEdit(
+                    object=owner,
+                    file=origin.file or file,
+                    line=origin.line,
+                    parent=path_text(edit.parent),
+                    removed=edit.removed,
+                    added=edit.added,
+                    is_easy_to_find=False,
+                )
+                continue
             yield ManifestEdit(
                 object=owner,
                 file=file,
@@ -57,6 +70,16 @@ class ReleaseEditor:
                 is_easy_to_find=edit.layout.is_easy_to_find,
                 is_shared=edit.layout.is_shared,
             )
+
+
+def _patched_at(document: ManifestDocument, fix: JsonPatch, parent: FieldPath) -> Place | None:
+    """Return the user's last change that wrote what a fix edits under `parent`. It overrides the manifest's file."""
+    paths = [operation["path"] for operation in fix.operations]
+    paths = [path for path in paths if path.startswith(f"{pointer(*parent)}/")] or [pointer(*parent)]
+    for place, earlier in reversed(document.patches):
+        if any(value_at(earlier, path) != value_at(document.data, path) for path in paths):
+            return place
+    return None
 
 
 def _as_json(data: Any) -> Any:

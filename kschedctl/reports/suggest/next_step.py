@@ -80,6 +80,8 @@ def _price(step: RemedyChange) -> Iterator[str]:
         yield "Apply the edited manifest before you run the command."
     if any(edit.template for edit in step.edits):
         yield "Make the edit in the Helm chart or its values."
+    if any(line.endswith(": ...") for edit in step.edits for line in edit.removed):
+        yield "The dots stand for the current value, which may be confidential."
     if any(edit.is_shared for edit in step.edits):
         yield "A YAML anchor shares this value, so copy it before you edit it."
 

@@ -247,7 +247,7 @@ def _with_patch(
         marks = {key: old.annotations[key] for key in (BUNDLE_DEPTH, BUNDLE_OPTIONS) if key in old.annotations}
         metadata = replace(obj.metadata, name=old.name, annotations=obj.metadata.annotations | marks)
         objects[target] = with_dry_run_of(objects[target], replace(obj, metadata=metadata))
-    documents[position] = replace(document, data=data)
+    documents[position] = replace(document, data=data, patches=(*document.patches, (patch.place, document.data)))
     return replace(
         release,
         objects=tuple(objects),

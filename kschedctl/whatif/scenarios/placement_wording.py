@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from shlex import join
 from typing import Final
 
 from kschedctl.objects.phrases import format_names, plural
@@ -20,7 +21,8 @@ _SINGLE_LABEL: Final = re.compile(r"([\w./-]+)==?([\w.-]+)")
 def misplaced_wording(workload: WorkloadKey, expected_nodes: str, misplaced: Sequence[Pod]) -> Wording:
     """Describe the pods that are not on the expected nodes."""
     name = workload.full_name
-    advice = f"Restrict {name} to {expected_nodes} with required node affinity"
+    advice = f"Give the nodes {expected_nodes} a label of their own, and add it to the nodeSelector of {name}"
+    commands: tuple[str, ...] = ()
     reason = "no nodeSelector or required node affinity keeps it on those nodes"
     if label := _SINGLE_LABEL.fullmatch(expected_nodes):
         advice = f'Set "{label[1]}: {label[2]}" in the nodeSelector of {name}'
@@ -28,6 +30,7 @@ def misplaced_wording(workload: WorkloadKey, expected_nodes: str, misplaced: Seq
         if selected == label[2]:
             reason = "Kubernetes does not move running pods when node labels change"
             advice = f"Restart the pods of {name}"
+            commands = _restart_commands(workload)
         elif selected:
             reason = f"its nodeSelector asks for {label[1]}={selected}"
     nodes = format_names(sorted({pod.spec.node_name for pod in misplaced}))
@@ -35,7 +38,14 @@ def misplaced_wording(workload: WorkloadKey, expected_nodes: str, misplaced: Seq
         f"{name} would run outside {expected_nodes}, because {reason}",
         (f"{plural(len(misplaced), 'pod')} would be on {nodes}.",),
         advice,
+        commands,
     )
+
+
+def _restart_commands(workload: WorkloadKey) -> tuple[str, ...]:
+    if workload.kind not in ("Deployment", "StatefulSet", "DaemonSet"):
+        return ()
+    return (join(["kubectl", "rollout", "restart", workload.kind.lower(), workload.name, "-n", workload.namespace]),)
 
 
 def unlabeled_wording(workload: WorkloadKey, label: str, nodes: Sequence[str], *, is_label_used: bool) -> Wording:
@@ -91,16 +101,26 @@ def _spread_cause(
         return (
             "it has no spread constraint for them",
             f"Add an entry to topologySpreadConstraints with topologyKey: {label}, maxSkew: {max_skew}, "
-            "whenUnsatisfiable: DoNotSchedule and a labelSelector for its pods",
+            f"whenUnsatisfiable: DoNotSchedule and a labelSelector for {_shared_labels(pods) or 'its pods'}",
         )
     if constraint.when_unsatisfiable != "DoNotSchedule":
         return (
             "its ScheduleAnyway spread constraint is only a preference",
-            f"Set whenUnsatisfiable: DoNotSchedule. Pods then stay pending if {emptiest} is full",
+            f"Set whenUnsatisfiable: DoNotSchedule in that constraint. Pods then stay pending if {emptiest} is full",
         )
     if constraint.max_skew > max_skew:
-        return f"its spread constraint has maxSkew {constraint.max_skew}", f"Set maxSkew: {max_skew}"
+        return (
+            f"its spread constraint has maxSkew {constraint.max_skew}",
+            f"Set maxSkew: {max_skew} in its topologySpreadConstraints",
+        )
     return (
         "its spread constraint applies only when a pod is scheduled, to nodes that it can use",
         f"Make sure that its pods can run in {emptiest}, then restart them",
     )
+
+
+def _shared_labels(pods: Sequence[Pod]) -> str:
+    """List the labels that all pods have, except those of one revision."""
+    shared = set(pods[0].metadata.labels.items()).intersection(*(pod.metadata.labels.items() for pod in pods))
+    labels = [f"{key}={value}" for key, value in sorted(shared) if not key.endswith(("-hash", "-generation"))]
+    return ",".join(labels) if len(labels) <= 2 else ""

@@ -33,7 +33,9 @@ def _check_survival(tolerance: FailureTolerance, context: CheckContext) -> Expec
     unit = FailureUnit.ZONES if tolerance.zones else FailureUnit.NODES
     failure_count = tolerance.zones or tolerance.nodes
     loss_text = f"any single {unit.singular}" if failure_count == 1 else f"any {failure_count} {unit}"
-    title = f"survives the loss of {loss_text} ({tolerance.mode.assumption})"
+    # The title names a JUnit test case, whose history a new wording would cut off.
+    assumption = "Node objects deleted" if tolerance.mode is FailMode.GONE else "nodes unreachable"
+    title = f"survives the loss of {loss_text} ({assumption})"
     survived: list[FatalFailure] = []
     on_survived = survived.append if context.result.spec.measures_slack else None
     fatal_failures = tolerance.fatal_failures(context.result.simulator, context.observer, context.workers, on_survived)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator
 from itertools import count
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -46,17 +46,33 @@ def fargate_node(pod: AdmittedPod, used_names: Container[str]) -> Node:
     )
 
 
-def unmet_needs(pod: AdmittedPod) -> Iterator[str]:
+class UnmetNeed(NamedTuple):
+    """Something that a pod uses and Fargate lacks, the edit that does without it, and its path in the pod's spec."""
+
+    text: str
+    edit: str
+    path: tuple[str | int, ...]
+
+
+def unmet_needs(pod: AdmittedPod) -> Iterator[UnmetNeed]:
     """Yield the resources and node labels that a pod needs and no Fargate node has."""
     for resource, quantity in _requests(pod).items():
+        containers = enumerate(pod.spec.containers)
+        index = next((index for index, container in containers if resource in container.resources.requests), None)
+        path = ("initContainers",) if index is None else ("containers", index, "resources", "requests", resource)
         if resource in EKS_FARGATE.sizes:
             reserved = parse_quantity(EKS_FARGATE.reserved.get(resource, "0"))
             if quantity > (largest := parse_quantity(EKS_FARGATE.sizes[resource][1]) - reserved):
-                yield f"{resource} requests above {largest} (it requests {quantity})"
+                text = f"{resource} requests above {largest} (it requests {quantity})"
+                yield UnmetNeed(text, f"lower the {resource} requests to {largest} in total", path)
         elif quantity > ZERO:
-            yield resource
+            yield UnmetNeed(resource, f"remove {resource} from the container's resources", path)
     for key, value in _other_labels(pod).items():
-        yield f"nodes without {key}={EKS_FARGATE.labels.get(key)}" if value is None else f"nodes with {key}={value}"
+        text = f"nodes without {key}={EKS_FARGATE.labels.get(key)}" if value is None else f"nodes with {key}={value}"
+        if key in (pod.spec.node_selector or {}):
+            yield UnmetNeed(text, f"remove {key} from the nodeSelector", ("nodeSelector", key))
+        else:
+            yield UnmetNeed(text, f"remove {key} from the required node affinity", ("affinity", "nodeAffinity"))
 
 
 def _requests(pod: AdmittedPod) -> dict[str, Quantity]:
