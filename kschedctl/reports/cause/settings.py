@@ -21,6 +21,7 @@ _MAX_SETTINGS: Final = 12
 _MAX_CHANGE_ROWS: Final = 2
 _MAX_CAUSES: Final = 2
 _SIDES: Final = 2
+_BEFORE_RELEASE: Final = ("the cluster", "the base revision")
 _MAX_VALUE_LENGTH: Final = 48
 _EMPTY_IF_UNKNOWN: Final = ("source", "label", "side")
 
@@ -209,13 +210,16 @@ def since_sentences(caveats: Iterable[Caveat]) -> list[str]:
 
 def _change_sentence(setting: Setting) -> str:
     label = setting.label or _subject(setting)
-    if setting.before is None or not setting.path:
+    if not (setting.path and _has_short_history(setting)):
         return as_sentence(_change_text(label, setting))
-    before = setting.before if len(setting.before) <= _MAX_VALUE_LENGTH else "different"
+    is_release = setting.source in _BEFORE_RELEASE
     if setting.source == WITNESSES:
-        return f"When the running pods were scheduled, {label} was {before or 'not set'}."
-    if not before:
-        return f"In {setting.source}, {label} was not set."
-    if not setting.value or max(len(setting.value), len(setting.before)) > _MAX_VALUE_LENGTH:
-        return f"In {setting.source}, {label} was {before}."
-    return f"The value of {label} is now {setting.value}, and was {before} in {setting.source}."
+        return f"When the running pods were scheduled, {label} was {setting.before or 'not set'}."
+    if is_release and not setting.before:
+        return f"This change adds {label}."
+    if is_release and setting.value == "":
+        return f"This change removes {label}, which was {setting.before}."
+    time = "before this change" if is_release else f"in {setting.source}"
+    if not setting.value or len(setting.value) > _MAX_VALUE_LENGTH:
+        return as_sentence(f"{time}, {label} was {setting.before or 'not set'}")
+    return as_sentence(f"{time}, {label} was {setting.before or 'not set'}; now it is {setting.value}")
