@@ -208,6 +208,12 @@ def since_sentences(caveats: Iterable[Caveat]) -> list[str]:
     return [*changes[:_MAX_CHANGE_ROWS], *counts]
 
 
+def _has_short_history(setting: Setting) -> bool:
+    """Return whether a sentence can give the earlier value. That it was merely different explains nothing."""
+    is_list_item = setting.path.endswith("/-")
+    return setting.before is not None and len(setting.before) <= _MAX_VALUE_LENGTH and not is_list_item
+
+
 def _change_sentence(setting: Setting) -> str:
     label = setting.label or _subject(setting)
     if not (setting.path and _has_short_history(setting)):
