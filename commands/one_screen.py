@@ -37,4 +37,8 @@ def one_screen(
         from kschedctl.reports.preempt.several import preemption_summary
 
         return write_report([], display, [preemption_summary(reports, document_context(display), find_fixes)])
+    if kinds == {"ExplanationVersions"}:
+        from kschedctl.reports.versions import document as versions
+
+        return write_report([], display, [versions.summary_document(reports, document_context(display))])
     return write_report(reports, display)

@@ -8,6 +8,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, Protocol
 
 from kschedctl.objects.phrases import count_of_total, plural, readable_count
+from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.document import TextLines
 from kschedctl.reports.explain.model import Explanation, OutcomeName
@@ -81,14 +82,25 @@ def unevaluated_failures(report: Explanation | Preemption, advice: str | None = 
     return [Statement(f"{name} {state}: {problem}", evidence, step, location=str(pod.source or ""))]
 
 
+def equivalent_pod_rows(pod: PodSummary, *, show_all: bool = False) -> list[tuple[str, str]]:
+    """Name the pods that share a report, which may not all fit together."""
+    if not pod.equal_pods:
+        return []
+    names = join_names(pod.equal_pods, len(pod.equal_pods) if show_all else _MAX_NAMES)
+    return [("same for", f"{names} (each evaluated alone)")]
+
+
+def never_preempts_text(cause: RootCause | None) -> str:
+    """Say that the pod has preemptionPolicy: Never. Empty if its cause says so already."""
+    is_stated = cause is not None and cause.has_fact("PreemptionDisabled")
+    return "" if is_stated else "It evicts no other pod, because it has preemptionPolicy: Never"
+
+
 def pod_notes(
     pod: PodSummary, cluster: ClusterSummary, *, show_all: bool = False, in_group: bool = False
 ) -> list[tuple[str, str]]:
     """Return labeled notes on equivalent pods, other replicas and the pod's current node."""
-    note_rows = []
-    if pod.equal_pods:
-        equivalent_text = join_names(pod.equal_pods, len(pod.equal_pods) if show_all else _MAX_NAMES)
-        note_rows.append(("same for", f"{equivalent_text} (each evaluated alone)"))
+    note_rows = equivalent_pod_rows(pod, show_all=show_all)
     if pod.workload is not None and not in_group and (hint := _other_replicas_hint(pod, pod.workload, cluster)):
         note_rows.append(("note", hint))
     if pod.running_on:

@@ -335,7 +335,7 @@ def test_quiet_still_warns_about_version_mismatch(run, tmp_path):
     path.write_text(SNAPSHOT)
     result = run("explain", "-", "-c", str(path), "-q", "--kubernetes-version", "1.36", stdin=(POD % "a").encode())
     assert result.out == "✗ default/a would stay pending: the cluster has no nodes\n"
-    assert result.err == "warning: the cluster runs v1.34.1; this result is for 1.36\n"
+    assert result.err == "warning: the cluster runs v1.34.1, but this result is for 1.36\n"
 
 
 def test_exported_pods_on_unknown_nodes_do_not_fail_strict_caveats(run, tmp_path):
@@ -366,7 +366,7 @@ def test_pod_of_another_scheduler_is_reported_and_exits_1(run, tmp_path):
     pod = (POD % "a").replace("---\n", "  schedulerName: mine\n")
     result = run("explain", "-", "-c", write_cluster(tmp_path, "n1"), stdin=pod.encode())
     assert result.code == 1
-    assert "asks for the scheduler mine" in result.out
+    assert "would be left to another scheduler" in result.out
 
 
 @pytest.mark.parametrize(

@@ -265,7 +265,7 @@ SIMULATED_MESSAGE = (
 def test_recorded_scheduler_messages_are_compared_for_equivalent_pods(asked, messages, first, told):
     pods = [with_scheduler_message(web(i), message) for i, message in enumerate(messages, start=1)]
     in_its_words = ("--kubernetes-version", "1.36")
-    result = asked([*NODES, *pods], "explain", *in_its_words)
+    result = asked([*NODES, *pods], "explain", "-o", "wide", *in_its_words)
     assert told in " ".join(result.out.split())
     (item,) = items(asked([*NODES, *pods], "explain", "-o", "json", *in_its_words))
     assert item["pod"]["name"] == first
@@ -298,7 +298,7 @@ def test_caveat_shared_by_several_pods_is_printed_once(asked, verb):
     cluster = [*NODES, *(pod(f"low-{n}", n, cpu="2") for n in ("n1", "n2")), *EAGER, *LARGE]
     text = " ".join(asked(cluster, verb, "-o", "wide").out.split())
 
-    assert text.count("no PodDisruptionBudget in the input") == 1
+    assert text.count("the input has no PodDisruptionBudget") == 1
 
 
 def test_pods_from_manifests_are_reported_individually(asked, tmp_path):

@@ -91,7 +91,7 @@ def test_unknown_plugin_is_rejected_unless_ignored_by_flag(run, config):
     assert 'PreFilterPlugin "Quiet" does not exist' in refused.err
     result = run(*QUICKSTART, *config(), "--ignore-unknown-plugins", "-o", "json")
     caveats = {caveat["code"]: caveat["message"] for caveat in json.loads(result.out)["cluster"]["caveats"]}
-    assert caveats["plugins-ignored"] == "ignored unknown plugin in the configuration: Quiet"
+    assert caveats["plugins-ignored"] == "this result ignores the unknown scheduler plugin Quiet"
     assert run(*QUICKSTART, *config(), "--ignore-unknown-plugins", "--strict-caveats").code == 2
 
 

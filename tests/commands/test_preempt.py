@@ -1,6 +1,7 @@
 """`kschedctl preempt`: output in every format, the exit code, and the graph."""
 
 import json
+import re
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -94,7 +95,8 @@ def test_quiet_prints_only_the_verdict(run):
 def test_tables_fit_terminal_width(run, monkeypatch, case, width):
     monkeypatch.setenv("COLUMNS", str(width))
     lines = run(*preempt_args(case)).out.splitlines()
-    assert max(map(len, lines)) <= width
+    # A file and its line stay whole, so that an editor can open them.
+    assert max(len(line) for line in lines if not re.fullmatch(r" *\S+:\d+", line)) <= width
 
 
 @pytest.mark.slow(keep=1)
@@ -114,17 +116,17 @@ def test_schema_rejects_unknown_outcome(run):
     ("candidate", "code", "verdict"),
     [
         pytest.param(pod("x", "1"), 0, "default/x fits on n1 without preemption", id="fits anyway"),
-        pytest.param(pod("x", "4", priority=9), 1, "is unschedulable, and preemption does not help", id="no help"),
+        pytest.param(pod("x", "4", priority=9), 1, "would stay pending even with preemption", id="no help"),
         pytest.param(
             pod("x", "2", priority=9, preemptionPolicy="Never"),
             1,
-            "is unschedulable, and preemption is not allowed",
+            "preemptionPolicy: Never",
             id="never",
         ),
         pytest.param(pod("x", "2", priority=9), 0, "fits after preempting 1 pod on n1", id="room"),
         pytest.param(pod("x", "2", priorityClassName="lost"), 2, "would be rejected by the API server", id="invalid"),
-        pytest.param(pod("x", "1", schedulingGates=[{"name": "g/h"}]), 1, "is gated", id="gated"),
-        pytest.param(pod("x", "1", schedulerName="other"), 1, "uses another scheduler", id="another scheduler"),
+        pytest.param(pod("x", "1", schedulingGates=[{"name": "g/h"}]), 1, "has the scheduling gate g/h", id="gated"),
+        pytest.param(pod("x", "1", schedulerName="other"), 1, "left to another scheduler", id="another scheduler"),
     ],
 )
 def test_each_outcome_has_its_exit_code_and_verdict(run, written, candidate, code, verdict):
@@ -144,15 +146,22 @@ def test_reports_that_default_preemption_is_disabled_in_profile(run, written):
     asked = "preempt", written("pod.yaml", pod("x", "1", priority=9)), "-c", cluster
     result = run(*asked, "--scheduler-config", written("config.yaml", config))
     assert result.code == 1
-    assert "preemption is not allowed" in result.out
+    assert "Preemption is not allowed" in result.out
     assert "DefaultPreemption is disabled in this profile" in result.out
 
 
 def test_preemption_does_not_help_in_cluster_without_nodes(run, written):
     empty = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "ClusterSnapshot", "takenAt": "2026-01-01T00:00:00Z"}
-    result = run("preempt", written("pod.yaml", pod("x", "1")), "-c", written("cluster.yaml", empty | {"items": []}))
+    result = run(
+        "preempt",
+        written("pod.yaml", pod("x", "1")),
+        "-c",
+        written("cluster.yaml", empty | {"items": []}),
+        "-o",
+        "wide",
+    )
     assert result.code == 1
-    assert "default/x is unschedulable, and preemption does not help" in result.out
+    assert "default/x would stay pending: the cluster has no nodes" in result.out
     assert "no nodes available to schedule pods" in result.out
 
 
@@ -289,4 +298,4 @@ def test_upstream_sampling_limits_candidate_nodes_to_100(run, written):
 
 def test_report_lists_cluster_changes_applied_first(run):
     result = run(*preempt_args("cascade", "--cordon", "b"))
-    assert "After cordon b" in result.out
+    assert "Simulated: cordon b" in result.out

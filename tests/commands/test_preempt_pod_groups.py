@@ -70,7 +70,8 @@ def test_extra_member_of_scheduled_group_does_not_preempt(run, tmp_path):
     assert outcomes["train-0"] == "Scheduled"
     assert outcomes["train-8"] == "Unschedulable"
     output = run("preempt", str(path), *CLUSTER).out
-    assert "train-8 is unschedulable; its group is scheduled without it" in output
+    assert "train-8 would stay pending" in output
+    assert "Its group is scheduled without it" in output
 
 
 @pytest.mark.parametrize(

@@ -47,8 +47,8 @@ expectations: {schedulable: all}
 WARNING = 'warning: web.yaml, line 10: spec.template.spec.tolerationz: unknown field; did you mean "tolerations"?\n'
 ERROR = "error: the answer may be wrong (caveat unknown-fields). Correct or remove the unknown fields\n"
 CAVEAT = (
-    "ignored unknown fields that the API server would reject: "
-    'spec.template.spec.tolerationz (web.yaml, line 10; did you mean "tolerations"?)'
+    "the manifests have the unknown field tolerationz, which the API server would reject or drop. "
+    'Check spec.template.spec.tolerationz at web.yaml, line 10: did you mean "tolerations"?'
 )
 
 
@@ -93,7 +93,7 @@ class TestEveryCommand:
     @pytest.mark.slow(keep=2)
     def test_next_step_suggests_correcting_the_field(self, run, arguments):
         result = run(*arguments, "-c", "cluster.yaml", "--strict-caveats")
-        assert "Next step: Correct or remove the unknown fields" in " ".join(result.out.split())
+        assert "Next step: correct or remove the unknown fields" in " ".join(result.out.split())
         assert "--allow-caveat" not in result.out
 
 
@@ -113,18 +113,16 @@ def test_unknown_field_in_service_is_a_caveat_for_the_pod(run):
     result = run("explain", "right.yaml", "service.yaml", "-c", "cluster.yaml", "-o", "json")
     assert result.err == ('warning: service.yaml, line 4: spec.selectors: unknown field; did you mean "selector"?\n')
     (caveat,) = caveats_in(json.loads(result.out))
-    assert caveat["message"].endswith('would reject: spec.selectors (service.yaml, line 4; did you mean "selector"?)')
+    assert caveat["message"].endswith('spec.selectors at service.yaml, line 4: did you mean "selector"?')
 
 
-def test_caveat_lists_three_unknown_fields_and_counts_the_rest(run):
+def test_caveat_names_the_unknown_fields_and_locates_the_first_four(run):
     Path("right.yaml").write_text(RIGHT.replace("spec: {", "spec: {aa: 1, bb: 1, cc: 1, dd: 1, ee: 1, "))
     result = run("explain", "right.yaml", "-c", "cluster.yaml", "-o", "json")
     assert len(result.err.splitlines()) == 5
     (caveat,) = caveats_in(json.loads(result.out))
-    assert caveat["message"].endswith(
-        "spec.aa (right.yaml, line 4), spec.bb (right.yaml, line 4), spec.cc (right.yaml, line 4), "
-        "spec.dd (right.yaml, line 4) and 1 more"
-    )
+    assert "unknown fields aa, bb, cc, dd and ee" in caveat["reason"]
+    assert caveat["evidence"] == [f"Check spec.{name} at right.yaml, line 4." for name in ("aa", "bb", "cc", "dd")]
 
 
 def test_unknown_fields_in_exported_objects_are_ignored(run):

@@ -48,6 +48,7 @@ from kschedctl.reports.output_media import (
     OutputMedium,
 )
 from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
+from kschedctl.reports.sentences import equivalent_pod_rows
 from kschedctl.reports.suggest.sentences import fix_sections
 from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table, TableBuilder
 from kschedctl.scheduler.framework.registry import Registry
@@ -136,8 +137,8 @@ def document(
         )
     report_document = replace(report_document, blocks=[*report_document.blocks, *details])
     report_document = with_diagnostic(report_document, explain_subject(report), explain_answer(report), context)
-    if report.stories or (report.searched == "fully" and report.fixes_for_workload):
-        # --node and --suggest ask for more than a screen, and their sections have the fixes.
+    if report.stories:
+        # --node asks for more than a screen, and each node's section has its fixes.
         return replace(without_steps(report_document), screen_blocks=None)
     return report_document
 
@@ -164,6 +165,7 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
     if report.reasons:
         yield MediaSpecificBlock(DEFAULT_MEDIA, partial(_short_reasons_table, report))
     if report.verdict != "no":
+        yield FactList.from_pairs(equivalent_pod_rows(report.pod))
         yield FactList.from_pairs(("" if index else "note", text) for index, text in enumerate(report.surprises))
 
 

@@ -7,12 +7,18 @@ from typing import Final
 
 from kschedctl.findings.subjects import NO_NODES
 from kschedctl.objects.phrases import as_sentence, nodes_phrase, plural
+from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.model import Explanation, FaultReport, NodeReport, PreemptionReport, Victim
 from kschedctl.reports.explain.pod_group_sentences import member_verdict
 from kschedctl.reports.explain.pod_states import pod_title
 from kschedctl.reports.explain.rejection_reasons import count_rejecting_plugins, group_by_failures, natural_key
 from kschedctl.reports.model import PodSummary
-from kschedctl.reports.sentences import UNEVALUATED_VERDICTS, UNREADABLE_DEPENDENCIES_TEXT, join_names
+from kschedctl.reports.sentences import (
+    UNEVALUATED_VERDICTS,
+    UNREADABLE_DEPENDENCIES_TEXT,
+    join_names,
+    never_preempts_text,
+)
 from kschedctl.scheduler.plugins.affinity_counts import REASON_AFFINITY
 from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
@@ -71,10 +77,10 @@ def unevaluated_replicas(pod: PodSummary) -> Iterator[str]:
         yield f"Only one of its {workload.pods:,} pods was evaluated; kschedctl simulate schedules them all"
 
 
-def preemption_obstacles(preemption: PreemptionReport) -> Iterator[str]:
+def preemption_obstacles(preemption: PreemptionReport, cause: RootCause | None) -> Iterator[str]:
     """Say why the pod does not preempt, if a reader might expect it to."""
     if preemption.message == REASON_POLICY_NEVER:
-        yield "It evicts no other pod, because it has preemptionPolicy: Never"
+        yield from filter(None, [never_preempts_text(cause)])
     elif any(failure.reasons == [REASON_AFFINITY] for failure in preemption.failed):
         yield "Preemption does not help, because it would also evict the pod that the affinity needs"
     elif any(failure.plugin for failure in preemption.failed):

@@ -55,7 +55,7 @@ def explain_subject(report: Explanation) -> Subject:
 
 def explain_answer(report: Explanation) -> Answer:
     """Return the causes, fixes and findings of a report."""
-    answer = Answer.of(report, _shown_fixes(report))
+    answer = replace(Answer.of(report, _shown_fixes(report)), lists_all_fixes=report.searched == "fully")
     if report.shortfall is not None and not report.shortfall.certain:
         return replace(answer, simulated="undecided")
     if answer.simulated != "no":
@@ -74,6 +74,8 @@ def explain_answer(report: Explanation) -> Answer:
 
 
 def _shown_fixes(report: Explanation) -> list[FixReport]:
+    if report.searched == "fully":
+        return [*report.fixes_for_question, *report.fixes_for_workload]
     if report.fixes_for_question:
         return report.fixes_for_question
     fixes = report.fixes_for_workload or report.fixes
@@ -106,7 +108,7 @@ def _placement_facts(report: Explanation) -> Iterator[str]:
         yield f"It runs on {pod.running_on} now, and was evaluated as if it were recreated"
     yield from filter(None, map(ready_text, pod.statuses[:1]))
     if report.queue is not None:
-        yield report.queue.text
+        yield "kube-scheduler has not tried it yet" if report.queue.queue == "Active" else report.queue.text
     if report.written is not None and not report.written.same:
         yield f"kube-scheduler last reported: {report.written.written}"
     yield sentences.selection_text(report)
@@ -114,7 +116,7 @@ def _placement_facts(report: Explanation) -> Iterator[str]:
 
 def _rejection_facts(report: Explanation) -> Iterator[str]:
     if (preemption := report.preemption) is not None and not report.needs_preemption and report.group is None:
-        yield from sentences.preemption_obstacles(preemption)
+        yield from sentences.preemption_obstacles(preemption, report.cause)
 
 
 def _warnings(report: Explanation) -> Iterator[str]:

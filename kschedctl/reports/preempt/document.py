@@ -20,7 +20,7 @@ from kschedctl.reports.document import (
     ReportDocument,
     TextLines,
 )
-from kschedctl.reports.explain.pod_group_document import group_block
+from kschedctl.reports.explain.pod_group_document import group_block, members_table
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.header import header_line
 from kschedctl.reports.key_figures import preempt_key_figures
@@ -29,9 +29,10 @@ from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA, SHORT_ROW_LIMITS
 from kschedctl.reports.preempt import sentences
 from kschedctl.reports.preempt.charts import build_charts
-from kschedctl.reports.preempt.model import EvictedPod, Preemption
+from kschedctl.reports.preempt.model import Aftermath, EvictedPod, Preemption
 from kschedctl.reports.preempt.subject import preempt_answer, preempt_subject
 from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
+from kschedctl.reports.sentences import equivalent_pod_rows
 from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.scheduler.preemption.pick_node import CRITERIA
 
@@ -75,15 +76,35 @@ def document(
 def screen_blocks(report: Preemption) -> Iterator[Block]:
     """Yield the tables of the default view: the victims and the choice of node, or else why no node is a candidate."""
     yield from kueue_blocks(report.kueue, is_brief=True)
-    if report.victims:
+    if report.aftermath is not None and report.aftermath.victims:
+        yield _outcomes_table(report.aftermath)
+    elif report.victims:
         yield _victims_table(report)
-        yield _aftermath_facts(report)
+    elif report.group is not None and report.group.members and report.group.outcome != "Gated":
+        yield members_table(report.group, is_brief=True)
     if report.candidates[1:]:
         yield _candidates_table(report, show_all=False)
     elif report.no_candidates:
         title = "preemption does not help" + (" elsewhere" if report.candidates else "")
         reasons = [replace(reason, text=sentences.short_obstacle(reason)) for reason in report.no_candidates]
         yield replace(ReasonsTable.single_group(title, reasons, report.cluster.nodes), is_compact=True)
+    if report.verdict != "no":
+        yield FactList.from_pairs(equivalent_pod_rows(report.pod))
+
+
+def _outcomes_table(aftermath: Aftermath) -> Table:
+    """Tabulate the victims, and after them the pods that their replacements preempt."""
+    later_victims = (later for victim in aftermath.victims for later in sentences.walk_victims(victim.victims))
+    victims = [*aftermath.victims, *later_victims]
+    table = TableBuilder(victims)
+    table.add(Column("victim", CellKind.NAME), lambda victim: victim.full_name)
+    table.add(Column("node", CellKind.NAME_CUT), lambda victim: victim.evicted_from, when=victims != aftermath.victims)
+    table.add(Column("priority", CellKind.NUMBER), lambda victim: victim.priority)
+    table.add(
+        Column("afterward"),
+        lambda victim: sentences.short_outcome(victim) + ("; violates a PDB" if victim.breaks_budget else ""),
+    )
+    return Table(table.columns, table.rows, row_noun="victim", min_rows=3)
 
 
 def _node_names(report: Preemption) -> set[str]:

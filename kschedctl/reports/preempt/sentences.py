@@ -29,6 +29,14 @@ from kschedctl.reports.sentences import (
 )
 
 MAX_NAMES: Final = 4
+_SHORT_OUTCOMES: Final = {
+    "Preempts": "stays pending",
+    "Pending": "stays pending",
+    "Gone": "not recreated",
+    "Leaving": "already terminating",
+    "Static": "keeps running (static pod)",
+    "Unknown": "not simulated",
+}
 
 
 def verdict(report: Preemption) -> str:
@@ -177,6 +185,32 @@ def outcome_phrase(victims: Sequence[Displaced]) -> str:
             return f"keep{_verb_suffix(len(victims))} running (static pod)"
         case _:
             return f"{_is_or_are(len(victims))} not simulated further"
+
+
+def short_outcome(victim: Displaced) -> str:
+    """Describe a victim's outcome in a table."""
+    if victim.fate in ("Moves", "Preempts") and victim.node is not None:
+        evictions = f", evicts {len(victim.victims)}" if victim.victims else ""
+        return f"recreated on {victim.node}{evictions}"
+    if victim.fate == "Pending" and victim.other_scheduler:
+        return f"left to {victim.other_scheduler}"
+    return _SHORT_OUTCOMES[victim.fate]
+
+
+def lasting_losses(reports: Sequence[Preemption]) -> Iterator[str]:
+    """Name the victims that do not come back, including those of the replacement pods."""
+    victims = [victim for report in reports if report.aftermath for victim in walk_victims(report.aftermath.victims)]
+    lost = [victim.full_name for victim in victims if victim.fate == "Gone"]
+    # The aftermath of a pod group is not simulated.
+    of_groups = (victim for report in reports if report.aftermath is None for victim in report.victims)
+    lost += [victim.full_name for victim in of_groups if not (victim.owner or victim.static or victim.terminating)]
+    if lost := list(dict.fromkeys(lost)):
+        yield f"{join_names(lost, 3)} {_is_or_are(len(lost))} deleted permanently (no controller)."
+    pending = [victim for victim in victims if victim.fate == "Pending"]
+    if names := list(dict.fromkeys(victim.full_name for victim in pending if not victim.other_scheduler)):
+        yield f"No replacement can be scheduled for {join_names(names, 3)}."
+    if foreign := [victim for victim in pending if victim.other_scheduler]:
+        yield f"{victims_outcome_text(foreign[:1])}."
 
 
 def candidate_verdict(node: CandidateNode, report: Preemption) -> str:

@@ -16,7 +16,7 @@ from kschedctl.reports.kueue.document import with_kueue_subject
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.preempt.document import document
 from kschedctl.reports.preempt.model import Preemption
-from kschedctl.reports.preempt.sentences import victims_outcome_text, walk_victims
+from kschedctl.reports.preempt.sentences import lasting_losses, walk_victims
 from kschedctl.reports.preempt.subject import preempt_answer, preempt_subject
 from kschedctl.reports.sentences import join_names, schedulable_count_text, together_block
 from kschedctl.reports.suggest.fixes import FixReport
@@ -29,10 +29,11 @@ def preemption_summary(
     """Name the pods that preemption does not help, and list the others' victims. A member stands for its pod group."""
     first = reports[0]
     if first.group is not None and all(report.group == first.group for report in reports):
-        return document(
-            next((report for report in reversed(reports) if report.outcome == "Unschedulable"), first), context
-        )
-    worst_first = sorted(reports, key=lambda report: (report.verdict != "no", report.simulated_answer() == "yes"))
+        failing = [report for report in reversed(reports) if report.outcome == "Unschedulable"]
+        return document(min(failing, key=lambda report: not report.fixes, default=first), context)
+    worst_first = sorted(
+        reports, key=lambda report: (report.verdict != "no", report.simulated_answer() == "yes", -report.pod.count)
+    )
     subject, answer = merged_diagnosis([(preempt_subject(report), preempt_answer(report)) for report in worst_first])
     preempting = [report for report in reports if report.outcome == "Preempts"]
     blocks = list[Block]([_preemptions_table(preempting)] if preempting else [])
@@ -69,8 +70,7 @@ def _losses(preempting: Sequence[Preemption]) -> Iterator[str]:
     victims = [
         victim for report in preempting if report.aftermath for victim in walk_victims(report.aftermath.victims)
     ]
-    if lost := {victim.full_name: victim for victim in victims if victim.fate == "Gone"}:
-        yield f"{victims_outcome_text(list(lost.values()), 2)}."
+    yield from lasting_losses(preempting)
     if protected := list(dict.fromkeys(victim.full_name for victim in victims if victim.breaks_budget)):
         yield f"Evicting {join_names(protected, 2)} violates a PDB."
 

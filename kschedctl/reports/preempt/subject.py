@@ -16,7 +16,7 @@ from kschedctl.reports.model import Blocked
 from kschedctl.reports.preempt import sentences
 from kschedctl.reports.preempt.model import Preemption
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
-from kschedctl.reports.sentences import unevaluated_failures
+from kschedctl.reports.sentences import never_preempts_text, unevaluated_failures
 from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
 
@@ -58,10 +58,11 @@ def _warnings(report: Preemption) -> Iterator[str]:
     if report.verdict != "no" and report.group is None:
         yield from unevaluated_replicas(report.pod)
     if report.message == REASON_POLICY_NEVER:
-        yield "It evicts no other pod, because it has preemptionPolicy: Never"
+        yield from filter(None, [never_preempts_text(report.cause)])
     elif report.outcome == "Unschedulable" and report.group is not None and report.group.outcome == "Scheduled":
         yield "Its group is scheduled without it, and so does not preempt"
     elif report.outcome == "Unschedulable" and report.message and not (report.eligible or report.group):
-        yield f'kube-scheduler does not preempt for it, and reports "{report.message.rstrip(".")}"'
+        yield f"Preemption is not allowed: {report.message}"
+    yield from sentences.lasting_losses([report])
     if (aftermath := report.aftermath) is not None and aftermath.placed_on is None:
         yield f"{report.pod.full_name} is still unschedulable afterward: {aftermath.message}"

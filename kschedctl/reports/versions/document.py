@@ -14,8 +14,9 @@ from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state
 from kschedctl.reports.document import Block, DocumentContext, FactList, ReportDocument, Section
+from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.explain.pod_states import pod_title
+from kschedctl.reports.explain.pod_states import pod_label, pod_title
 from kschedctl.reports.explain.sentences import known_bug_text
 from kschedctl.reports.explain.subject import explain_answer
 from kschedctl.reports.header import already_pending_facts
@@ -54,6 +55,33 @@ def documents(reports: Iterable[Report], context: DocumentContext) -> Iterator[R
             document = _simulation_document(report)
         document = replace(document, blocks=[*_scale_up_blocks(report), *document.blocks])
         yield with_diagnostic(document, _subject(report), _answer(report), context)
+
+
+def summary_document(reports: Sequence[ExplanationVersions], context: DocumentContext) -> ReportDocument:
+    """Fit the results of several pods on one screen, with those that fail or differ first."""
+    reports = sorted(
+        reports, key=lambda report: (report.verdict != "no", report.simulated_answer() == "yes", report.same)
+    )
+    first = reports[0]
+    subject, answer = merged_diagnosis([(_subject(report), _answer(report)) for report in reports])
+    if first.verdict != "no" and answer.simulated == "yes":
+        result = (
+            f"Each of {sum(report.pod.count for report in reports):,} pods fits in both {' and '.join(first.versions)}"
+        )
+        if differing := sum(report.pod.count for report in reports if not report.same):
+            result += f", with different nodes or scores for {differing:,}"
+        subject = Subject(result=result, question="whether the pods can be scheduled", is_qualified=bool(differing))
+    columns = [Column("pod", CellKind.NAME), *(Column(version, CellKind.NAME_CUT) for version in first.versions)]
+    rows = [
+        Row([pod_label(report.pod), *map(_node_or_outcome, report.outcomes, report.selected_nodes)])
+        for report in reports
+    ]
+    api_rows = dict.fromkeys(row for report in reports for row in _api_rows(report.api))
+    blocks = list[Block]([Table(columns, rows, row_noun="pod"), FactList.from_pairs(api_rows)])
+    document = ReportDocument(
+        header_line=_header_line(first.versions, first.cluster), blocks=blocks, screen_blocks=blocks
+    )
+    return with_diagnostic(document, subject, answer, context)
 
 
 def names(reports: Iterable[Report]) -> Iterator[str]:
@@ -171,8 +199,8 @@ def _subject(report: Report) -> Subject:
             for version, answer in _answer_by_version(report).items()
             if any(other.workload == entry.workload for other in _entries(answer))
         ]
-        counted = entry if isinstance(report, SimulationVersions) else replace(entry, pods=None)
-        return f"{predicted_state(counted)} in {'both ' if versions[1:] else ''}{' and '.join(versions)}"
+        outcome = predicted_state(entry) if isinstance(report, SimulationVersions) else _pod_state(report, entry)
+        return f"{outcome} in {'both ' if versions[1:] else ''}{' and '.join(versions)}"
 
     if isinstance(report, ExplanationVersions):
         subject = Subject(
@@ -186,8 +214,16 @@ def _subject(report: Report) -> Subject:
     if report.verdict == "no":
         # The headline gives the cause, so the comparison follows it.
         step = NextStep.untested("Run this again with a single --kubernetes-version, which also tests fixes")
-        subject = replace(subject, warnings=[f"{subject.result}.", *subject.warnings], steps=[step])
+        is_repetition = isinstance(report, ExplanationVersions) and len(set(map(_outcome_text, report.answers))) == 1
+        comparison = [] if is_repetition else [f"{subject.result}."]
+        subject = replace(subject, warnings=[*comparison, *subject.warnings], steps=[step])
     return with_new_nodes_subject(subject, report.answers[0].cluster) if _scale_up_is_same(report) else subject
+
+
+def _pod_state(report: ExplanationVersions, entry: Blocked) -> str:
+    if entry.stage == "schedule" and all(answer.scheduled or answer.needs_preemption for answer in report.answers):
+        return f"{pod_title(report.pod)} needs preemption"
+    return predicted_state(replace(entry, pods=None))
 
 
 def _answer(report: Report) -> Answer:

@@ -38,14 +38,14 @@ def _shortage(objects, candidate):
             [node("n1", cpu="2"), node("n2", cpu="2"), pod("a", "n1", cpu="1"), pod("b", "n2", cpu="500m")],
             pod("new", cpu="2"),
             "Fragmented",
-            "cpu is fragmented: the 2 nodes have 2500m free in total, but at most 1500m on one node (n2)",
+            "cpu is fragmented: the 2 nodes have 2.5 cpu free in total, but at most 1.5 cpu on one node (n2)",
             id="in pieces",
         ),
         pytest.param(
             [node("n1", cpu="2"), node("n2", cpu="2"), pod("a", "n1", cpu="2"), pod("b", "n2", cpu="1500m")],
             pod("new", cpu="2"),
             "Full",
-            "cpu is exhausted: the 2 nodes have 500m free in total",
+            "cpu is exhausted: the 2 nodes have 500m cpu free in total",
             id="full",
         ),
         pytest.param(

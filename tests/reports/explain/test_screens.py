@@ -79,3 +79,14 @@ def test_gang_that_does_not_fit_is_the_cause_of_each_member(run):
 
     reasons = {entry["cause"]["reason"] for entry in json.loads(result.out)["blocked"]}
     assert reasons == {"PodGroup ml/train needs 4 pods at once, but only 1 fits"}
+
+
+def test_every_victim_of_a_cascade_is_on_the_screen(run):
+    cascade = FIXTURES / "preempt-cascade"
+    arguments = ("preempt", str(cascade / "pod.yaml"), "-c", str(cascade / "cluster.yaml"))
+
+    screen = run(*arguments).out
+
+    assert all(victim["name"] in screen for victim in json.loads(run(*arguments, "-o", "json").out)["victims"])
+    assert "default/batch is deleted permanently" in screen
+    assert len(screen.splitlines()) <= 24
