@@ -133,7 +133,7 @@ def _odd_time(report):
 def test_inconsistent_edited_report_is_rejected(run, command, damage, told):
     report = json.loads(run(*command, "-o", "json").out)
     damage(report)
-    result = run("view", "-", "-o", "wide", stdin=json.dumps(report).encode())
+    result = run("view", "-", "-o", "markdown", stdin=json.dumps(report).encode())
     assert (result.code, result.out) == (2, "")
     assert told in result.err
     assert "internal error" not in result.err

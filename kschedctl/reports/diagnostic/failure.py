@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause.settings import change_sentences, setting_rows, since_sentences
 from kschedctl.reports.diagnostic.causes import StatedCause, stated_causes
 from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
@@ -41,7 +42,14 @@ def _quotes_again(sentence: str, headline: str) -> bool:
 
 def _fixes_for(cause: StatedCause, fixes: Sequence[FixReport]) -> list[FixReport]:
     workloads = cause.workloads
-    return [fix for fix in fixes if fix.is_complete or not fix.helps or not workloads.isdisjoint(fix.helps)]
+
+    def concerns_cause(fix: FixReport) -> bool:
+        if fix.helps:
+            return not workloads.isdisjoint(fix.helps)
+        # If workloads with other causes remain too, nothing shows that the fix is for this one.
+        return not (workloads and workloads < set(map(named_workload, fix.remaining)))
+
+    return [fix for fix in fixes if fix.is_complete or concerns_cause(fix)]
 
 
 def _steps(cause: StatedCause, all_fixes: Sequence[FixReport], subject: Subject, answer: Answer) -> list[NextStep]:

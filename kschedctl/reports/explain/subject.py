@@ -90,8 +90,10 @@ def _shown_fixes(report: Explanation) -> list[FixReport]:
 
 def _state(report: Explanation, entry: Blocked) -> str:
     if entry.stage == "schedule" and report.preemption is not None and report.needs_preemption:
-        verb = "each fit" if report.pod.equal_pods else "fits"
-        return f"{pod_title(report.pod)} {verb} only by preempting {sentences.victims_phrase(report.preemption)}"
+        # The diagnostic names the pods of other workloads itself.
+        pod = replace(report.pod, equal_pods=[]) if report.pod.statuses[1:] else report.pod
+        verb = "each fit" if pod.equal_pods else "fits"
+        return f"{pod_title(pod)} {verb} only by preempting {sentences.victims_phrase(report.preemption)}"
     if entry.stage == "schedule" and report.group is not None and report.group.outcome == "WaitingForPreemption":
         return f"{pod_title(report.pod)} has to wait"
     old_pods = report.predecessors

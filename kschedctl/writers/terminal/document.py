@@ -107,8 +107,10 @@ def _without_repeated_findings(document: ReportDocument, printed: set[str]) -> R
         return document
     doubts = [doubt for doubt in diagnostic.doubts if doubt.text not in printed]
     notes = [note for note in diagnostic.notes if note.text not in printed]
+    details = [(label, text) for label, text in diagnostic.details if label != "note" or text not in printed]
     printed.update(statement.text for statement in (*doubts, *notes))
-    return replace(document, diagnostic=replace(diagnostic, doubts=doubts, notes=notes))
+    printed.update(text for label, text in details if label == "note")
+    return replace(document, diagnostic=replace(diagnostic, doubts=doubts, notes=notes, details=details))
 
 
 def _verdict(document: ReportDocument, *, quiet: bool = False) -> Text:
