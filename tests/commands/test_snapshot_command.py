@@ -127,7 +127,7 @@ class TestInfo:
     def test_info_prints_human_readable_quantities(self, run):
         lines = [line.split() for line in run("snapshot", "info", str(SHOP)).out.splitlines()]
 
-        assert ["cpu", "24000m", "14200m"] in lines
+        assert ["cpu", "24", "14.2"] in lines
         assert ["memory", "96Gi", "18.2Gi"] in lines
 
     @pytest.mark.parametrize("output", ["table", "markdown", "html"])

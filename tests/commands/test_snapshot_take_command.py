@@ -168,23 +168,28 @@ class TestRbacAllowsOnlyNodesAndPods:
 
     def test_pods_with_unreadable_pvcs_are_not_evaluated_and_exit_2(self, simulate):
         result = simulate(pod("a", volumes=self.VOLUMES), pod("b", volumes=self.VOLUMES), pod("c", cpu="1"))
-        assert (result.code, result.out) == (2, "! 1 of 3 pods scheduled, 2 not evaluated\n")
+        assert result.code == 2
+        assert result.out.startswith("! Cannot tell whether all pods can run: persistentvolumeclaims")
         assert result.err.splitlines()[1:3] == [
-            "error: default/a, default/b cannot be evaluated: persistentvolumeclaims, persistentvolumes, "
-            "storageclasses.storage.k8s.io and 5 more could not be read (Forbidden)",
+            "error: persistentvolumeclaims, persistentvolumes, "
+            "storageclasses.storage.k8s.io and 5 more could not be read (Forbidden). "
+            "So default/a, default/b cannot be evaluated.",
             "hint: for a snapshot, `kschedctl snapshot rbac` prints the required permissions",
         ]
 
     def test_unschedulable_pod_exits_1_despite_unevaluated_pods(self, simulate):
         result = simulate(pod("a", volumes=self.VOLUMES), pod("b", cpu="99"))
-        assert (result.code, result.out) == (1, "✗ 0 of 2 pods scheduled, 1 pending, 1 not evaluated\n")
-        assert "warning: default/a cannot be evaluated" in result.err
+        assert result.code == 1
+        assert result.out.startswith("✗ default/b is pending: it requests 99 cpu")
+        assert "warning: persistentvolumeclaims" in result.err
+        assert "default/a cannot be evaluated" in result.err
 
     def test_pods_that_need_no_other_objects_are_evaluated(self, simulate):
         result = simulate(pod("a", cpu="1"))
         assert (result.code, result.out) == (
             0,
-            "! 1 pod scheduled (uncertain: some kinds could not be read)\n",
+            "! 1 pod scheduled, but that is uncertain: services, limitranges and resourcequotas could not be read "
+            "(Forbidden)\n",
         )
 
 

@@ -64,6 +64,15 @@ def simulation_answer(report: Simulation) -> Answer:
     from kschedctl.reports.simulate.stored import blocked_of_groups  # only a failure needs it
 
     blocked = blocked_of_groups(answer.blocked, report.pending, report.not_created, report.refused, report.rollouts)
+    # A pod whose PVC could not be read has a doubt, and no cause.
+    unevaluated_pods = set(report.not_judged)
+    unevaluated = {
+        named_workload(workload)
+        for group in report.pending
+        if unevaluated_pods.issuperset(group.pods)
+        for workload in (group.workload, *group.other_workloads)
+    }
+    blocked = [entry for entry in blocked if entry.workload not in unevaluated]
     earlier = already_pending_workloads(report)
     blocked.sort(key=lambda entry: (entry.workload in earlier, entry.cause.type == "Preempted"))
     return replace(answer, blocked=blocked)
