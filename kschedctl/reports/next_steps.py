@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Container, Iterable, Sequence
-from typing import Final
+from collections.abc import Container, Sequence
 
 from kschedctl.objects.well_known import ZONE
 from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.follow_up import follow_up_command
-from kschedctl.reports.model import Caveat, ClusterSummary
-
-SHARED_VOLUME_ROLLOUT: Final = (
-    "The old pod stays until the new one is ready, so a rollout completes only if both are on the same node"
-)
+from kschedctl.reports.model import ClusterSummary
 
 
 def failure_command(
@@ -37,8 +32,3 @@ def failure_step(
     return NextStep.untested(
         f"To search for fixes, simulate the same cluster, manifests and changes with {shlex.join(options)}"
     )
-
-
-def caveat_steps(caveats: Iterable[Caveat]) -> list[str]:
-    """Say what to do about the unknowns that may keep a schedulable pod from running."""
-    return list(dict.fromkeys(caveat.next_step for caveat in caveats if caveat.is_open and caveat.next_step))

@@ -52,8 +52,8 @@ def test_many_causes_fit_one_screen(run, tmp_path):
     apps = [app(f"long-name-of-app-{i}", "a1", "b1", cpu=50, pod={"nodeSelector": {f"k{i}": "v"}}) for i in range(12)]
     done = run("check", "-c", write(tmp_path / "c.json", *nodes(), *(obj for app in apps for obj in app)))
     lines = done.out.splitlines()
-    assert (done.code, len(lines) <= 40, max(map(len, lines)) <= 80) == (1, True, True)
-    assert any("Next step:" in line for line in lines[:24])
+    assert (done.code, len(lines) <= 24, max(map(len, lines)) <= 80) == (1, True, True)
+    assert any("Next step" in line for line in lines)
 
 
 @pytest.mark.parametrize(

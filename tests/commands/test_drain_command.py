@@ -38,7 +38,9 @@ def test_output_matches_golden_file(run, golden, name, arguments, code):
     golden(STORED / f"{name}.txt", result.out)
 
 
-BARE = "{apiVersion: v1, kind: Pod, metadata: {name: bare-%d}, spec: {nodeName: n1, containers: [{name: c}]}}"
+BARE = (
+    "{apiVersion: v1, kind: Pod, metadata: {name: bare-%d}, spec: {nodeName: n1, containers: [{name: c, image: i}]}}"
+)
 NODE = "{apiVersion: v1, kind: Node, metadata: {name: n1}, status: {allocatable: {cpu: 4, pods: 9}}}"
 
 
@@ -47,11 +49,11 @@ NODE = "{apiVersion: v1, kind: Node, metadata: {name: n1}, status: {allocatable:
     [
         (
             1,
-            "✓ n1 can be drained: 1 pod evicted in 1 wave; --force permanently deletes 1 pod without a controller",
+            "! n1 can be drained, but --force permanently deletes 1 pod without a controller",
         ),
         (
             2,
-            "✓ n1 can be drained: 2 pods evicted in 1 wave; --force permanently deletes 2 pods without a controller",
+            "! n1 can be drained, but --force permanently deletes 2 pods without a controller",
         ),
     ],
 )
@@ -114,9 +116,9 @@ def test_json_report_records_effects_flag(run, effects):
 
 def test_headline_does_not_call_a_new_pod_a_replacement(run, tmp_path):
     (cluster := tmp_path / "cluster.yaml").write_text(NODE)
-    (manifest := tmp_path / "pod.yaml").write_text(BARE.replace("nodeName: n1, ", "") % 1)
+    (manifest := tmp_path / "pod.yaml").write_text(BARE.replace("nodeName: n1", "nodeSelector: {disk: ssd}") % 1)
 
     result = run("drain", "n1", "-c", str(cluster), "-f", str(manifest), "-q")
 
     assert result.code == 1
-    assert ": 1 pod would stay pending" in result.out
+    assert result.out.startswith("✗ default/bare-1 would stay pending")

@@ -166,8 +166,8 @@ def test_ec2_instance_types_without_prices_minimize_node_count(run, tmp_path, mo
     arguments = "plan", "pod.json", option, "types.json", "-c", "cluster.json"
 
     assert run(*arguments, "-o", "name").out == "m5.xlarge a 1\n"
-    assert "minimizing the number of nodes" in run(*arguments).out
-    assert "2000m/3920m" in run(*arguments, "-o", "wide").out  # the tainted node does not count
+    assert "the fewest nodes" in run(*arguments).out
+    assert "2/3.92" in run(*arguments, "-o", "wide").out  # the tainted node does not count
 
     Path("types.json").write_text(json.dumps({"InstanceTypes": types[:1], "NextToken": "more"}))
     assert run(*arguments).code == 2

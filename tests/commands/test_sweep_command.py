@@ -138,7 +138,7 @@ def test_expectations_are_checked_in_every_scenario(sweep_of):
     assert [trial["findings"] for trial in trials_of(reported)] == [
         [
             "40% of cpu is free on schedulable nodes, expected 50% "
-            "(pods request 600m of 1000m cpu; lower requests by 100m, or add nodes with 200m cpu)"
+            "(pods request 600m of 1 cpu; lower requests by 100m, or add nodes with 200m cpu)"
         ]
     ] * 2
     assert reported.code == 1

@@ -1,6 +1,7 @@
 """Changes and fixes meet the same decoding and admission as manifests."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -295,7 +296,7 @@ def test_fix_needs_admission(command, expression, proofs):
     fixes = [fix for fix in report["fixes"] if "json-patch" in str(fix) and "Deployment" in str(fix["changes"])]
     assert {fix["proof"] for fix in fixes} - {"partial"} == proofs or command == "check"  # it finds other risks
     assert ('"mayBeRefused": true' in json.dumps(report)) == (expression == UNDECIDED)
-    assert ("kubectl patch deployment" in json.dumps(report).lower()) == bool(proofs)
+    assert bool(re.search("kubectl (patch|scale|set resources) deployment", json.dumps(report))) == bool(proofs)
 
 
 @pytest.mark.parametrize("command", ["explain", "simulate"])

@@ -209,10 +209,10 @@ def test_every_cause_has_a_row_and_a_wrong_setting_leads_a_shortage():
         m.pdb("api", minAvailable=2),
     ]
     report = Case("check", cluster).report()
-    rows = cli.run("check", "-c", "cluster.json", "--no-fixes").stdout.split("\n\n")[1]
+    rows = cli.run("check", "-c", "cluster.json", "--no-fixes").stdout.partition("EFFECT")[2]
 
     assert {risk["cause"]["code"] for risk in report["risks"] if risk["group"] == 0} == {"disruption-budget"}
-    assert rows.index("Deployment/api") < rows.index("Deployment/big")
+    assert rows.index("shop/api") < rows.index("shop/big")
 
 
 @pytest.mark.slow

@@ -41,8 +41,7 @@ def test_kubelet_rejected_pods_fail_schedulable_and_max_pending():
     schedulable, few = check_expectations(Expectations(schedulable=ALL, max_pending=0), result)
 
     assert [finding.message for finding in schedulable.findings] == [
-        "1 pod of Deployment/web is rejected by the kubelet on n1: OutOfcpu: "
-        "Insufficient cpu: requests 1000m, 0 of 4000m free"
+        "1 pod of Deployment/web is rejected by the kubelet on n1: OutOfcpu: Insufficient cpu: requests 1, 0 of 4 free"
     ]
     (finding,) = few.findings
     assert finding.message.startswith(

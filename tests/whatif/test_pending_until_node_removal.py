@@ -7,8 +7,8 @@ import pytest
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.drain import DrainQuestion, drain
 from kschedctl.operations.scheduler import scheduler_of
-from kschedctl.reports.drain.problems import drain_causes, drain_fixes
-from kschedctl.reports.drain.sentences import verdict
+from kschedctl.reports.document import DocumentContext
+from kschedctl.reports.drain.document import document
 from tests.support.builders import HOST, made, node, pod
 
 _OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "dns"}
@@ -32,9 +32,10 @@ def test_drained_node_blocks_hostname_spread_until_it_is_deleted():
     report = _drained()
     (waiting,) = report.waits_for_removal
     assert (waiting.pod, waiting.node, waiting.avoided_by_honor) == ("default/dns-2", "n0", True)
-    assert verdict(report) == "n2 can be emptied, but 1 pod stays pending until the node is deleted"
-    assert "still counts the cordoned node" in drain_causes(report)[0].nested_lines[0][1]
-    assert any("nodeTaintsPolicy: Honor" in step for step in (text for _, text in drain_fixes(report)))
+    screen = document(report, DocumentContext())
+    assert "spread constraint needs the next pod on node n2" in screen.verdict.text
+    assert any("until the node is deleted" in warning for warning in screen.diagnostic.warnings)
+    assert any("nodeTaintsPolicy: Honor" in step.actions[0].instruction for step in screen.diagnostic.steps)
 
 
 @pytest.mark.parametrize("constraint", [{"nodeTaintsPolicy": "Honor"}, {"whenUnsatisfiable": "ScheduleAnyway"}])

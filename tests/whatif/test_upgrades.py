@@ -175,12 +175,15 @@ def test_blocked_upgrade_is_reported_in_every_format_and_the_api(ask):
     ask(f"{UPGRADE} -o json", c=[*pool("aks"), *with_volume("b1", ZONE, "b")], g=scenario({"upgradable": "*"}))
     for output in ("table", "wide", "markdown", "html"):
         text = " ".join(cli.run(*UPGRADE.split(), "-o", output).stdout.split())
-        assert text.index("cannot be safely upgraded") < text.index("Drains b1") < text.index("max-surge 3")
+        assert (
+            text.index("The upgrade leaves default/db pending") < text.index("drains b1") < text.index("max-surge 3")
+        )
     assert cli.run(*UPGRADE.split(), "-o", "name").stdout == "default/db-0 <none>\n"
     for output in ("table", "junit", "sarif", "github"):
         text = " ".join(cli.run("gate", "g.json", "-c", "c.json", "-o", output).stdout.split())
-        assert "at step 2 of 4" in text
-        assert "the smallest maxSurge that works is 3" in text
+        assert "b1" in text
+        assert "maxSurge to 3" in text
+    assert "at step 2 of 4" in cli.run("gate", "g.json", "-c", "c.json", "-o", "json").stdout
     assert drain(Cluster.load("c.json"), DrainQuestion(nodes=["*"], upgrade=UpgradeSettings(3))).possible
 
 

@@ -86,14 +86,14 @@ def test_utilization_after_a_change_counts_only_schedulable_nodes(
             (),
             67,
             "66.6% of cpu is free on schedulable nodes, expected 67% "
-            "(pods request 4000m of 12000m cpu; lower requests by 40m, or add nodes with 122m cpu)",
+            "(pods request 4 of 12 cpu; lower requests by 40m, or add nodes with 122m cpu)",
         ),
         ((DrainNodes("n3"),), 50, None),
         (
             (DrainNodes("n3"),),
             51,
             "50% of cpu is free on schedulable nodes, expected 51% "
-            "(pods request 4000m of 8000m cpu; lower requests by 80m, or add nodes with 164m cpu)",
+            "(pods request 4 of 8 cpu; lower requests by 80m, or add nodes with 164m cpu)",
         ),
         ((Cordon("*"),), 0, "no schedulable node has any cpu"),
     ],

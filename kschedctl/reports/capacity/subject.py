@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity
@@ -15,12 +15,17 @@ from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
+from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.stored import stored_entry
 
 
 def capacity_answer(report: Capacity) -> Answer:
     """Return the cause and the fixes. An early report has no blocked workload, but the reasons of the next pod."""
-    answer = Answer.of(report, report.fixes_for_question or report.fixes)
+    fixes = report.fixes_for_question
+    if not fixes and report.target and report.target.nodes:
+        instruction = f"Add {plural(report.target.nodes, 'node')} {join_names(report.target.shapes)}"
+        fixes = [fix.reworded(instruction) if fix.steps else fix for fix in report.fixes]
+    answer = Answer.of(report, fixes or report.fixes)
     if answer.blocked or answer.simulated != "no" or not report.blocking or report.is_refusal_reported:
         return answer
     entry = stored_entry(report.blocking, "schedule", None, [_limit_text(report)])

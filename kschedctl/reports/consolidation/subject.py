@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence, count_of_total, format_names, lower_first, plural
+from kschedctl.objects.phrases import as_sentence, count_of_total, lower_first, plural
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.consolidation.right_sizing_document import right_sizing_step, saving_lines
@@ -60,7 +60,7 @@ def shrink_subject(report: Consolidation) -> Subject:
         return _failing_with_all_nodes(subject, report)
     subject = replace(subject, evidence=list(_evidence(report)))
     if not report.nodes:
-        with_autoscaler = with_scale_down(subject, report.scale_down, is_possible=False)
+        with_autoscaler = with_scale_down(subject, report.scale_down, report.cluster, is_possible=False)
         return _without_removals(subject, report) if with_autoscaler is subject else with_autoscaler
     result = f"{count_of_total(len(report.nodes), report.total, 'node')} can be removed"
     if report.priced:
@@ -69,7 +69,7 @@ def shrink_subject(report: Consolidation) -> Subject:
     subject = replace(subject, result=result, warnings=warnings)
     if any(caveat.code == "right-size-placement" and caveat.is_open for caveat in report.cluster.caveats):
         return subject  # which nodes can go is in doubt, and that finding has the step
-    return with_scale_down(replace(subject, steps=[_removal_step(report)]), report.scale_down)
+    return with_scale_down(replace(subject, steps=[_removal_step(report)]), report.scale_down, report.cluster)
 
 
 def _failing_with_all_nodes(subject: Subject, report: Consolidation) -> Subject:
@@ -111,9 +111,9 @@ def _evidence(report: Consolidation) -> Iterator[str]:
         gap = gap_to_lower_bound_text(report.cost_after, report.bound, report.survives, has_prices=report.priced)
         remaining = lower_bound_text(report.cost_after, has_prices=report.priced)
         if gap is not None:
-            yield f"That leaves {remaining}, which is {gap}."
+            yield f"The plan leaves {remaining}, which is {gap}."
         elif all(group.hold != "trials" for group in report.stays):  # or else a further node could be emptied
-            yield f"That leaves {remaining}, which matches the lower bound."
+            yield f"The plan leaves {remaining}, which matches the lower bound."
 
 
 def _removal_step(report: Consolidation) -> NextStep:
@@ -135,8 +135,8 @@ def _lost_margins(report: Consolidation) -> Iterator[str]:
         losses = " or ".join(f"{loss.kind} {loss.name}" for loss in failures)
         pods = f"{'up to ' if failures[1:] else ''}{plural(max(loss.pods for loss in failures), 'pod')}"
         workloads = sorted({short_title(name) for failure in failures for name in failure.workloads})
-        victims = f" of {format_names(workloads, 1)}" if workloads else ""
-        yield f"Afterward, the loss of {losses} leaves {pods}{victims} pending (see --survive)."
+        victims = f", {'for example ' if workloads[1:] else ''}of {workloads[0]}" if workloads else ""
+        yield f"Afterward, the loss of {losses} leaves {pods} pending{victims}. Use --survive to prevent that."
     if report.on_one_node:
         yield f"All replicas of {join_names(list(map(short_title, report.on_one_node)), 2)} would share one node."
     shares = [

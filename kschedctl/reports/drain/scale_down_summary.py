@@ -12,11 +12,14 @@ from kschedctl.reports.diagnostic.subject import Subject
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport, shared_message
 from kschedctl.reports.drain.scale_down_wording import is_setting, reason_text, scale_down_step
 from kschedctl.reports.grouping import grouped
+from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.sentences import join_names
 from kschedctl.whatif.disruption.scale_down.blockers import NOT_SIMULATED
 
 
-def with_scale_down(subject: Subject, reports: Sequence[ScaleDownReport], *, is_possible: bool = True) -> Subject:
+def with_scale_down(
+    subject: Subject, reports: Sequence[ScaleDownReport], cluster: ClusterSummary, *, is_possible: bool = True
+) -> Subject:
     """Extend the result of removing nodes by hand, which `is_possible` or not, with what the autoscalers do."""
     if not (managed := _managed(reports)):
         return subject
@@ -40,7 +43,7 @@ def with_scale_down(subject: Subject, reports: Sequence[ScaleDownReport], *, is_
     first_node, blocker = groups[0][0]
     if _is_busy(first_node) and is_possible:  # nobody expects an autoscaler to remove such a node
         return replace(subject, evidence=[*subject.evidence, *reasons])
-    step = None if _is_busy(first_node) else scale_down_step(blocker, first_node.node)
+    step = None if _is_busy(first_node) else scale_down_step(blocker, first_node.node, cluster)
     if managed[1:]:
         reasons[0] = f"That applies to {_kept_text(groups[0])}."
     return replace(

@@ -10,9 +10,12 @@ from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVI
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.drain.scale_down import ScaleDownReason
+from kschedctl.reports.follow_up import with_context
+from kschedctl.reports.model import ClusterSummary
 from kschedctl.workloads.workload import WorkloadKey
 
 _ANTI_AFFINITY: Final = "spec.affinity.podAntiAffinity"
+_NODE_POOL: Final = "nodepool.karpenter.sh"
 _REASONS: Final = {
     "not-initialized": "the node is not initialized",
     "node-annotation": "the node is annotated {field}: {value}",
@@ -68,18 +71,29 @@ def is_setting(blocker: ScaleDownReason) -> bool:
     return _step_key(blocker) in _STEPS
 
 
-def scale_down_step(blocker: ScaleDownReason, node: str) -> NextStep | None:
+def scale_down_step(blocker: ScaleDownReason, node: str, cluster: ClusterSummary) -> NextStep | None:
     """Return what lets the autoscaler go on. A kube-system pod that times out needs only patience."""
     if not is_setting(blocker) or (blocker.code == "system-pod" and blocker.condition):
         return NextStep.untested(blocker.next_step) if blocker.next_step else None
-    return NextStep.untested(_filled(_STEPS[_step_key(blocker)], blocker), *map(shlex.join, _commands(blocker, node)))
+    if blocker.field == "spec.disruption.consolidationPolicy" and blocker.code == "disabled":
+        return _consolidation_step(blocker.subject.removeprefix("NodePool "), cluster)
+    commands = (with_context(shlex.join(words), cluster) for words in _commands(blocker, node))
+    return NextStep.untested(_filled(_STEPS[_step_key(blocker)], blocker), *commands)
+
+
+def _consolidation_step(pool: str, cluster: ClusterSummary) -> NextStep:
+    patch = '{"spec":{"disruption":{"consolidationPolicy":"WhenEmptyOrUnderutilized"}}}'
+    command = shlex.join(["kubectl", "patch", _NODE_POOL, pool, "--type=merge", "-p", patch])
+    return NextStep.untested(
+        "Let Karpenter remove underused nodes too, if their pods may be evicted", with_context(command, cluster)
+    )
 
 
 def _commands(blocker: ScaleDownReason, node: str) -> Iterator[list[str]]:
     if blocker.code == "node-annotation":
         yield ["kubectl", "annotate", "node", node, f"{blocker.field}-"]
     elif blocker.subject.startswith("NodePool "):
-        yield ["kubectl", "edit", "nodepool", blocker.subject.removeprefix("NodePool ")]
+        yield ["kubectl", "edit", _NODE_POOL, blocker.subject.removeprefix("NodePool ")]
     elif _step_key(blocker) in _TEMPLATE_STEPS and blocker.workloads:
         owner = WorkloadKey.parse(blocker.workloads[0])
         if owner.kind in ("Deployment", "StatefulSet"):

@@ -45,14 +45,17 @@ def drain_answer(report: Drain) -> Answer:
 def drain_subject(report: Drain, answer: Answer) -> Subject:
     """Return the question and the result of a drain or an upgrade."""
     nodes = nodes_phrase(report.nodes)
+    lost_count = len(sentences.lost_pods(report))
+    loss = f"--force permanently deletes {plural(lost_count, 'pod')} without a controller"
     subject = Subject(
         result=sentences.verdict(report),
+        short_result=f"{sentences.verdict(report)}, but {loss}" if lost_count else "",
         question=f"whether {nodes} can be drained",
         failure=f"{nodes} cannot be {'drained' if _cannot_evict(report) else 'safely drained'}",
         state=partial(_state, report),
         evidence=list(_evidence(report)),
         warnings=[*_stall_warnings(report, answer.blocked), *_loss_warnings(report)],
-        is_qualified=bool(sentences.lost_pods(report)),
+        is_qualified=bool(lost_count),
         steps=list(_steps(report)),
     )
     if report.upgrade:
@@ -60,7 +63,7 @@ def drain_subject(report: Drain, answer: Answer) -> Subject:
     subject = with_new_nodes_subject(subject, report.cluster)
     # What makes a drain fail matters more than what the autoscaler does.
     is_safe = report.possible and report.verdict != "no"
-    return with_scale_down(subject, report.scale_down) if is_safe else subject
+    return with_scale_down(subject, report.scale_down, report.cluster) if is_safe else subject
 
 
 def _cannot_evict(report: Drain) -> bool:
@@ -72,7 +75,9 @@ def _state(report: Drain, entry: Blocked) -> str:
         own_pods = (pod for pod in report.pods if named_workload(pod.workload) == entry.workload)
         nodes = sorted({pod.node for pod in own_pods if pod.wave is None}) or report.nodes
         return f"{nodes_phrase(nodes)} cannot be drained"
-    if outcome := sentences.workload_outcome(entry):
+    # A new workload may be blocked with or without the drain.
+    displaced = {*(pod.workload for pod in report.pods), *(victim.workload for victim in report.evictions)}
+    if entry.workload in map(named_workload, displaced) and (outcome := sentences.workload_outcome(entry)):
         return f"Draining {nodes_phrase(report.nodes)} {outcome}"
     return predicted_state(entry)
 

@@ -10,6 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.objects.phrases import lower_first
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.order import EventOrder
@@ -105,8 +106,9 @@ def _unevictable_pods(result: ConsolidationResult, requirements: ConsolidationRe
     workload_by_pod = {"/".join(key): task.workload for key, task in api_state.tracked_by_key.items()}
     for node in api_state.nodes:
         if node.name in reasons and pool_or_instance_type(node) in pools:
+            reason = lower_first(reasons[node.name].text)
             for workload in filter(None, map(workload_by_pod.get, reasons[node.name].pods)):
-                yield f"a new pod of {workload} may land on a node to be removed. {reasons[node.name].text}"
+                yield f"a new pod of {workload.in_words} may land on a node to be removed, and keep it ({reason})"
 
 
 def _other_orders(session: Session, options: SchedulingOptions, result: ConsolidationResult) -> list[Attempt]:
