@@ -196,7 +196,8 @@ def change_sentences(blocked: Sequence[Blocked]) -> list[str]:
     return [
         _change_sentence(setting)
         for setting in changed[:1]
-        if f"from {setting.before} to {setting.value}" not in blocked[0].cause.text  # the cause says so itself
+        if _has_short_history(setting)
+        and f"from {setting.before} to {setting.value}" not in blocked[0].cause.text  # the cause says so itself
     ]
 
 
