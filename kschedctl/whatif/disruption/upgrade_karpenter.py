@@ -18,9 +18,12 @@ from kschedctl.simulation.controllers.autoscaler_health import autoscaler_outage
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradePool
 
 
-def limit_surge_to_node_pool(api_state: ApiState, pool: UpgradePool) -> UpgradePool:
-    """Lower the surge to what the NodePool can launch."""
-    node_pool = api_state.find(NodePool, pool.nodes[0].metadata.labels.get(NODE_POOL, ""))
+def limit_surge_to_node_pool(
+    api_state: ApiState, pool: UpgradePool, node_pools: dict[str, NodePool] | None = None
+) -> UpgradePool:
+    """Lower the surge to what the NodePool can launch. `node_pools` take the place of the stored ones."""
+    name = pool.nodes[0].metadata.labels.get(NODE_POOL, "")
+    node_pool = (node_pools or {}).get(name) or api_state.find(NodePool, name)
     if node_pool is None:
         return pool
     allowed_surge, restriction_text = min(_surge_bounds(api_state, pool, node_pool), default=(pool.max_surge, ""))

@@ -94,13 +94,16 @@ class UpgradeTrials(Struct, frozen=True):
         with self.start_simulator() as simulator:
             if self.spec.measures_slack:
                 simulator.measure_slack()
+            simulator.finish_changes()
+            # Settling applies the limits that `raise_limits` lifts, and it cannot measure what surge nodes use.
+            node_pools = {node_pool.name: node_pool for node_pool in simulator.api_state.all(NodePool)}
             simulator.settle()  # an upgrade also replaces the nodes that changes and autoscalers have added
             nodes = find_nodes_to_drain(simulator.api_state, *self.targets, together=False)
             pools = upgrade_pools(nodes, platform, upgrade_settings)
-            if simulator.api_state.all(NodePool):
+            if node_pools:
                 from kschedctl.whatif.disruption.upgrade_karpenter import limit_surge_to_node_pool
 
-                pools = [limit_surge_to_node_pool(simulator.api_state, pool) for pool in pools]
+                pools = [limit_surge_to_node_pool(simulator.api_state, pool, node_pools) for pool in pools]
             return UpgradeSimulation(
                 simulator,
                 self.spec,
