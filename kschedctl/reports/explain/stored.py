@@ -23,11 +23,12 @@ def worded_entries(report: Explanation | Preemption) -> list[Blocked]:
     entries = report.blocked_workloads
     if any(entry.cause.reason for entry in entries):
         return entries
+    (failure,) = report.failures()
     if not entries:
-        (failure,) = report.failures()
         cause = BlockedCause(code=failure.code, text=failure.message)
         entries = [Blocked(workload=named_workload(failure.workloads[0]), stage=failure.stage, cause=cause)]
     first, *others = entries
+    first = replace(first, stage=first.stage or failure.stage)
     return [with_group_cause(replace(first, cause=_from_older_keys(first, report)), report.group), *others]
 
 

@@ -90,3 +90,10 @@ def test_every_victim_of_a_cascade_is_on_the_screen(run):
     assert all(victim["name"] in screen for victim in json.loads(run(*arguments, "-o", "json").out)["victims"])
     assert "default/batch is deleted permanently" in screen
     assert len(screen.splitlines()) <= 24
+
+
+@pytest.mark.parametrize("command", ["explain", "preempt"])
+def test_stored_cause_without_a_stage_still_has_its_state(run, command):
+    report = Path(__file__).parents[2] / f"compat/releases/fb8a2031/reports/{command}.json"
+
+    assert run("view", str(report), "-o", "table").out.startswith("✗ quarry/flint would stay pending")
