@@ -191,7 +191,7 @@ class Confirmation:
         replicas = self._replica_count or 1
         if not isinstance(self._workload, Deployment) or resolve_fenceposts(self._workload, replicas)[1]:
             return None
-        note = f"1 of {replicas} replicas is down during rollouts"
+        note = f"During rollouts, 1 of {replicas} replicas is down."
         return ChangeStep(
             FixKind.ROLLOUT,
             "Set maxSurge: 0 and maxUnavailable: 1",

@@ -146,8 +146,8 @@ class FixSearch:
         # A change that looks meant may rank too low for the list, but the cause names it.
         fixes = _distinct([*blocked.screen.run(confirmation.confirm, [*candidates, *own]), *candidates], confirmation)
         slips = [fix for fix in fixes[:1] if fix.steps[0].kind in (FixKind.REVERT, FixKind.TYPO)]
-        if slips:  # removing the whole setting is no alternative to correcting it
-            fixes = [fix for fix in fixes if fix.steps[0].kind is not FixKind.UNDO]
+        if slips:
+            fixes = [fix for fix in fixes if fix.steps[0].kind not in _superseded_kinds(slips[0].steps[0])]
         for candidate in self._autoscaler_candidates(confirmation, scale_up):
             if (fix := confirmation.confirm(candidate)) and not fix.verification.unscheduled_replicas:
                 fix = replace(fix, cost=fix_cost(fix.steps))
@@ -244,7 +244,7 @@ class FixSearch:
         trials = self.trials
         failures = self.trials.failures(review.parts)
         count = 0
-        tried = {_approach(step) for step in fix.steps}
+        tried = {_approach(step) for step in fix.steps} | _superseded_kinds(fix.steps[0])
         if not tried.isdisjoint({FixKind.AUTOSCALE, FixKind.POOL_LIMIT}):
             tried.add(FixKind.NEW_NODE)
         generators: list[_Generator] = [cause_steps]
@@ -331,6 +331,14 @@ def _distinct(fixes: Sequence[Fix], confirmation: Confirmation) -> list[Fix]:
 
 def _is_pod_of(blocked: PodToFix, pod: TrackedPod) -> bool:
     return pod.workload == blocked.workload or pod.name == blocked.pod.full_name
+
+
+def _superseded_kinds(step: ChangeStep) -> set[FixKind]:
+    """Return what is no alternative to correcting a slip: removing the whole setting, or adding it a second time."""
+    if step.kind not in (FixKind.REVERT, FixKind.TYPO):
+        return set()
+    corrects_toleration = any("/tolerations" in field.path for field in step.evidence)
+    return {FixKind.UNDO, FixKind.TOLERATION} if corrects_toleration else {FixKind.UNDO}
 
 
 def _approach(step: ChangeStep) -> str:

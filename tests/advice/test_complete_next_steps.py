@@ -111,7 +111,7 @@ def test_claim_in_a_working_zone_is_not_to_be_deleted():
 
 def test_step_for_a_zone_that_stays_down_follows_the_new_node():
     text = " ".join(run("explain", [m.node("a1"), *replica_with_volumes(wal="c")]).stdout.split())
-    assert text.index("Add 1 node") < text.index("restore PVC wal")
+    assert text.index("add 1 node") < text.index("restore PVC wal")
 
 
 def openshift(annotations):

@@ -34,7 +34,7 @@ def test_plan_reports_pod_with_unknown_scheduler_name(run, tmp_path, monkeypatch
     Path("catalogue.json").write_text(json.dumps(catalogue))
     result = run("plan", "pod.json", "--catalogue", "catalogue.json", "-c", "cluster.json")
     assert (result.code, result.err) == (1, "")
-    assert "handled by another scheduler (other)" in " ".join(result.out.split())
+    assert "asks for the scheduler other" in " ".join(result.out.split())
 
 
 @pytest.mark.parametrize(
@@ -50,4 +50,4 @@ def test_uncordon_is_not_suggested_for_node_with_noschedule_taint(run, tmp_path,
     Path("pod.json").write_text(json.dumps(pod("p")))
     result = run("explain", "pod.json", "-c", "cluster.json", "--taint", f"n1 {taint}")
     assert (result.code, result.err) == (1, "")
-    assert ("Uncordon n1" in result.out) is opened
+    assert ("kubectl uncordon n1" in result.out) is opened

@@ -110,7 +110,7 @@ _WITH_CLAIMS = _workload(
         pytest.param(
             [node("n1", cpu="2", taints=["a:NoSchedule"], cordoned=True), pod("p", "n1", cpu="1")],
             [pod("new", cpu="2", tolerations=[{"key": "b", "operator": "Exists"}])],
-            "Lower the cpu request to 1000m and tolerate a:NoSchedule and uncordon n1",
+            "Lower the cpu request to 1 and tolerate a:NoSchedule and uncordon n1",
             id="a pod, a node and nothing else",
         ),
     ],

@@ -43,7 +43,7 @@ def test_explain_asks_for_the_quota_that_completes_a_rollout():
     report = run_with_fix("explain -A -o json", cluster).report
     shortfall = next(item["shortfall"] for item in report.get("items", [report]) if item.get("shortfall"))
     (change,) = shortfall["remedies"][0]["changes"]
-    assert '"value": "700m"' in change["commands"][0]
+    assert '"requests.cpu":"700m"' in change["commands"][0]
     assert "agent" in shortfall["remark"]
     assert run_with_fix("simulate --strict-caveats", cluster, [m.quota({"requests.cpu": "700m"})]).passed
     (rollout,) = run_with_fix("simulate -o json", cluster, [m.quota({"requests.cpu": "600m"})]).report["rollouts"]
@@ -64,7 +64,7 @@ def test_explain_asks_for_the_quota_that_completes_a_rollout():
 def test_rejection_says_how_to_simulate_a_replacement(command, live, manifest):
     release = [manifest, m.pod("app", s.SPEC)]
     assert not run_with_fix(command, live, release).passed
-    flag = re.search(r"--delete \S+", text(command, live, release))[0]
+    flag = re.search(r"--delete \S+\w", text(command, live, release))[0]
     assert run_with_fix(f"{command} {flag} {STRICT}", [*live, s.pod("other")], release).passed
 
 

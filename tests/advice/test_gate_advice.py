@@ -25,19 +25,19 @@ def printed(command):
 @pytest.mark.parametrize(
     ("expectations", "workloads", "cause", "fix"),
     [
-        (DRAINABLE, FULL, "(requests 3000m, at most 1000m free", "Add 1 node"),
-        (UPGRADABLE, FULL, "(requests 3000m, at most 1000m free", "Set maxSurge to 3"),
+        (DRAINABLE, FULL, "requests 3 cpu, but no node left has more than 1 cpu free", "add 1 node"),
+        (UPGRADABLE, FULL, "requests 3 cpu, but no node left has more than 1 cpu free", "set maxSurge to 3"),
         (
             DRAINABLE,
             PROTECTED,
             "allows no disruption",
-            "Scale Deployment default/web to 2 replicas (verified",
+            "(tested): scale Deployment default/web to 2 replicas",
         ),
         (
             UPGRADABLE,
             PROTECTED,
             "allows no disruption",
-            "Scale Deployment default/web to 2 replicas (verified",
+            "(tested): scale Deployment default/web to 2 replicas",
         ),
     ],
 )
@@ -51,9 +51,9 @@ def test_failed_drain_or_upgrade_gate_prints_a_cause_and_a_fix(ask, expectations
 @pytest.mark.parametrize(
     ("fields", "step"),
     [
-        ({}, "Set nodeTaintsPolicy: Honor for the spread"),
-        ({"minDomains": 3}, "Raise maxSkew to 2 for the spread"),
-        ({"minDomains": 3, "nodeTaintsPolicy": "Honor"}, "Lower minDomains"),
+        ({}, "set nodeTaintsPolicy: Honor for the spread"),
+        ({"minDomains": 3}, "raise maxSkew to 2 for the spread"),
+        ({"minDomains": 3, "nodeTaintsPolicy": "Honor"}, "lower minDomains"),
     ],
 )
 def test_spread_blocked_by_a_failed_zone_suggests_a_constraint_change(ask, fields, step):
@@ -115,7 +115,7 @@ def test_pdb_fix_is_still_shown_when_bare_pods_also_block_the_drain(ask):
     others = [node(name, "zone-a") for name in "0123"]
     bare = [pod(f"bare-{name}", name) for name in "0123"]
     ask(GATE, s=scenario(DRAINABLE), c=[*others, *nodes(), *bare, *PROTECTED])
-    assert "Scale Deployment default/web to 2 replicas" in printed(GATE)
+    assert "scale Deployment default/web to 2 replicas" in printed(f"{GATE} -o wide")
 
 
 def test_scenario_error_hint_appears_in_the_markdown_report(ask):
@@ -133,7 +133,7 @@ def test_scenario_error_hint_appears_in_the_markdown_report(ask):
 def test_blocking_pdb_has_a_next_step_when_the_pods_fit(ask):
     ask(GATE, s=scenario({"schedulable": "all"}, changes=[{"drain": "a"}]), c=[*nodes(), *PROTECTED])
     for command in (GATE, "simulate --drain a -c c.json"):
-        assert "Next step: Do not drain yet" in printed(command)
+        assert "kubectl scale deployment web -n default --replicas=2" in printed(command)
 
 
 @pytest.mark.parametrize(("name", "flags", "code"), [("web", "", 1), ("web", "--ignore-pending", 0), ("other", "", 0)])

@@ -61,7 +61,7 @@ def test_lower_cpu_request_fix_applies_to_every_pod_in_the_group():
     nodes = [node(f"n{i}", cpu="2") for i in range(2)]
     result = _advice([*nodes, group("g", 4, version="1.37")], members("g", 4, cpu="1500m"))
     first = next(fix for fix in result.fixes if fix.steps[0].kind == "request")
-    assert first.text == "Lower the cpu request to 1000m for each of its 4 pods"
+    assert first.text == "Lower the cpu request to 1 for each of its 4 pods"
     assert [member.name for member in result.equivalent_pods] == ["g-0", "g-1", "g-2", "g-3"]
 
 
@@ -78,7 +78,7 @@ def test_too_small_rack_suggests_wider_topology_new_node_or_min_count():
     objects = [*_racks(), group("g", 3, key="rack", version="1.37")]
     texts = _texts(objects, members("g", 3, cpu="2"), gates=_TOPOLOGY)
     assert "Widen the topology key from rack to topology.kubernetes.io/zone" in texts
-    assert "Add 1 node like b0 with rack=b" in texts
+    assert "Add 1 node like b0 (2 cpu, 8Gi) with rack=b" in texts
     assert "Lower minCount to 2" in texts
 
 

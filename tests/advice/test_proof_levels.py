@@ -149,7 +149,7 @@ def test_next_step_is_printed_from_either_set_of_keys(proof, emptied):
         Path("report.json").write_text(json.dumps(report))
         return (
             cli.run("view", "report.json", "-o", "wide", exit_codes=(0, 1))
-            .stdout.split("Next step:")[1]
+            .stdout.split("Next step")[1]
             .split("\n\n")[0]
         )
 

@@ -36,10 +36,7 @@ def run(ask, command, hard, kind="Deployment"):
 def test_advice_names_each_exceeded_limit(ask, command, kind):
     code, text = run(ask, command, HARD, kind)
     assert code == 1
-    assert (
-        "ResourceQuota default/team to at least requests.cpu: 3000m (now 1000m) and requests.memory: 1536Mi (now 1Gi)"
-        in text
-    )
+    assert "requests.cpu from 1 to 3 and requests.memory from 1Gi to 1536Mi in ResourceQuota default/team" in text
     assert run(ask, command, HARD | NEEDED, kind)[0] == 0
     assert run(ask, command, HARD | NEEDED | {"requests.memory": "1535Mi"}, kind)[0] == 1
 
@@ -52,4 +49,4 @@ def test_capacity_headline_names_the_quota(ask):
 def test_missing_limits_are_not_a_reason_to_raise_the_quota(ask):
     code, text = run(ask, COMMANDS[0], {"limits.ephemeral-storage": "1Gi", "limits.cpu": "100"})
     assert code == 1
-    assert "at least" not in text
+    assert "raise" not in text.lower()

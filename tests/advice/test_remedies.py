@@ -91,7 +91,7 @@ def test_a_quota_is_raised_as_far_as_the_whole_rollout_needs(ask):
     _, report = ask("simulate -f r.json -c c.json", c=[*pool(cpu="16"), *apps({"web": "1"}), quota], r=release)
     best = remedies(report)[0]
     assert (best["complete"], kinds(best)) == (True, ["quota"])
-    quota["spec"]["hard"]["requests.cpu"] = json.loads(shlex.split(best["changes"][0]["commands"][0])[-1])[0]["value"]
+    quota["spec"]["hard"] |= json.loads(shlex.split(best["changes"][0]["commands"][0])[-1])["spec"]["hard"]
     assert ask("simulate -f r.json -c c.json", c=[*pool(cpu="16"), *apps({"web": "1"}), quota])[0] == 0
 
 
@@ -153,7 +153,7 @@ def test_pods_leave_a_pool_that_is_emptied(ask):
 def test_explain_gives_one_step_for_the_workloads_with_one_cause(ask):
     pending = [running([""] * 2, name, template={"containers": [container(cpu="1500m")]}) for name in "xyz"]
     ask("explain -c c.json", c=[*FULL, *(item for items in pending for item in items)])
-    assert "Add 3 nodes to pool main" in " ".join(cli.run("explain", "-c", "c.json").stdout.split())
+    assert "add 3 nodes to pool main" in " ".join(cli.run("explain", "-c", "c.json").stdout.split())
 
 
 def test_the_same_correction_of_several_workloads_is_one_change(ask):

@@ -70,7 +70,7 @@ def test_disruptive_fixes_need_the_suggest_flag_and_come_last(fixes, taint):
         pod("busy", "n1", cpu="3500m"),
         m.priority_class("system-cluster-critical", 2_000_000_000),
     ]
-    assert texts(fixes("explain", cluster, pod("new", cpu="2"))) == ["Add 1 node like n1"]
+    assert texts(fixes("explain", cluster, pod("new", cpu="2"))) == ["Add 1 node like n1 (4 cpu, 8Gi)"]
     first, *others = fixes("explain --suggest", cluster, pod("new", cpu="2"))
     assert first["risk"] == "safe"
     assert {fix["changes"][0]["kind"] for fix in others} == {"toleration", "taint", "request", "evict"}
@@ -146,7 +146,7 @@ def test_provider_managed_node_label_is_never_edited(fixes, key):
 @pytest.mark.parametrize("build", [m.deployment, m.stateful_set])
 def test_add_nodes_fix_covers_all_replicas(fixes, command, build):
     (fix,) = fixes(command, [m.node("a"), *deployed("busy", 4000, "a")], build("web", 9, m.pod_spec(2000)))
-    assert (fix["text"], fix["remaining"]) == ("Add 5 nodes to pool general", 0)
+    assert (fix["text"], fix["remaining"]) == ("Add 5 nodes to pool general (4 cpu, 15.3Gi)", 0)
 
 
 def test_quota_that_blocks_other_replicas_is_reported(fixes):
@@ -158,7 +158,7 @@ def test_quota_that_blocks_other_replicas_is_reported(fixes):
 def test_template_change_includes_the_strategy_that_its_rollout_needs(fixes):
     cluster = [m.node("a", cpu=3200), *deployed("web", 1100, "a", "a", "")]
     fix = fixes("explain pod/web-2 -n shop", cluster)[-1]
-    assert fix["text"] == "Lower the cpu request to 1000m and set maxSurge: 0 and maxUnavailable: 1"
+    assert fix["text"] == "Lower the cpu request to 1 and set maxSurge: 0 and maxUnavailable: 1"
     assert "restarts 2 pods" in fix["consequence"]
 
 
@@ -173,7 +173,7 @@ def test_stuck_rollout_suggests_zero_max_surge_or_a_new_node(fixes, command):
     release = m.deployment("web", 2, m.pod_spec(2000, image="app:2"))
     assert texts(fixes(command, cluster, release)) == [
         "Set maxSurge: 0 and maxUnavailable: 1",
-        "Add 1 node to pool general",
+        "Add 1 node to pool general (4 cpu, 15.3Gi)",
     ]
 
 
@@ -266,10 +266,13 @@ def test_pdb_is_loosened_only_with_a_second_replica(fixes, nodes, rule, maximum,
     hpas = [m.manifest("autoscaling/v2", "HorizontalPodAutoscaler", "web", "shop", spec=spec)] if maximum else []
     cluster = [m.node("a"), m.node("b"), *deployed("web", 500, *nodes), m.pdb("web", **rule), *hpas]
     (fix,) = fixes("drain a", cluster)
-    operations = [
-        operation for word in shlex.split(fix["commands"][0]) if word[0] == "[" for operation in json.loads(word)
-    ]
-    assert {operation["path"].removeprefix("/spec/"): operation.get("value") for operation in operations} == expected
+    written = {}
+    for word in shlex.split(fix["commands"][0]):
+        if word.startswith("{"):
+            written |= json.loads(word)["spec"]
+        elif word.startswith("--replicas="):
+            written["replicas"] = int(word.partition("=")[2])
+    assert written == expected
     (remedy, *_) = cli.run("drain", "a", "-c", "cluster.json", "-o", "json").report["remedies"]
     assert remedy["complete"]
 
@@ -346,7 +349,7 @@ def test_template_change_under_the_recreate_strategy_is_disruptive(fixes):
     web = deployed("web", 1100, "a", "a", "")
     web[0]["spec"]["strategy"] = {"type": "Recreate"}
     cluster = [m.node("a", cpu=3200), *web]
-    assert texts(fixes("explain pod/web-2 -n shop", cluster)) == ["Add 1 node to pool general"]
+    assert texts(fixes("explain pod/web-2 -n shop", cluster)) == ["Add 1 node to pool general (3200m cpu, 15.3Gi)"]
     assert "stops all" in fixes("explain pod/web-2 -n shop --suggest", cluster)[-1]["consequence"]
 
 
@@ -388,11 +391,11 @@ ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.Z
 @pytest.mark.parametrize(
     ("cluster", "spec", "step"),
     [
-        ([m.node("a")], m.pod_spec(100, nodeSelector={"pool": "search"}), "Correct nodeSelector pool=search"),
+        ([m.node("a")], m.pod_spec(100, nodeSelector={"pool": "search"}), "nodeSelector pool=search, or correct"),
         (
             [m.node("a"), *deployed("db", 100, "a")],
             m.pod_spec(100, **ZONE_APART),
-            "needs its own zone",
+            "zone for each pending pod",
         ),
         ([m.node("a")], m.pod_spec(5000), "If it needs 5000m, add a larger node type"),
         ([with_gpu(m.node("a")), *deployed("db", 4000, "a")], m.pod_spec(100), "Free 100m cpu on"),
@@ -400,7 +403,7 @@ ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.Z
 )
 def test_next_step_advice_is_shown_if_no_safe_fix_exists(shown, command, cluster, spec, step):
     output = shown(command, cluster, m.pod("p", spec))
-    assert "verified by" not in output
+    assert "tested" not in output
     assert step in output.partition("Next step:")[2]
 
 
@@ -408,27 +411,27 @@ def test_node_that_is_out_of_service_is_restored_or_replaced(shown, remedies):
     cluster = [node("a", taints=["karpenter.sh/disrupted:NoSchedule"])]
     new = m.pod("p", m.pod_spec(100))
     output = shown("explain", cluster, new)
-    assert "verified by" not in output
-    assert "back in service" in output.partition("Next step:")[2]
-    assert remedies("simulate", cluster, new) == [(True, ["Add 1 node like a"])]
+    assert "tested" not in output
+    assert "repair or replace a" in output.partition("Next step:")[2]
+    assert remedies("simulate", cluster, new) == [(True, ["Add 1 node like a (4 cpu, 8Gi)"])]
 
 
 def test_freeing_a_gpu_follows_the_verified_gpu_node(shown):
     cluster = [with_gpu(m.node("a")), pod("busy", "a", more={GPU: "1"})]
     output = shown("explain", cluster, pod("p", more={GPU: "1"}))
-    assert "Next step: Add 1 node to pool general (verified by" in output
-    assert f"or free 1 {GPU} on a: ask the owner of default/busy" in output
+    assert "Next step (tested): add 1 node to pool general" in output
+    assert f"Or free 1 {GPU} on a: ask the owner of default/busy" in output
 
 
 def test_drain_of_a_pool_has_a_remedy_for_pods_without_a_node_selector(remedies):
     nodes = [node(name, labels={"pool": name[:3]}) for name in ("old1", "old2", "new1")]
     cluster = [*nodes, *deployed("web", 3000, "old1", "old2", "new1")]
-    assert remedies("drain old1 old2", cluster)[0] == (True, ["Add 2 nodes to pool new"])
+    assert remedies("drain old1 old2", cluster)[0] == (True, ["Add 2 nodes to pool new (4 cpu, 8Gi)"])
 
 
 def test_no_node_is_added_in_an_evacuated_zone(fixes):
     cluster = [m.node("a1"), m.node("a2"), m.node("b1", "b"), *deployed("web", 4000, "a1", "a2", "b1")]
-    assert texts(fixes("drain a1 a2", cluster)) == ["Add 2 nodes to pool general in b"]
+    assert texts(fixes("drain a1 a2", cluster)) == ["Add 2 nodes to pool general (4 cpu, 15.3Gi) in zone b"]
 
 
 def owned_by_operator(obj):
@@ -446,13 +449,13 @@ def owned_by_operator(obj):
 )
 def test_pdb_without_a_fix_has_a_next_step(shown, pdbs, step):
     output = shown("drain a", [m.node("a"), m.node("b"), *deployed("db", 100, "a", kind="StatefulSet"), *pdbs])
-    assert "verified by" not in output
+    assert "tested" not in output
     assert step in output.partition("Next step:")[2]
 
 
 def test_fix_verified_for_only_one_pod_says_so(shown):
     web = m.deployment("web", 3000, m.pod_spec(4000))
-    assert "verified for one pod only" in shown("explain", [m.node("a"), pod("busy", "a", cpu="4")], web)
+    assert "tested for one pod" in shown("explain", [m.node("a"), pod("busy", "a", cpu="4")], web)
 
 
 @pytest.mark.slow(keep=1)
@@ -462,12 +465,14 @@ def test_fix_verified_for_only_one_pod_says_so(shown):
 )
 def test_simulate_adds_nodes_for_all_pods(remedies, manifests, count):
     cluster = [m.node("a"), pod("busy", "a", cpu="4")]
-    assert remedies("simulate", cluster, *manifests) == [(True, [f"Add {count} nodes to pool general"])]
+    assert remedies("simulate", cluster, *manifests) == [
+        (True, [f"Add {count} nodes to pool general (4 cpu, 15.3Gi)"])
+    ]
 
 
 def test_free_cpu_range_covers_only_eligible_nodes_unless_wide(shown):
     cluster = [m.node("a"), m.node("b", tainted=True), pod("x", "a", cpu="3"), pod("y", "b", cpu="1")]
-    assert "requests 4000m, 1000m free 1 a Untolerated" in shown("explain", cluster, pod("p", cpu="4"))
+    assert "requests 4, 1 free 1 a Untolerated" in shown("explain", cluster, pod("p", cpu="4"))
     assert "requests 4000m, 1000m to 3000m free" in shown("explain -o wide", cluster, pod("p", cpu="4"))
 
 
@@ -477,9 +482,9 @@ def test_drain_groups_workloads_with_the_same_reason_unless_wide(shown):
     for index in range(8):
         cluster += [*deployed(f"web{index}", 100 + index, "a", "a"), m.pdb(f"web{index}", minAvailable=1)]
     output = shown("drain a", cluster)
-    assert "in total, 8 pods of 8 workloads, which request 828m cpu" in output
-    assert "4 more rows, see -o wide" in output
-    assert [output.count(text) for text in ("allows no disruption", "Insufficient cpu", "Add 1 node")] == [0, 1, 1]
+    assert "shop/web1, shop/web2 and 5 more (8 pods in total)" in output
+    assert "8 more rows, see -o wide" in output
+    assert [output.count(text) for text in ("allows no eviction", "each pod requests", "add 1 node")] == [0, 1, 1]
     assert shown("drain a -o wide", cluster).count("allows no disruption") == 8
 
 

@@ -223,12 +223,12 @@ def test_suggests_evicting_the_pod_that_uses_up_the_attach_limit():
         pytest.param([_class()], "kubectl create -f -", id="made"),
         pytest.param(
             [_class(), _claim(volume="gone", status={"phase": "Lost"})],
-            '"$saved" && kubectl delete persistentvolumeclaim data -n default && printf',
+            '"$saved" && kubectl delete pvc data -n default && printf',
             id="made anew",
         ),
         pytest.param(
             [_class(), _class("slow", mode="Immediate"), _claim(storage_class="slow")],
-            '-o yaml > "$saved" && kubectl patch --local -f - ',
+            '-o yaml > "$saved" && kubectl patch --local -f "$saved" ',
             id="of another class",
         ),
     ],
@@ -272,7 +272,7 @@ def test_volume_in_other_zone_suggests_new_node_before_deleting_pvc():
     member, objects = _replica("far")
     first, last = _suggested([node("n1", "here"), *objects], member)
 
-    assert first.text == "Add 1 node like n1 in far"
+    assert first.text == "Add 1 node like n1 (4 cpu, 8Gi) in zone far"
     assert last.text == "Delete PVC data0-db-1 and its data"
     assert last.cost > first.cost
     (loss,) = last.steps
@@ -289,7 +289,7 @@ def test_new_node_copies_a_node_in_the_zone_of_the_volume():
     full = [node("n1", "here"), node("n2", "far"), pod("hog", "n2", cpu="2", priority=2000001000)]
     texts = [fix.text for fix in _suggested([*full, *objects], member)]
 
-    assert "Add 1 node like n2 in far" in texts
+    assert "Add 1 node like n2 (4 cpu, 8Gi) in zone far" in texts
     assert not any("like n1" in text for text in texts)
 
 

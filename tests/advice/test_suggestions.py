@@ -109,7 +109,7 @@ def _texts(objects, candidate):
         pytest.param(
             [node("n1", cpu="2"), pod("p", "n1", cpu="2")],
             pod("new", cpu="2"),
-            "Add 1 node like n1",
+            "Add 1 node like n1 (2 cpu, 8Gi)",
             id="new node",
         ),
     ],
@@ -200,7 +200,7 @@ def test_one_fix_covers_both_pod_affinity_and_anti_affinity():
 
 def test_not_ready_taint_suggests_repair_instead_of_a_toleration():
     result = _texts([node("n1", taints=["node.kubernetes.io/not-ready:NoSchedule"])], pod("new"))
-    assert result == ["Repair NotReady node n1", "Add 1 node like n1"]
+    assert result == ["Repair NotReady node n1", "Add 1 node like n1 (4 cpu, 8Gi)"]
 
 
 def test_two_changes_are_combined_if_one_is_not_enough():

@@ -43,8 +43,8 @@ def test_recreate_is_tested_and_names_its_outage_first(command):
     fixes, screen = fixes_and_screen(rollout_with_one_disk(command))
 
     assert (fixes[0]["proof"], written_values(fixes[0])) == ("passes", [{"type": "Recreate"}])
-    assert "Next step: At the cost of an outage" in screen
-    assert screen.count("Recreate") == 1
+    assert "Next step (tested): at the cost of an outage" in screen
+    assert screen.count("to Recreate") == 1
     assert "--allow-caveat" not in screen
 
 
@@ -73,7 +73,8 @@ def test_broken_replica_is_deleted_only_if_its_replacement_fits(cpu, helps):
     fixes, screen = fixes_and_screen(Case("gate", [s.node("a1"), owner, pod], release))
 
     assert [(fix["kinds"], fix["proof"]) for fix in fixes] == [(["move"], "assumed")] * helps
-    assert screen.lower().count("delete pod") == helps
+    assert screen.count("kubectl delete pod") == screen.count("): delete pod") == helps
+    assert "--field-selector" not in screen  # the pod has a node
 
 
 @pytest.mark.parametrize(("least_free", "requests"), [(60, ["60m"]), (10, []), (0, [])])

@@ -33,7 +33,7 @@ def refused(obj, message):
 )
 def test_raised_quota_lets_refused_pods_be_created(objects, resource, count):
     cluster = [*objects, m.quota({resource: "0"})]
-    assert f"{resource}: {count} (now 0)" in " ".join(run_with_fix("explain -A", cluster).stdout.split())
+    assert f"{resource} from 0 to {count}" in " ".join(run_with_fix("explain -A", cluster).stdout.split())
     assert simulate(cluster, [m.quota({resource: str(count)})]) == (count, True, [])
     assert simulate(cluster, [m.quota({resource: "0"})]) == (0, True, [])
     assert simulate(cluster, [m.quota({resource: str(count - 1), "services": "1"})])[:2] == (count - 1, False)

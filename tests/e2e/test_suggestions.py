@@ -53,7 +53,7 @@ def test_lower_request_fix_schedules_the_pod(cluster, kind):
     run_fix(cluster, "request")
     cluster.expect(web=Pods(running=1))
     assert cluster.pods()[0]["spec"]["containers"][0]["env"] == [{"name": "KEEP", "value": "me"}]
-    assert ("KEEP" in backups(cluster)) is (kind in ("Pod", "StatefulSet"))
+    assert ("KEEP" in backups(cluster)) is (kind == "Pod")
 
 
 @pytest.mark.parametrize(
