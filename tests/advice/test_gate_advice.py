@@ -108,7 +108,7 @@ def test_pod_pinned_to_a_failed_node_suggests_a_broader_selector(ask):
 def test_survival_passes_with_a_warning_if_a_bare_pod_is_lost(ask):
     code, _ = ask(GATE, s=scenario({"survives": {"nodes": 1}}), c=[*nodes(), pod("bare", "a")])
     assert code == 0
-    assert printed(GATE).startswith("! 1 scenario passed (but some pods would not be replaced)")
+    assert printed(GATE).startswith("! 1 scenario passed, but no controller would replace default/bare")
 
 
 def test_pdb_fix_is_still_shown_when_bare_pods_also_block_the_drain(ask):

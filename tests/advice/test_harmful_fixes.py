@@ -101,7 +101,7 @@ def test_no_equal_node_is_advised_for_more_volumes_than_one_attaches(volume_coun
     case = Case("simulate", [m.node("a1"), csi_node, storage_class], [stateful_set("db", volume_count)])
     cause = case.report()["pending"][0]["cause"]
 
-    assert (cause["code"], cause["nextStep"].startswith("Add nodes")) == ("VolumeAttachLimit", not is_hopeless)
+    assert (cause["code"], cause["nextStep"].startswith("Add a node")) == ("VolumeAttachLimit", not is_hopeless)
 
 
 def outline(report):

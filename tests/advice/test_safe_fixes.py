@@ -350,7 +350,7 @@ def test_template_change_under_the_recreate_strategy_is_disruptive(fixes):
     web[0]["spec"]["strategy"] = {"type": "Recreate"}
     cluster = [m.node("a", cpu=3200), *web]
     assert texts(fixes("explain pod/web-2 -n shop", cluster)) == ["Add 1 node to pool general (3200m cpu, 15.3Gi)"]
-    assert "stops all" in fixes("explain pod/web-2 -n shop --suggest", cluster)[-1]["consequence"]
+    assert "All running pods stop" in fixes("explain pod/web-2 -n shop --suggest", cluster)[-1]["consequence"]
 
 
 @pytest.fixture
@@ -397,8 +397,8 @@ ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.Z
             m.pod_spec(100, **ZONE_APART),
             "zone for each pending pod",
         ),
-        ([m.node("a")], m.pod_spec(5000), "If it needs 5000m, add a larger node type"),
-        ([with_gpu(m.node("a")), *deployed("db", 4000, "a")], m.pod_spec(100), "Free 100m cpu on"),
+        ([m.node("a")], m.pod_spec(5000), "add a node with more than 5 cpu"),
+        ([with_gpu(m.node("a")), *deployed("db", 4000, "a")], m.pod_spec(100), " 100m cpu "),
     ],
 )
 def test_next_step_advice_is_shown_if_no_safe_fix_exists(shown, command, cluster, spec, step):
@@ -473,7 +473,7 @@ def test_simulate_adds_nodes_for_all_pods(remedies, manifests, count):
 def test_free_cpu_range_covers_only_eligible_nodes_unless_wide(shown):
     cluster = [m.node("a"), m.node("b", tainted=True), pod("x", "a", cpu="3"), pod("y", "b", cpu="1")]
     assert "requests 4, 1 free 1 a Untolerated" in shown("explain", cluster, pod("p", cpu="4"))
-    assert "requests 4000m, 1000m to 3000m free" in shown("explain -o wide", cluster, pod("p", cpu="4"))
+    assert "requests 4, 1 to 3 free" in shown("explain -o wide", cluster, pod("p", cpu="4"))
 
 
 @pytest.mark.slow
@@ -485,7 +485,7 @@ def test_drain_groups_workloads_with_the_same_reason_unless_wide(shown):
     assert "shop/web1, shop/web2 and 5 more (8 pods in total)" in output
     assert "8 more rows, see -o wide" in output
     assert [output.count(text) for text in ("allows no eviction", "each pod requests", "add 1 node")] == [0, 1, 1]
-    assert shown("drain a -o wide", cluster).count("allows no disruption") == 8
+    assert shown("drain a -o wide", cluster).count(" keeps shop/") == 8
 
 
 def test_no_eviction_if_the_replacement_returns_to_the_node(fixes):

@@ -278,7 +278,7 @@ def test_volume_in_other_zone_suggests_new_node_before_deleting_pvc():
     (loss,) = last.steps
     assert (
         loss.consequence
-        == "the replica starts empty, and pv-data0-db-1 is deleted unless its reclaim policy is Retain"
+        == "The replica starts empty, and PV pv-data0-db-1 is deleted unless its reclaim policy is Retain."
     )
     (command,) = fix_commands(last, PatchTarget(Reference("StatefulSet", "default", "db")))
     assert command.count('> "$saved" && kubectl delete') == 2

@@ -215,9 +215,10 @@ def shared_fault(attempt: FailedAttempt) -> Iterator[Remark]:
         )
         if _NETWORK_FAULT in faults[nodes[0]]:
             quote = shorten(faults[nodes[0]].rpartition(": ")[2], _MAX_QUOTE_LENGTH, placeholder="...")
+            report = f'"{message}"' if _NETWORK_FAULT in quote else f'{_NETWORK_FAULT}, "{quote}"'
             remark = Remark(
                 "SharedFault",
-                f'{subject.are} NotReady with {_NETWORK_FAULT}, "{quote}"',
+                f"{subject.are} NotReady with {report}",
                 "Install or repair the cluster's network plugin (CNI). A new node would be NotReady too",
                 reason=subject.lack("a working network plugin"),
                 covers_symptom=True,

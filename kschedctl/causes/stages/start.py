@@ -16,7 +16,8 @@ from kschedctl.objects.wording import Wording, describe_command, quotation
 class KubeletRejects(StageCause, frozen=True, kw_only=True):
     """The kubelet does not admit a pod that bypasses the scheduler."""
 
-    usual_hint = "Remove spec.nodeName, unless the pods need that node's data or hardware"
+    # Removing the field is a candidate, so it is advised only if its test passes.
+    usual_hint = "Change the pod so that it fits that node, or make room for it there"
     field: str = "spec.nodeName"
 
     def own_words(self) -> Wording:

@@ -63,7 +63,14 @@ def _steps(cause: StatedCause, all_fixes: Sequence[FixReport], subject: Subject,
         return [own, *tested, *subject.steps]
     if cause.step_outlasts_fix:
         return [tested[0], *_beside(fixes[0], own), *tested[1:], *subject.steps]
+    if _avoids_doubtful_nodes(own, fixes[0]):
+        return [*tested, own, *subject.steps]
     return [*tested, *subject.steps]
+
+
+def _avoids_doubtful_nodes(advice: NextStep, fix: FixReport) -> bool:
+    """Return whether advice is a way around new nodes that are expensive, or whose zone may be down."""
+    return fix.kinds == ["new-node"] and fix.risk != "safe" and not advice.actions[0].instruction.startswith("Add ")
 
 
 def _starting_at(cause: StatedCause, fix: FixReport) -> FixReport:

@@ -204,7 +204,7 @@ def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) 
     yield MediaSpecificBlock(BRIEF_MEDIA - DEFAULT_MEDIA, lambda: FactList.from_pairs(notes(report)))
     yield MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs(notes(report, show_all=True)))
     if report.searched == "fully":
-        yield from fix_sections(report.fixes_for_workload)
+        yield from fix_sections(report.fixes_for_workload, report.cluster)
     yield from _detail_blocks(report)
 
 

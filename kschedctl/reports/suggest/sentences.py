@@ -8,8 +8,11 @@ from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import describe_operation
 from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.reports.cause.model import RootCause
+from kschedctl.reports.diagnostic.paragraphs import edit_lines
 from kschedctl.reports.document import Block, FactList, Section, TextLines
+from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.suggest.fixes import FixReport, RemedyChange, not_verified, proof_text
+from kschedctl.reports.suggest.next_step import step_of_fix
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _MAX_NAMES = 3
@@ -111,31 +114,33 @@ def with_leading_clause(rows: Iterable[tuple[str, str]], leading_clause: str) ->
         )
 
 
-def fix_sections(fixes: Sequence[FixReport]) -> Iterator[Block]:
+def fix_sections(fixes: Sequence[FixReport], cluster: ClusterSummary | None = None) -> Iterator[Block]:
     """Yield a section for each fix, with its consequence and commands."""
     for fix_number, fix in enumerate(fixes, 1):
-        (step,) = fix.steps
+        step = step_of_fix(fix, cluster)
+        (action,) = step.actions
         placement = fix.placement
         assert placement is not None
         feasible = f", {plural(len(placement.nodes), 'node')} feasible" if placement.nodes[1:] else ""
         rows = [
             ("risk", fix.risk),
-            ("effect", step.consequence),
-            ("proof", "" if fix.proof == "passes" else proof_text(fix)),
+            ("effect", " ".join([*action.price, *step.limits])),
+            ("proof", "" if fix.proof == "passes" else step.proof),
             ("node", placement.node + feasible),
             ("cost", f"{placement.cost:g}"),
         ]
         blocks: list[Block] = [FactList.from_pairs([*(row for row in rows if row[1]), *_manifest_edit_rows(fix)])]
-        if step.commands:
-            blocks.append(TextLines(step.commands, no_wrap=True))
+        edits = [line for edit in action.edits for line in (edit.location, *edit_lines(edit))]
+        if edits or action.commands:
+            blocks.append(TextLines([*edits, *action.commands], no_wrap=True))
         risk_marker = "[disruptive] " if fix.risk == "disruptive" else ""
-        yield Section(f"{fix_number}. {risk_marker}{step.text}", blocks)
+        yield Section(f"{fix_number}. {risk_marker}{action.instruction}", blocks)
 
 
 def _manifest_edit_rows(fix: FixReport) -> Iterator[tuple[str, str]]:
-    """Describe the manifest edits that have no command."""
+    """Describe the manifest edits that have neither lines nor a command, as in a report of an earlier release."""
     names_by_edit: dict[tuple[str, str, str], list[str]] = {}
-    for edit in fix.changes:
+    for edit in () if fix.steps[0].edits else fix.changes:
         if edit.file is not None and not any(edit.file in command for command in fix.steps[0].commands):
             namespace_prefix = f"{edit.object.namespace}/" if edit.object.namespace else ""
             for edit_text in map(describe_operation, edit.patch):
