@@ -57,3 +57,9 @@ def test_check_words_its_further_causes_only_in_wide_output():
 
     assert not any(passage.startswith("Also:") for passage in passages(case))
     assert any(passage.startswith("Also:") for passage in passages(case, "-o", "wide"))
+
+
+def test_node_name_that_is_a_plain_word_keeps_its_case():
+    case = Case("drain solo", [m.node("solo", "a", 4000), *app("web", "solo"), m.pdb("web", minAvailable=1)])
+    assert case.report()["verdict"] == "no"
+    assert "solo cannot be drained" in passages(case)[0]

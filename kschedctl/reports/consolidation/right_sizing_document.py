@@ -49,7 +49,9 @@ def right_sizing_blocks(report: Consolidation) -> Iterator[Block]:
         return
     yield _sizes_table(comparison, has_prices=report.priced)
     if comparison.both and comparison.workloads:
-        if comparison.both.cost < comparison.shrink_alone.cost and (leaders := _leaders(comparison.workloads)):
+        # A doubt about the saving needs those rows of the screen.
+        has_sure_saving = report.verdict == "yes" and comparison.both.cost < comparison.shrink_alone.cost
+        if has_sure_saving and (leaders := _leaders(comparison.workloads)):
             yield MediaSpecificBlock(DEFAULT_MEDIA, lambda: _workloads_table(leaders))
         yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: _workloads_table(comparison.workloads))
     if comparison.remarks:

@@ -72,6 +72,8 @@ def document(report: Drain, context: DocumentContext) -> ReportDocument:
 
 def _screen_blocks(report: Drain) -> Iterator[Block]:
     """Yield the steps or the moves. The table may be cut short, so what fails comes first."""
+    if report.possible and report.has_eviction_blocker:
+        return  # the simulated evictions would contradict the headline
     if report.upgrade:
         yield FactList.from_pairs(upgrade_facts(report.upgrade if report.possible else None))
         table = step_table(report.upgrade)

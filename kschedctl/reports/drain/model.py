@@ -186,6 +186,11 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
         return bool(self.deadlocks or self.denied or self.treated("refuse"))
 
     @property
+    def has_eviction_blocker(self) -> bool:
+        """Whether a check has found that evictions fail, even if the simulation has made them."""
+        return any(caveat.blocks and caveat.stage == "evict" for caveat in self.cluster.caveats)
+
+    @property
     def without_node(self) -> int:
         """The number of pending replacement pods, including those not evaluated."""
         return sum(group.count for group in self.pending)

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import groupby
 from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.objects.phrases import nodes_phrase, plural
+from kschedctl.objects.phrases import as_sentence, nodes_phrase, plural
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.drain.model import Drain, DrainedPod
 from kschedctl.reports.grouping import grouped
@@ -39,10 +39,16 @@ _OUTCOMES: Final[Mapping[str | None, str]] = {
 """By the code of the cause, or else by its stage."""
 
 
+def leading_nodes(nodes: Sequence[str]) -> str:
+    """Name nodes at the start of a sentence, where a name that is a plain word would get a capital letter."""
+    phrase = nodes_phrase(nodes)
+    return phrase if as_sentence(phrase).startswith(phrase) else f"{'Nodes' if nodes[1:] else 'Node'} {phrase}"
+
+
 def verdict(report: Drain) -> str:
     """State the simulated result."""
     verb = "upgraded" if report.upgrade else "drained"
-    return f"{nodes_phrase(report.nodes)} {'can be' if report.possible else 'cannot be safely'} {verb}"
+    return f"{leading_nodes(report.nodes)} {'can be' if report.possible else 'cannot be safely'} {verb}"
 
 
 def workload_outcome(entry: Blocked) -> str:

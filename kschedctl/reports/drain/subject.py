@@ -45,13 +45,14 @@ def drain_answer(report: Drain) -> Answer:
 def drain_subject(report: Drain, answer: Answer) -> Subject:
     """Return the question and the result of a drain or an upgrade."""
     nodes = nodes_phrase(report.nodes)
+    verb = "drained" if report.blocked or report.has_eviction_blocker else "safely drained"
     lost_count = len(sentences.lost_pods(report))
     loss = f"--force permanently deletes {plural(lost_count, 'pod')} without a controller"
     subject = Subject(
         result=sentences.verdict(report),
         short_result=f"{sentences.verdict(report)}, but {loss}" if lost_count else "",
         question=f"whether {nodes} can be drained",
-        failure=f"{nodes} cannot be {'drained' if _cannot_evict(report) else 'safely drained'}",
+        failure=f"{sentences.leading_nodes(report.nodes)} cannot be {verb}",
         state=partial(_state, report),
         evidence=list(_evidence(report)),
         warnings=[*_stall_warnings(report, answer.blocked), *_loss_warnings(report)],
@@ -66,15 +67,11 @@ def drain_subject(report: Drain, answer: Answer) -> Subject:
     return with_scale_down(subject, report.scale_down, report.cluster) if is_safe else subject
 
 
-def _cannot_evict(report: Drain) -> bool:
-    return report.blocked or any(caveat.blocks and caveat.stage == "evict" for caveat in report.cluster.caveats)
-
-
 def _state(report: Drain, entry: Blocked) -> str:
     if entry.stage == "evict":
         own_pods = (pod for pod in report.pods if named_workload(pod.workload) == entry.workload)
         nodes = sorted({pod.node for pod in own_pods if pod.wave is None}) or report.nodes
-        return f"{nodes_phrase(nodes)} cannot be drained"
+        return f"{sentences.leading_nodes(nodes)} cannot be drained"
     # A new workload may be blocked with or without the drain.
     displaced = {*(pod.workload for pod in report.pods), *(victim.workload for victim in report.evictions)}
     if entry.workload in map(named_workload, displaced) and (outcome := sentences.workload_outcome(entry)):

@@ -30,7 +30,7 @@ def sweep_subject(report: SweepReport) -> Subject:
         is_first = entry == report.blocked_workloads[0]
         return f"{count}, and {predicted_state(entry)}" if is_first else predicted_state(entry)
 
-    values = ", ".join(f"{axis.name} {value}" for axis, value in zip(report.axes, failed[0].values, strict=True))
+    values = ", ".join(f"{axis.name}: {value}" for axis, value in zip(report.axes, failed[0].values, strict=True))
     steps = []
     if all(trial.only_already_pending for trial in failed):
         warnings.append("Only pods that were already pending fail. --ignore-pending leaves them out.")
@@ -42,7 +42,7 @@ def sweep_subject(report: SweepReport) -> Subject:
         question=_QUESTION,
         failure=count,
         state=state,
-        warnings=[f'The worst scenario of {report.name} is "{values}".', *warnings],
+        warnings=[f'The worst scenario of "{report.name}" has {values}.', *warnings],
         steps=steps,
     )
 

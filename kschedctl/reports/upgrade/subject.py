@@ -13,7 +13,7 @@ from kschedctl.products.node_upgrades import UPGRADE_STRATEGIES
 from kschedctl.reports.diagnostic.model import Action, NextStep, Statement
 from kschedctl.reports.diagnostic.subject import Subject, predicted_state
 from kschedctl.reports.drain.model import Drain
-from kschedctl.reports.drain.sentences import workload_outcome
+from kschedctl.reports.drain.sentences import leading_nodes, workload_outcome
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.upgrade.document import WITHOUT_SURGE_SETTING
@@ -28,7 +28,7 @@ def with_upgrade_subject(subject: Subject, report: Drain, upgrade: UpgradeReport
     subject = replace(
         subject,
         question=f"whether {nodes} can be upgraded",
-        failure=f"{nodes} cannot be safely upgraded",
+        failure=f"{leading_nodes(report.nodes)} cannot be safely upgraded",
         state=partial(_state, upgrade),
     )
     if upgrade.blocked_step is None:
