@@ -224,8 +224,8 @@ class Suppliers:
         if reason and not names.is_redacted:
             return MissingName(f"no pod uses {{}}, and its namespace's {kind}s could not be listed ({reason})")
         if reason or kind == "ServiceAccount" or any(listed_name.startswith(f"{kind}/") for listed_name in listed):
-            gap = "is redacted" if names.is_redacted else f"does not list all {kind}s of its namespace"
-            return MissingName(f"no pod uses {{}}, and the input {gap}")
+            gap = "is redacted" if names.is_redacted else f"does not list all {kind}s"
+            return MissingName(f"{{}} may not exist, as no pod uses it yet and the input {gap}")
         return (
             None
             if self._may_be_generated(kind, name)

@@ -51,7 +51,7 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Caveat, ClusterSummary
 from kschedctl.reports.summaries import pod_summary, with_caveats
 from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload, scale_target
@@ -137,6 +137,8 @@ def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: O
     explainer = _NextPodExplainer(header)
 
     def check_changes(result: SimulationResult) -> None:
+        if result.stuck_rollouts or result.api_state.pool_moves:
+            _inspect_pending_pods(result)
         settled = SettledCluster(cluster.input, result, is_preparation=True)
         change_caveats.extend(
             cluster.caveats(settled, ChangesBeforeCount(settled, [source.key for source in sources]))
@@ -307,6 +309,17 @@ def _with_autoscaling(
 def _common_pod_group(sources: Sequence[ReplicaSource], group_keys: Sequence[tuple[str, str]]) -> str | None:
     """Return NAMESPACE/NAME if all counted pods are in one PodGroup."""
     return "/".join(group_keys[0]) if len(group_keys) == 1 and all(map(_references_pod_group, sources)) else None
+
+
+def _inspect_pending_pods(result: SimulationResult) -> None:
+    """Inspect the first pending pod of each workload, so that a finding about it can give the cause."""
+    from kschedctl.reports.simulate.pending_inspection import Inspector  # only unfinished changes need it
+
+    inspector = Inspector(keep_node_results=False)
+    session = result.session
+    for pod in {pod.workload: pod for pod in reversed(result.pending)}.values():
+        if pod.record is not None and pod.outcome is Outcome.UNSCHEDULABLE:
+            pod.inspected = inspector.inspect(session.scheduler.decide(pod.record, session.cluster))
 
 
 class _NextPodExplainer:

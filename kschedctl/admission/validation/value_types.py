@@ -82,6 +82,8 @@ def _type_problems(value: Any, type_name: str, path: str) -> Problems:
         hint = "Put the value in quotes" if type_name == "string" and json_type in ("bool", "number") else None
         if json_type == "object" and type_name.startswith(_LIST):
             hint = 'Write a list, and start each item with "- "'
+        elif json_type == "string" and type_name == "EnvVar":
+            hint = "Write each variable as a mapping with the keys name and value"
         yield FieldProblem(path, f"cannot unmarshal {json_type} into a field of type {type_name}", hint)
 
 

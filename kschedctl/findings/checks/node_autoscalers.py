@@ -96,7 +96,7 @@ def _may_scale_up(pods: Iterable[TrackedPod]) -> Finding:
     """Name the pools whose new nodes are not known."""
     reasons = (reason for pod in pods for reason in pod.no_scale_up_reasons)
     pools = sorted({reason.pool for reason in reasons if reason.pool and reason.code is NoScaleUpCode.UNKNOWN})
-    target = f"to pool {format_names(pools, 2)}" if pools else "for the pending pods"
+    target = f"to pool {format_names(pools, 1)}" if pools else "for the pending pods"
     return SCALE_UP_UNKNOWN.finding(
         f"the input does not show whether an autoscaler would add a node {target}",
         evidence=["The pending pods count as unschedulable."],

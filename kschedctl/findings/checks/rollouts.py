@@ -46,7 +46,7 @@ CHANGE_UNFINISHED = register(
     Weight.BLOCKER,
     "A rollout or a pool's move that a change starts does not finish, so `capacity` counts in a half-changed cluster.",
     "the changes leave {} short of pods",
-    "Simulate the changes to get the cause and a fix",
+    "Simulate the changes to get a tested fix",
 )
 OLD_PODS_DELETED = register(
     "old-pods-deleted",

@@ -147,7 +147,8 @@ def setting_location(setting: Setting) -> str:
     """Return a field's file and line. Line 1, as of minified JSON, does not lead to it, so the field is named too."""
     location = f"{setting.file}:{setting.line}"
     if setting.line == 1 and setting.object and setting.path:
-        return f"{location}, {setting.object.kind} {setting.object.name}, at {_field_name(setting.path)}"
+        field = _field_name(setting.path).partition(".")[0]
+        return f"{location}, {setting.object.kind} {setting.object.name}, at {field}"
     return location
 
 

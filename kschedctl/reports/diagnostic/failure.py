@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -14,6 +15,8 @@ from kschedctl.reports.diagnostic.subject import Answer, Subject
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.next_step import step_of_fix
 
+_UNDOING_KINDS: Final = frozenset({"revert", "undo"})
+
 
 def failure_diagnostic(subject: Subject, answer: Answer) -> tuple[str, Diagnostic]:
     """Return the headline of a no, and what follows it."""
@@ -23,6 +26,8 @@ def failure_diagnostic(subject: Subject, answer: Answer) -> tuple[str, Diagnosti
     fixes = answer.shown_fixes
     since = since_sentences(answer.caveats)  # the user has asked for these, so no screen leaves them out
     changes = [sentence for sentence in change_sentences(first.entries) if sentence not in since]
+    if any(_shows_change(fix, first) for fix in _fixes_for(first, fixes)[:1]):
+        changes = []
     repeats = [sentence for sentence in statement.evidence if _quotes_again(sentence, headline)]
     evidence = [sentence for sentence in statement.evidence if sentence not in repeats]
     return headline, Diagnostic(
@@ -31,6 +36,17 @@ def failure_diagnostic(subject: Subject, answer: Answer) -> tuple[str, Diagnosti
         steps=_steps(first, fixes, subject, answer),
         other_causes=[_with_own_step(cause, first, fixes, answer) for cause in others],
         details=[*(("message", sentence) for sentence in repeats), *setting_rows(answer.blocked)],
+    )
+
+
+def _shows_change(fix: FixReport, cause: StatedCause) -> bool:
+    """Return whether a fix edits a value back, so that its lines already show the new and the earlier one."""
+    changed = [setting for entry in cause.entries[:1] for setting in entry.cause.settings if setting.source]
+    edits = [edit for step in fix.steps if step.kind in _UNDOING_KINDS for edit in step.edits]
+    return not _only_works_around(fix, cause) and any(
+        setting.before and edit.object == setting.object and setting.before in " ".join(edit.added)
+        for setting in changed[:1]
+        for edit in edits
     )
 
 
@@ -84,7 +100,7 @@ def _starting_at(cause: StatedCause, fix: FixReport) -> FixReport:
 def _beside(fix: FixReport, advice: NextStep) -> list[NextStep]:
     """Return what untested advice adds to a fix. If both undo the change, that is only its alternative."""
     (action,) = advice.actions
-    if {"revert", "undo"}.isdisjoint(fix.kinds) or not action.instruction.startswith(("Restore ", "Undo ")):
+    if _UNDOING_KINDS.isdisjoint(fix.kinds) or not action.instruction.startswith(("Restore ", "Undo ")):
         return [advice]
     alternative = action.instruction.partition(". Or ")[2]
     return [NextStep.untested(alternative)] if alternative else []

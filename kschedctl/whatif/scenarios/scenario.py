@@ -17,6 +17,7 @@ from kschedctl.sources.schema_validation import packaged_schema, schema_errors
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import describe_entry, parse_entry
 from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.object_changes import DefinitionPatch
 from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.values import (
     ALL,
@@ -116,7 +117,16 @@ class Scenario(Struct, frozen=True):
             UsageError: A change is malformed.
             InputError: A file that it names is invalid.
         """
-        return [change for kind, argument in self.changes for change in parse_entry(kind, argument, self.context)]
+        return [
+            change.defined_at(self._locate_change(kind, argument)) if isinstance(change, DefinitionPatch) else change
+            for kind, argument in self.changes
+            for change in parse_entry(kind, argument, self.context)
+        ]
+
+    def _locate_change(self, kind: str, argument: object) -> Place | None:
+        written = self.document.data.get("changes") or []
+        entry = {kind: argument}
+        return self.locate_field("changes", written.index(entry), kind) if entry in written else None
 
     def change_texts(self) -> list[str]:
         """Describe the changes for a report."""

@@ -8,8 +8,9 @@ from msgspec.structs import replace
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.gate import gate
 from kschedctl.reports.gate.document import document
+from kschedctl.writers.ci_annotations import finding_text
 from tests.support import manifests as m
-from tests.support.cases import web
+from tests.support.cases import patched, web
 from tests.support.check_clusters import app
 
 ZONE = "topology.kubernetes.io/zone"
@@ -93,3 +94,45 @@ def test_report_of_an_earlier_release_shows_its_findings(report_of):
     shown = document(replace(report, scenarios=[replace(scenario, causes=[])]))
     assert shown.verdict.text == scenario.findings[0].facts[0]
     assert shown.diagnostic.steps
+
+
+def test_survival_keeps_the_title_that_names_its_junit_case(report_of):
+    report = report_of({"survives": {"zones": 1}}, [api(1, 100)])
+    assert report.scenarios[0].expectations[0].title.endswith("(Node objects deleted)")
+
+
+@pytest.mark.parametrize("name", ["PDB", pytest.param("drain", marks=pytest.mark.slow)])
+def test_blocked_drain_lists_the_advice_of_its_cause(report_of, name):
+    (scenario,) = report_of(*FAILURES[name][:2]).scenarios
+    assert scenario.expectations[0].next_steps == [f"To drain a1: {scenario.causes[0].cause.next_step}"]
+
+
+@pytest.mark.slow
+def test_annotation_about_several_workloads_has_a_cause_and_names_all(report_of):
+    release = [api(2, 1700), m.deployment("cart", 2, m.pod_spec(1700))]
+    (scenario,) = report_of({"survives": {"zones": 1}}, release).scenarios
+    finding = scenario.findings[0]
+    text = finding_text(finding, scenario)
+    assert len(finding.parts) > 1
+    assert scenario.causes[0].cause.reason in text
+    assert "shop/api" in text
+    assert "shop/cart" in text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("cpu", "field", "file"), [(500, "cpu", "scenario.json"), (9000, "memory", "release.json")])
+def test_edit_is_in_the_file_that_sets_the_value(report_of, cpu, field, file):
+    operation = {"op": "add", "path": f"/spec/template/spec/containers/0/resources/requests/{field}", "value": "20"}
+    change = {"json-patch": {"object": "shop/deploy/web", "patch": [operation]}}
+    report = report_of({"schedulable": "all"}, [web(2, cpu)], changes=[change])
+    assert report.fixes[0].steps[0].edits[0].file.endswith(file)
+
+
+def test_immutable_field_is_stated_once_and_undone_once(report_of):
+    labels = {"tier": "front"}
+    changed = patched(web(2), spec={"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}}})
+    shown = document(report_of({"schedulable": "all"}, [changed]))
+    assert " ".join([shown.verdict.text, *shown.diagnostic.evidence]).count("field is immutable") == 1
+    undo, alternative = shown.diagnostic.steps
+    assert undo.proof == "tested"
+    assert alternative.actions[0].instruction.startswith("delete the live object")
