@@ -80,7 +80,7 @@ def _render_step(bundle: _Bundle, *, is_only: bool) -> tuple[str, list[str]]:
         return f"Render {'them' if is_only else 'the first'} with {command}, and add the output with -f", []
     tool = " ".join(command.split()[:2])
     return (
-        f"Render them in their Git checkout, and run this again with -f ../rendered/head. "
+        f"Render them in their Git checkout, and pass -f ../rendered/head in place of {file}. "
         f"Or add the output of {tool} with -f",
         [shlex.join(["kschedctl", "render", file, "--output", "../rendered"])],
     )
