@@ -38,6 +38,7 @@ class Remark(Struct, frozen=True):
         reason: The words for the headline, if this fact is the real cause and the filter only its symptom.
         covers_symptom: Whether `reason` says all that the filter would.
         is_detail: Whether it only illustrates the reason, so that it is no evidence.
+        is_aside: Whether it does not explain the headline, so that the default view leaves it out.
     """
 
     code: str
@@ -49,6 +50,7 @@ class Remark(Struct, frozen=True):
     reason: str = ""
     covers_symptom: bool = False
     is_detail: bool = False
+    is_aside: bool = False
 
 
 class BlockCause(Struct, frozen=True, kw_only=True):
@@ -102,6 +104,10 @@ class BlockCause(Struct, frozen=True, kw_only=True):
     def evidence(self) -> list[str]:
         """Return whole sentences that support the reason. A screen shows the first three."""
         return [as_sentence(fact.text) for fact in self.facts()[1:] if not fact.is_detail]
+
+    def asides(self) -> list[str]:
+        """Return the sentences of `evidence` that do not explain the reason. The default view leaves them out."""
+        return [as_sentence(fact.text) for fact in self.facts()[1:] if fact.is_aside and not fact.is_detail]
 
     def exact_message(self) -> str:
         """Return the component's own message with Kubernetes' exact words, if it has one."""

@@ -58,12 +58,17 @@ def requirement_text(key: str, operator: str, values: Sequence[str]) -> str:
         return f"{noun} {alternatives(values)}" if noun else f"{key}={alternatives(values)}"
     if operator in ("Exists", "DoesNotExist"):
         return f"label {key}" if operator == "Exists" else f"no label {key}"
+    if operator in ("Gt", "Lt") and len(values) == 1:
+        return f"{key} {'>' if operator == 'Gt' else '<'} {values[0]}"
+    if operator == "NotIn" and values:
+        return f"{key} other than {alternatives(values)}"
     return f"{key} {operator} [{format_names(values, _MAX_VALUES)}]"
 
 
 def found_label(key: str, values: Sequence[str]) -> str:
     """Word the values of a label whose key is named elsewhere. A long key is not repeated."""
-    return requirement_text(key, "In", values) if len(key) <= _MAX_REPEATED_KEY_LENGTH else alternatives(values)
+    is_short = len(key) <= _MAX_REPEATED_KEY_LENGTH or key == ZONE
+    return requirement_text(key, "In", values) if is_short else f"the value {alternatives(values)}"
 
 
 def kubectl_command(*arguments: str, namespace: str | None = None) -> str:

@@ -21,7 +21,7 @@ from kschedctl.causes.naming import (
     titles,
 )
 from kschedctl.causes.pods.other_pods import repelled_workloads, selects
-from kschedctl.causes.reasons import STATUS_TAINTS, Narrowing
+from kschedctl.causes.reasons import STATUS_TAINTS, Narrowing, narrow
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod_requests import host_ports
 from kschedctl.objects.similar_names import closest_name
@@ -79,13 +79,17 @@ def _selection(attempt: FailedAttempt, nodes: NamedNodes) -> str:
         return ""
     if key in (HOSTNAME, "metadata.name"):
         return f"{demand}, which no node matches"
-    labels = (attempt.node(name).metadata.labels for name in nodes.names)
+    if len(attempt.main.nodes) == len(narrow(attempt.reasons).all_nodes) > len(nodes.names):
+        nodes = NamedNodes(attempt.main.nodes, "")
+    labels = [attempt.node(name).metadata.labels for name in nodes.names]
     if not (values := sorted({own[key] for own in labels if key in own})):
         return f"{demand}, but {nodes.lack('a zone label' if key == ZONE else 'that label')}"
     similar = closest_name((attempt.spec.node_selector or {}).get(key, ""), values)
     values.sort(key=lambda value: value != similar)
     if key == ZONE:
         return f"{demand}, but {'the nodes are' if nodes.is_group else nodes.are} in {alternatives(values)}"
+    if any(key not in own for own in labels):
+        return f"{demand}, but the nodes with that label have {found_label(key, values)}"
     return f"{demand}, but {'the nodes have' if nodes.is_group else nodes.have} {found_label(key, values)}"
 
 
@@ -151,7 +155,9 @@ def _affinity(attempt: FailedAttempt, nodes: NamedNodes) -> str:
         if not any(selects(term, record, attempt) for record in records):
             return f"its pod affinity needs a pod with {selector_text(term.selector)}, but none is running"
     wanted = " and ".join(dict.fromkeys(selector_text(term.selector) for term in terms))
-    place = "one" if key == HOSTNAME else f"one in the same {domain_noun(key)}"
+    if key == HOSTNAME:
+        return f"its pod affinity needs a pod with {wanted} on the same node, but {nodes.lack('one')}"
+    place = f"one in the same {domain_noun(key)}"
     return f"its pod affinity needs a pod with {wanted}, but {nodes.lack(place)}"
 
 

@@ -19,13 +19,14 @@ from kschedctl.causes.filter_wording import (
     wording_of,
 )
 from kschedctl.causes.naming import NamedNodes, alternatives, kubectl_command, listed
-from kschedctl.causes.reasons import SELECTING_CAUSES, SHORTAGES, STATUS_TAINTS, Narrowing, narrow
+from kschedctl.causes.reasons import SELECTING_CAUSES, SHORTAGES, STATUS_TAINTS, Narrowing, narrow, only_rejected_by
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.mismatch import Distance
 from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _REQUIREMENTS: Final[dict[str, str]] = {
@@ -142,7 +143,17 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         start = next((index for index, remark in enumerate(self.remarks) if remark is lead), len(self.remarks))
         for remark in (*self.remarks[start:], *self.details(), *self.remarks[:start]):
             if remark is not lead and not self._is_superseded(remark):
-                yield replace(remark, text=remark.text or remark.reason)
+                yield replace(remark, text=remark.text or remark.reason, is_aside=self._is_aside(remark))
+
+    def _is_aside(self, remark: Remark) -> bool:
+        """Return whether a fact is about other nodes or pods, although one setting is known to be at fault."""
+        if remark.is_aside or remark in self.remarks:
+            return remark.is_aside
+        if self.mismatches and self.mismatches[0].distance == Distance.CHANGED:
+            return remark.code not in ("Detail", "DefaultRequest") and not remark.hint
+        if self.lead and self.lead.code == "Comparison":
+            return remark not in self.origin.remarks
+        return self.lead is not None and remark.code in ("IdleNodes", "Contradiction", "NodeLabels")
 
     def _is_superseded(self, remark: Remark) -> bool:
         """Return whether a fact only repeats the lead, or supports the symptom that it has replaced."""
@@ -160,13 +171,14 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             yield Remark("Detail", self.main.eligible_text or self.main.text)
         yield from self.origin.remarks
         for obstacle, nodes in obstacles[1:MAX_OBSTACLES]:
-            yield Remark(obstacle.cause.code, self._clause(obstacle, nodes))
+            opening = "as for the other nodes, " if obstacle is obstacles[1][0] else ""
+            yield Remark(obstacle.cause.code, opening + self._clause(obstacle, nodes))
         yield from self._further_shortages()
         yield from self._selection_remarks()
         yield from self.surroundings
         yield from self._closed_node_remarks()
         if obstacles[MAX_OBSTACLES:]:
-            yield Remark("OtherReasons", "other nodes fail for other reasons")
+            yield Remark("OtherReasons", "other nodes fail for other reasons", is_aside=True)
 
     def _is_observed(self, reason: ReasonGroup) -> bool:
         return bool(self.origins.observed.get(reason.cause)) and wording_of(reason) is not WORDING["BalancerPort"]
@@ -182,16 +194,24 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
     def _selection_remarks(self) -> Iterator[Remark]:
         """Say what keeps the pod off other nodes, unless the reason does."""
         origins = [origin for origin in self.limit_origins if not self._is_named(origin)]
-        demands = [origin.demand or f"{origin.requirement} rules them out" for origin in origins]
+        demands = [origin.demand or f"it must satisfy {origin.requirement}" for origin in origins]
         if demands and self.lead and self.lead.code == "EmptiestDomain":  # its reason is about those other nodes
             yield Remark("Selection", listed(demands))
-        elif demands:
-            yield Remark("Selection", f"it cannot use other nodes, because {listed(demands)}")
+            return
+        for origin, demand in zip(origins, demands, strict=True):
+            yield Remark("Selection", f"{demand}, which rules out other nodes", is_aside=not self._confines(origin))
+
+    def _confines(self, origin: Origin) -> bool:
+        """Return whether a requirement is part of the cause: it alone keeps the pod off a node, or a volume pins it."""
+        if self.main.cause.code in (CauseCode.UNTOLERATED_TAINT, CauseCode.STORAGE_CAPACITY):
+            return origin.is_on_one_host or self.main.cause.key.startswith((*STATUS_TAINTS, "node-role."))
+        limits = (limit for limit in self.narrowing.limits if _origin_of(limit, self.origins) == origin)
+        return bool(origin.bound_claim) or any(only_rejected_by(limit, self.reasons) for limit in limits)
 
     def _is_named(self, limit: Origin) -> bool:
         """Return whether another sentence shows a requirement already, as `in pool gpu` does for `pool=gpu`."""
-        if self._pin:
-            return limit is self._pin or self._pin.is_on_one_host
+        if self._pin and (limit is self._pin or self._pin.is_on_one_host):
+            return True
         if any(limit.requirement in remark.text or remark.code == "MislabeledNodes" for remark in self.surroundings):
             return True
         if limit.owner or not limit.scope:
@@ -242,11 +262,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         if self._pin and self._pin.is_on_one_host:
             return f"{self._pin.demand}, which is {state}"
         if self._pin:
-            subject = (
-                f"all {len(nodes.names)} such nodes are"
-                if nodes.names[1:]
-                else f"the only such node, {nodes.names[0]}, is"
-            )
+            place = "it can use there" if self._pin.bound_claim else "that matches"
+            subject = f"every node {place} is" if nodes.names[1:] else f"the only node {place}, {nodes.names[0]}, is"
             return f"{self._pin.demand}, and {subject} {state}"
         if nodes.names[1:]:
             return f"{nodes.are} {state}"
@@ -343,7 +360,11 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         yield from super().details()
-        yield Remark("OwnNode", "a DaemonSet pod can run only on its own node, so new nodes do not help")
+        yield Remark(
+            "OwnNode",
+            "a DaemonSet pod can run only on its own node, so new nodes do not help",
+            is_aside=self.main.too_large,
+        )
 
     def hint(self) -> str:
         """See `BlockCause.hint`. Preemption comes last, because nothing shows that its victims fit elsewhere."""
@@ -378,8 +399,16 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
         """The volume that its StorageClass placed where the pod cannot run. The next one may be misplaced too."""
         return None if self.is_split else next((origin for origin in self._origins if origin.immediate_class), None)
 
+    @property
+    def _fails_alone(self) -> bool:
+        """Whether no node at all has the selected label, so that the other requirements are beside the point."""
+        is_everywhere = len(self.main.nodes) == len(self.narrowing.all_nodes)
+        return is_everywhere and self._is_observed(self.main) and self.main.cause.key not in (ZONE, HOSTNAME)
+
     def symptom_text(self) -> str:
         """See `FilterRejection.symptom_text`."""
+        if self._fails_alone:
+            return super().symptom_text()
         if not all(origin.demand for origin in self._origins):
             return self._conflict
         first, *others = self.limit_origins
@@ -393,6 +422,10 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
+        if self._fails_alone:
+            yield from self.origin.remarks
+            yield from (replace(remark, is_aside=True) for remark in (*self._selection_remarks(), *self.surroundings))
+            return
         if any(origin.bound_claim for origin in self._origins):
             yield Remark("Contradiction", "a bound volume cannot move to other nodes")
         elif self.symptom_text() != self._conflict:
@@ -408,6 +441,8 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
 
     def hint(self) -> str:
         """See `BlockCause.hint`. Editing the PV of a bound volume would not move the disk."""
+        if self._fails_alone and not self.misplaced:
+            return super().hint()
         others = " and ".join(origin.requirement for origin in self._origins if not origin.bound_claim)
         if volume := self.misplaced:
             return (

@@ -399,7 +399,11 @@ class StuckWorkloads:
     def status(self, key: WorkloadKey, lacking: int) -> WorkloadStatus:
         """Return the counts of a workload, for a report on some of its pods."""
         ready, desired = self.pod_counts(key)
-        return WorkloadStatus(workload=named(key), ready=ready, desired=desired, lacking=lacking)
+        owners = (pod.metadata.controller for pod in self._records.store.descendant_pods(key))
+        has_one_revision = key.kind == "Deployment" and len({owner.name for owner in owners if owner}) == 1
+        return WorkloadStatus(
+            workload=named(key), ready=ready, desired=desired, lacking=lacking, has_one_revision=has_one_revision
+        )
 
     def _statuses(self, request: PodEvaluationRequest) -> list[WorkloadStatus]:
         counts = Counter[WorkloadKey]()

@@ -131,6 +131,7 @@ class BlockedCause(ReportObject, frozen=True, kw_only=True):
     reason: Annotated[str, doc("The clause that completes a headline. Empty in reports before 0.9.")] = ""
     names_workload: Annotated[bool, doc("Whether `reason` itself says what happens to which workload.")] = False
     evidence: Annotated[list[str], doc("Whole sentences that support it.")] = []
+    asides: Annotated[list[str], doc("The sentences of `evidence` that the default view leaves out.")] = []
     key: Annotated[str, doc("Equal for workloads with the same cause. May be empty.")] = ""
     next_step: Annotated[str, doc("Advice that cannot be simulated. May be empty.")] = ""
     commands: Annotated[list[str], doc("Shell commands for `nextStep`.")] = []
@@ -352,6 +353,7 @@ class WorkloadStatus(ReportObject, frozen=True, kw_only=True):
     ready: Annotated[int, doc("Its ready pods.")]
     desired: Annotated[int | None, doc("Its desired pods, if known.")]
     lacking: Annotated[int, doc("Its pods that the report is about. 0 if it is about an additional one.")]
+    has_one_revision: Annotated[bool, doc("Whether its pods show that no rollout is in progress.")] = False
 
 
 class PodSummary(ReportObject, frozen=True, kw_only=True):

@@ -35,8 +35,12 @@ _RULE_NAMES: Final = {
     "volumeClaimTemplates": "volumeClaimTemplate",
 }
 _CEL_DOMAIN: Final = re.compile(r"device\.(attributes|capacity)\[[^]]*]\.")
-_MAX_REPEATED_PREFIX_LENGTH: Final = 12
-_VAGUE_CODES: Final = (CauseCode.DEVICES, CauseCode.NO_MATCHING_VOLUME, CauseCode.VOLUME_NOT_FOUND)
+_VAGUE_CODES: Final = (
+    CauseCode.DEVICES,
+    CauseCode.NO_MATCHING_VOLUME,
+    CauseCode.VOLUME_NOT_FOUND,
+    CauseCode.STORAGE_CAPACITY,
+)
 """The reasons that name neither side."""
 
 
@@ -47,6 +51,7 @@ def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
     mismatch = cause.mismatches[0]
     has_changed = mismatch.has is not None and bool(mismatch.has.source)
     is_explained = any(remark.reason for remark in cause.remarks) and not has_changed
+    is_explained &= not (_holder_kind(mismatch) == "NodePool" and cause.lead and cause.lead.code == "Strategy")
     if is_explained or not _says_more(mismatch, cause):
         return cause
     if not (reason := _Sides(mismatch, facts).text()):
@@ -54,7 +59,8 @@ def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
     main = cause.main.cause
     covers_symptom = main.code not in SHORTAGES or main.key == mismatch.key
     hint = _Sides(mismatch, facts).hint() if main.code in (CauseCode.DEVICES, CauseCode.STORAGE_CAPACITY) else ""
-    return cause.with_remarks(Remark("Comparison", "", hint, reason=reason, covers_symptom=covers_symptom))
+    effect = "Karpenter therefore adds no node for it" if _holder_kind(mismatch) == "NodePool" else ""
+    return cause.with_remarks(Remark("Comparison", effect, hint, reason=reason, covers_symptom=covers_symptom))
 
 
 def _says_more(mismatch: Mismatch, cause: FilterRejection) -> bool:
@@ -62,7 +68,7 @@ def _says_more(mismatch: Mismatch, cause: FilterRejection) -> bool:
         return False
     if any(remark.code == "MislabeledNodes" for remark in cause.surroundings):
         return False
-    holder = mismatch.has.object.kind if mismatch.has and mismatch.has.object else ""
+    holder = _holder_kind(mismatch)
     if holder == "Node" and mismatch.distance == Distance.NEAR and cause.code == CauseCode.NODE_SELECTOR:
         return bool(mismatch.via or cause.limit_origins)  # otherwise, the symptom has the values of all nodes
     is_label = mismatch.has is not None and "/labels/" in mismatch.has.path
@@ -70,7 +76,13 @@ def _says_more(mismatch: Mismatch, cause: FilterRejection) -> bool:
         return bool(mismatch.via)  # a used node with a similar value belongs to another pool
     if mismatch.distance <= Distance.NEAR:
         return True
-    return not cause.lead and (holder == "NodePool" or (cause.code in _VAGUE_CODES and not cause.origin.clause))
+    if holder == "NodePool":  # the existing nodes would not matter if the pool added one
+        return True
+    return not cause.lead and cause.code in _VAGUE_CODES and not cause.origin.clause
+
+
+def _holder_kind(mismatch: Mismatch) -> str:
+    return mismatch.has.object.kind if mismatch.has and mismatch.has.object else ""
 
 
 def _is_taint(mismatch: Mismatch) -> bool:
@@ -90,7 +102,7 @@ class _Sides:
         needs = self._mismatch.needs
         has = self._mismatch.has
         if needs is None or has is None or has.object is None:
-            return ""
+            return self._one_sided_text(needs) if needs and has is None else ""
         holder = title(has.object)
         if not has.path:
             return f"{_subject(needs)} needs {holder}, which was not found"
@@ -104,6 +116,10 @@ class _Sides:
             return ""
         if "/labels/" in has.path or "/requirements/" in has.path:
             return self._label_text(needs, wanted, has, holder)
+        if needs.path.endswith("/count"):
+            return self._device_count_text(needs, wanted, has, holder)
+        if has.object.kind == "CSIStorageCapacity" and needs.path.endswith("/storage"):
+            return f"{_subject(needs)} requests {wanted}, but {holder} reports a {_field_name(has)} of only {self._value(has) or 0}"
         demand = (
             _CEL_DOMAIN.sub("", wanted)
             if needs.path.endswith("/expression")
@@ -127,6 +143,22 @@ class _Sides:
         if name == "count" and isinstance(devices := self._value(has), list | tuple) and devices:
             return f"Lower the {field}, or add devices. {holder} has {len(devices)} in total"
         return f"Correct the {field}. If it is right, repair the driver that publishes {holder}"
+
+    def _one_sided_text(self, needs: Setting) -> str:
+        """Word a requirement that nothing comes close to."""
+        if needs.path.endswith("/deviceClassName"):
+            return (
+                f"it claims a device of DeviceClass {self._value(needs)}, but no ResourceSlice offers one on its nodes"
+            )
+        if needs.object and _field_name(needs) == "nodeSelectorTerms":
+            return f"the node affinity of {title(needs.object)} has an empty term, which matches no node"
+        return ""
+
+    def _device_count_text(self, needs: Setting, count: int, has: Setting, holder: str) -> str:
+        demand = f"{_subject(needs)} asks for {count} matching devices"
+        if _field_name(has) in ("devices", "attributes", "capacity"):
+            return f"{demand}, but {holder} has fewer"
+        return f"{demand}, but one in {holder} has {self._field_text(has)}"
 
     def _value(self, setting: Setting) -> Any:
         if setting.object:
@@ -163,9 +195,7 @@ class _Sides:
         elif value is not None:
             found = f"{'now has' if has.source else 'has'} {found_label(key, [value])}"
         elif similar:
-            return (
-                f"{_subject(needs)} names label {key}, but {holder} has {_differing_part(_field_name(similar), key)}"
-            )
+            return f'{_subject(needs)} asks for the label "{key}", but {holder} has "{_field_name(similar)}"'
         else:
             found = f"{'has lost' if has.source else 'lacks'} that label"
         return f"{_subject(needs)} {demand}, but {holder} {found}"
@@ -179,9 +209,8 @@ class _Sides:
         taint = convert(fields, Taint)
         toleration = self._value(needs)
         if is_one_field and isinstance(toleration, dict):
-            value = f"{field} {toleration[field]}" if toleration.get(field) else f"no {field}"
             subject = f"the toleration of {title(needs.object)}" if needs.object else "its toleration"
-            return f"{subject} has {value}, but {holder} has the taint {taint}"
+            return f"{subject} is for {_tolerated_text(toleration, field)}, but {holder} has the taint {taint}"
         return f"{_subject(needs)} does not tolerate the {'new taint' if has.source else 'taint'} {taint} on {holder}"
 
     def _resource_text(self, has: Setting, holder: str) -> str:
@@ -205,11 +234,12 @@ def _field_name(setting: Setting) -> str:
     return next(token for token in reversed(pointer_tokens(setting.path)) if isinstance(token, str))
 
 
-def _differing_part(key: str, other_key: str) -> str:
-    """Abbreviate the prefix of a label key if it is long, and the other key has it too."""
-    prefix, _, name = key.rpartition("/")
-    is_repeated = len(prefix) > _MAX_REPEATED_PREFIX_LENGTH and other_key.startswith(f"{prefix}/")
-    return f".../{name}" if is_repeated else key
+def _tolerated_text(toleration: dict[str, str], differing_field: str) -> str:
+    """Write a toleration like a taint, so that the two are easy to compare."""
+    text = "=".join(filter(None, [toleration.get("key", "any key"), toleration.get("value")]))
+    if differing_field == "effect":
+        return f"{text} with effect {toleration.get('effect')}"
+    return f"{text} with an empty value" if differing_field == "value" and not toleration.get("value") else text
 
 
 def _rule_text(rule: dict[str, Any]) -> str:

@@ -231,10 +231,11 @@ def labels_of_own_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
     key = attempt.main.cause.key
     if attempt.main.cause.code not in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY) or key == HOSTNAME:
         return
-    labels = (attempt.node(name).metadata.labels for name in attempt.nodes)
-    if attempt.origins.scope and (values := sorted({own[key] for own in labels if key in own})):
-        scope = None if attempt.origins.scope == USABLE else attempt.origins.scope
-        yield Remark("NodeLabels", f"{NamedNodes(attempt.nodes, scope).have} {key}={alternatives(values)}")
+    nodes = [name for name in attempt.nodes if key in attempt.node(name).metadata.labels]
+    if attempt.origins.scope and (values := sorted({attempt.node(name).metadata.labels[key] for name in nodes})):
+        is_whole_scope = attempt.origins.scope != USABLE and len(nodes) == len(attempt.nodes)
+        subject = NamedNodes(nodes, attempt.origins.scope if is_whole_scope else None)
+        yield Remark("NodeLabels", f"{subject.have} {key}={alternatives(values)}", is_aside=True)
 
 
 def near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
@@ -262,7 +263,8 @@ def _near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
         elif idle:
             yield Remark("IdleNodes", f"only {check} keeps it off {_empty_nodes_text(idle)}")
         elif code in SELECTING_CAUSES and main.cause.code not in SELECTING_CAUSES:
-            text = f"only {check} keeps it off {plural(len(fitting), 'node')} with enough free capacity"
+            text = f"{check} rules out {plural(len(fitting), 'other node')} with enough free capacity"
+            text = text if text.startswith(("its ", "the ")) else f"the {text}"
             hint = f"Change {check} to allow nodes that stay, before draining" * attempt.is_drained
             used.append((len(fitting), Remark("OtherPool", text, hint)))
     if used and (attempt.is_drained or (attempt.is_shortage and not attempt.remarks)):
@@ -322,7 +324,7 @@ def _mislabeled(
             demand, found = demand.removesuffix(f"={value}"), other_key
         yield Remark(
             "MislabeledNodes",
-            f"it would otherwise fit on {_empty_nodes_text(nodes)}" if set(idle).issuperset(nodes) else "",
+            f"only that label keeps it off {_empty_nodes_text(nodes)}" if set(idle).issuperset(nodes) else "",
             f"Set {key}={value} on {subject} and in the node pool's labels, or change the nodeSelector to {label}",
             reason=f"{demand}, but {subject.have} {found}",
             covers_symptom=reason is attempt.main,

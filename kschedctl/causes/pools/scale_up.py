@@ -58,18 +58,25 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
             )
         if reason.autoscaler != AutoscalerName.KARPENTER:
             return f"{pool} is at its maximum size of {limit.maximum}, so {reason.autoscaler} adds no node"
-        return f"another node would exceed the limits of {pool}, so Karpenter adds none"
+        maximum = format_quantity(limit.resource, limit.maximum)
+        return f"{pool} has limits.{limit.resource} set to {maximum}, too low for Karpenter to add a node"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         reason = self.reason
         if reason.limits and reason.autoscaler == AutoscalerName.KARPENTER:
-            usage = [
-                f"{limit.used} of {format_quantity(limit.resource, limit.maximum)} in limits.{limit.resource}"
-                for limit in reason.limits
-            ]
-            yield Remark("PoolLimit", f"the NodePool already uses {listed(usage)}")
-        yield from self.symptom.facts()
+            first, *others = reason.limits
+            yield Remark("PoolLimit", f"the NodePool already uses {first.used} {first.resource}")
+            for limit in others:
+                maximum = format_quantity(limit.resource, limit.maximum)
+                yield Remark(
+                    "PoolLimit",
+                    f"its limits.{limit.resource} of {maximum} is too low as well, with {limit.used} in use",
+                )
+        # One sentence says why the pod needs a new node.
+        facts = self.symptom.facts()
+        need = next((fact for fact in facts[1:2] if fact.code == self.symptom.code), facts[0])
+        yield from (replace(fact, is_aside=fact is not need) for fact in facts)
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING, Final, Self
 
 from msgspec.structs import replace
 
@@ -30,6 +30,8 @@ from kschedctl.workloads.readiness import is_ready
 
 if TYPE_CHECKING:
     from kschedctl.causes.blocked_cluster import BlockedCluster
+
+_TOTAL_OPENING: Final = "Together, the rejected pods need"
 
 
 class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
@@ -109,15 +111,19 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         for limit in totals:
             hard, used, requested = limit.formatted_amounts
             if limit.name != first.name:
-                others.append(f"The quota is also short of {limit.name}, with {used} of {hard} used.")
+                others.append(f"The quota also caps {limit.name} at {hard}, with {used} used.")
             elif limit.requested != first.requested:
-                others.append(f"Together, the rejected pods need {requested} more.")
+                others.append(f"{_TOTAL_OPENING} {requested} more.")
         advice = increase_advice(self._quota, {limit.name: str(limit.used + limit.requested) for limit in totals})
         if self.too_large:
             advice = (
                 f"Lower the {self.too_large} request. If it is right, the pod needs a larger node and a higher quota"
             )
         return Wording(self._shortage_text(first), (*self.background, *others), advice)
+
+    def asides(self) -> list[str]:
+        """See `BlockCause.asides`. The next step has the amount that the quota needs."""
+        return [sentence for sentence in self.evidence() if sentence.startswith(_TOTAL_OPENING)]
 
     def _shortage_text(self, limit: QuotaShortage) -> str:
         hard, used, requested = limit.formatted_amounts
@@ -126,11 +132,11 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         if limit.requested > limit.hard:
             return f"a new pod needs {requested} {limit.name}, but {self._quota} allows {hard} in total"
         if limit.used > limit.hard:
-            return f"{self._quota} limits {limit.name} to {hard}, but the namespace already uses {used}"
+            return f"{self._quota} caps {limit.name} at {hard}, but the namespace already uses {used}"
         if limit.name in ("pods", "count/pods"):
             return f"{self._quota} is full, with {used} of {hard} pods used"
         subject = "it" if _counts_controllers(limit) else "a new pod"
-        return f"{self._quota} has {used} of {hard} {limit.name} used, and {subject} needs {requested}"
+        return f"{self._quota} caps {limit.name} at {hard}, with {used} used, and {subject} needs {requested}"
 
     def _unset_words(self) -> Wording:
         """No limit is high enough for pods that lack a field."""

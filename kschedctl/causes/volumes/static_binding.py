@@ -9,11 +9,13 @@ from msgspec.structs import replace
 from kschedctl.admission.defaults import DEFAULT_CLASS_ANNOTATION
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import Origin
-from kschedctl.causes.naming import alternatives, kubectl_command
+from kschedctl.causes.naming import alternatives, kubectl_command, listed
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, lower_first, plural
+from kschedctl.objects.selectors import parse_label_selector
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.plugins.explanations.formatting import selector_text
 from kschedctl.scheduler.volumes.claims import (
     CLASS_ANNOTATION,
     claim_class_name,
@@ -33,9 +35,7 @@ def unbound_claim_origin(claim: PersistentVolumeClaim, objects: ObjectStore) -> 
     misses = sorted(near_misses(claim, objects, _MAX_CHECKED), key=lambda miss: _KIND_ORDER.index(miss.kind))
     if claim.spec.volume_name or not misses:
         return None
-    names_by_text = group_pairs(
-        (miss.text, f"{miss.volume.name} of {_size_text(miss.volume, claim)}") for miss in misses
-    )
+    names_by_text = group_pairs((_sides(miss, claim)[1], miss.volume.name) for miss in misses)
     shown = list(names_by_text.items())[:_MAX_CLAUSES]
     clauses = [f"{'each of ' * bool(names[1:])}PV {format_names(names, 2)} {text}" for text, names in shown]
     class_name = claim_class_name(claim)
@@ -46,12 +46,36 @@ def unbound_claim_origin(claim: PersistentVolumeClaim, objects: ObjectStore) -> 
     if default := missing_default_texts(claim, objects):
         clauses.append(f"the PVC sets no storageClassName, and {default[0]}")
         hint = f"{default[1]}, or {lower_first(hint)}"
-    clauses.insert(1, f"no other PV {scope} matches, and none is provisioned automatically")
+    aside = Remark(
+        "UnmatchedVolume", f"no other PV {scope} matches, and none is provisioned automatically", is_aside=True
+    )
     return Origin(
-        clause=f"PVC {claim.name} needs a PV of {requested_storage(claim)}, but {clauses[0]}",
-        remarks=tuple(Remark("UnmatchedVolume", clause) for clause in clauses[1:]),
+        clause=f"PVC {claim.name} needs {_sides(misses[0], claim)[0]}, but {clauses[0]}",
+        remarks=(*(Remark("UnmatchedVolume", clause) for clause in clauses[1:]), aside),
         hint=hint,
     )
+
+
+def _sides(miss: NearMiss, claim: PersistentVolumeClaim) -> tuple[str, str]:
+    """Return what the PVC needs, and a predicate for what the PV has instead."""
+    volume = miss.volume
+    match miss.field:
+        case "resources.requests.storage":
+            return str(requested_storage(claim)), f"has only {_size_text(volume, claim)}"
+        case "volumeMode":
+            return f"volumeMode {claim.spec.volume_mode or 'Filesystem'}", miss.text
+        case "accessModes":
+            offered = f"offers only {listed(volume.spec.access_modes)}" if volume.spec.access_modes else "has none"
+            return f"access mode {listed(claim.spec.access_modes)}", offered
+        case "selector":
+            selector = parse_label_selector(claim.spec.selector)
+            labels = volume.metadata.labels
+            own = [f"{rule.key}={labels[rule.key]}" for rule in selector.requirements if rule.key in labels]
+            return (
+                f"a PV that matches its selector {selector_text(selector)}",
+                f"has {listed(own) if own else 'no such label'}",
+            )
+    return f"a PV of {requested_storage(claim)}", miss.text
 
 
 def missing_default_texts(claim: PersistentVolumeClaim, objects: ObjectStore) -> tuple[str, str] | None:

@@ -87,6 +87,7 @@ def _cause_in_words(cause: BlockCause) -> BlockedCause:
         reason=reason,
         names_workload=cause.names_workload,
         evidence=evidence,
+        asides=cause.asides(),
         key=cause.key(),
         next_step=cause.advice(),
         commands=cause.advice_commands(),

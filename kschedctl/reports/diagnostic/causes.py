@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Final
 
@@ -50,6 +51,11 @@ class StatedCause(Struct, frozen=True):
         roots = {entry.root.workload for entry in self.entries if entry.root}
         return roots | {entry.workload for entry in self.entries}
 
+    @property
+    def asides(self) -> Sequence[str]:
+        """The evidence that the default view leaves out."""
+        return _root_cause(self.entries[0]).asides if self.entries else ()
+
 
 def stated_causes(subject: Subject, answer: Answer) -> list[StatedCause]:
     """Return all causes of a no, the worst first. Kinds take turns, so that many of one cannot hide another."""
@@ -68,7 +74,7 @@ def stated_causes(subject: Subject, answer: Answer) -> list[StatedCause]:
         cause = StatedCause(statement, needs_lead=True, step_outlasts_fix=blocker.stage == "apply")
         # A blocked workload already leads with the first thing that stops it.
         (late if blocker.workloads and not effects else early).append(cause)
-    groups = taking_turns(grouped(entries, cause_key), lambda group: _root_cause(group[0]).type)
+    groups = taking_turns(_with_equal_causes(entries), lambda group: _root_cause(group[0]).type)
     causes = [_of_workloads(group, subject, answer, blockers) for group in groups]
     return [*early, *causes, *late, *map(StatedCause, subject.failures)]
 
@@ -104,6 +110,29 @@ def cause_key(entry: Blocked) -> Hashable:
     return cause.type, cause.key or _reason(cause), entry.during
 
 
+def _with_equal_causes(entries: Sequence[Blocked]) -> list[list[Blocked]]:
+    """Group workloads by their cause. Causes with different keys are one if they say the same about the same node."""
+
+    def statement_key(group: Sequence[Blocked]) -> Hashable:
+        cause = _root_cause(group[0])
+        nodes = {setting.object.name for setting in cause.settings if setting.object and setting.object.kind == "Node"}
+        return cause_key(group[0]) if nodes.isdisjoint(cause.reason.split()) else (cause.reason, group[0].during)
+
+    merged = grouped(grouped(entries, cause_key), statement_key)
+    return [[entry for group in groups for entry in group] for groups in merged]
+
+
+def _headline(state: str, reason: str) -> str:
+    """Join a state and its reason. A reason speaks of one pod, so its subject changes if the state counts several."""
+    if re.match(r"[\d,]+ pods of ", state):
+        reason = re.sub("^it ", "each pod ", reason)
+        if reason.startswith("its "):
+            reason = re.sub(r"(^| )its ", r"\1their ", reason)
+        if not reason.startswith("each pod "):
+            reason = reason.replace(" it can use", " they can use").replace(" keeps it ", " keeps them ")
+    return f"{state}: {reason}"
+
+
 def _of_workloads(
     group: Sequence[Blocked], subject: Subject, answer: Answer, blockers: dict[str, Caveat]
 ) -> StatedCause:
@@ -114,7 +143,7 @@ def _of_workloads(
     if first.root is not None:
         text, evidence = _through_chain(first, first.root, subject)
     else:
-        text = _reason(cause) if cause.names_workload else f"{subject.state(first)}: {_reason(cause)}"
+        text = _reason(cause) if cause.names_workload else _headline(subject.state(first), _reason(cause))
         evidence = cause.evidence
     blocker = blockers.get(_reason(cause))
     statement = Statement(

@@ -29,13 +29,17 @@ def failure_diagnostic(subject: Subject, answer: Answer) -> tuple[str, Diagnosti
     if any(_shows_change(fix, first) for fix in _fixes_for(first, fixes)[:1]):
         changes = []
     repeats = [sentence for sentence in statement.evidence if _quotes_again(sentence, headline)]
-    evidence = [sentence for sentence in statement.evidence if sentence not in repeats]
+    evidence = [sentence for sentence in statement.evidence if sentence not in (*repeats, *first.asides)]
     return headline, Diagnostic(
         evidence=[*changes, *evidence, *subject.evidence],
         warnings=[*since, *statement.scope],
         steps=_steps(first, fixes, subject, answer),
         other_causes=[_with_own_step(cause, first, fixes, answer) for cause in others],
-        details=[*(("message", sentence) for sentence in repeats), *setting_rows(answer.blocked)],
+        details=[
+            *(("message", sentence) for sentence in repeats),
+            *(("context", sentence) for sentence in first.asides),
+            *setting_rows(answer.blocked),
+        ],
     )
 
 

@@ -76,7 +76,7 @@ def present_state(status: WorkloadStatus, stage: StageName | None) -> str:
     if status.desired and kind not in BATCH_KINDS:
         if status.ready < status.desired:
             return f"{name} has {_ready_count(status)}" + (" ready" if stage == "start" else "")
-        if kind == "Deployment":  # what it lacks comes on top of its replicas
+        if kind == "Deployment" and not status.has_one_revision:  # what it lacks comes on top of its replicas
             return stuck_rollout_state(name)
     if stage == "create":
         return f"{kind} {name} cannot create pods"
