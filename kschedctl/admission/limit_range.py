@@ -106,8 +106,10 @@ def _subjects(item_type: str, spec: PodSpec) -> Iterator[tuple[str, str, Resourc
         yield "the pod", "", requests, limits
 
 
-def limit_range_problems(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> list[FieldProblem]:
-    """Check a defaulted pod against LimitRange minimums and maximums, with the API server's messages."""
+def limit_range_problems(
+    spec: PodSpec, limit_ranges: Sequence[LimitRange], written: PodSpec | None = None
+) -> list[FieldProblem]:
+    """Check a defaulted pod, with the API server's messages. The `written` spec shows which limits are defaults."""
     problems: dict[str, FieldProblem] = {}
     for limit_range, rule, subject, field, _, text in limit_range_violations(spec, limit_ranges):
         setting = f"{rule[-2]}.{rule[-1]} of LimitRange {limit_range.full_name}"
@@ -116,8 +118,18 @@ def limit_range_problems(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> l
         settings: tuple[Setting, ...] = (_setting(limit_range, *rule), field)
         if rule[-2] == "maxLimitRequestRatio":
             settings += (Setting(path=field.path.replace("/limits/", "/requests/")),)
+            item = limit_range.spec.limits[rule[2]]
+            resource = rule[-1]
+            default = _item_defaults(item)[0].get(resource)
+            if default and written and len(limit_ranges) == 1 and _lacks_limit(written, subject, resource):
+                source = f"{'default' if resource in item.default else 'max'}.{resource}"
+                origin += f" with the default limit of {default} from {source}"
         problems.setdefault(text, FieldProblem("", f"forbidden: {text}", hint, limit_range.name, origin, settings))
     return list(problems.values())
+
+
+def _lacks_limit(spec: PodSpec, subject: str, resource: str) -> bool:
+    return any(name == subject and resource not in limits for name, _, _, limits in _subjects("Container", spec))
 
 
 def _setting(limit_range: LimitRange, *path: str | int) -> Setting:

@@ -54,6 +54,8 @@ def _broken_ratio(match: re.Match[str], namespace: str) -> Wording:
         if ratio
         else f"it lacks a {resource} request or limit"
     )
+    if ratio and (default := re.search(r"^[^;]*; [^;]* with the default limit of (\S+)", match.string)):
+        actual = f"its default {resource} limit of {default[1]} is {float(ratio):g} times its request"
     return Wording(
         f"{actual}, but {rule} allows a ratio of {allowed}",
         (f"The API server applies that maxLimitRequestRatio to {subject}.",),

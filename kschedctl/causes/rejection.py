@@ -171,8 +171,10 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             yield Remark("Detail", self.main.eligible_text or self.main.text)
         yield from self.origin.remarks
         for obstacle, nodes in obstacles[1:MAX_OBSTACLES]:
-            opening = "as for the other nodes, " if obstacle is obstacles[1][0] else ""
-            yield Remark(obstacle.cause.code, opening + self._clause(obstacle, nodes))
+            # Nodes that have the first obstacle too need no second explanation.
+            is_aside = set(nodes).issubset(self.main.nodes)
+            opening = "other nodes do not help, because " if obstacle is obstacles[1][0] else ""
+            yield Remark(obstacle.cause.code, opening + self._clause(obstacle, nodes), is_aside=is_aside)
         yield from self._further_shortages()
         yield from self._selection_remarks()
         yield from self.surroundings
@@ -202,7 +204,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             yield Remark("Selection", f"{demand}, which rules out other nodes", is_aside=not self._confines(origin))
 
     def _confines(self, origin: Origin) -> bool:
-        """Return whether a requirement is part of the cause: it alone keeps the pod off a node, or a volume pins it."""
+        """Return whether a requirement is part of the cause: it is a bound volume, or alone rules out a node."""
         if self.main.cause.code in (CauseCode.UNTOLERATED_TAINT, CauseCode.STORAGE_CAPACITY):
             return origin.is_on_one_host or self.main.cause.key.startswith((*STATUS_TAINTS, "node-role."))
         limits = (limit for limit in self.narrowing.limits if _origin_of(limit, self.origins) == origin)

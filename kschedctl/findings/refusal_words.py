@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
 from kschedctl.findings.wording import MAX_CLAUSE, agreeing, pods_of, title_of, titles_of
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.wording import Wording, quotation
 from kschedctl.workloads import WorkloadKey
@@ -149,9 +150,18 @@ def _limit_range(refusal: Refusal) -> Wording:
         return Wording(
             f"{title_of(refusal.culprit)} {refusal.rejects} {refusal.target}", (refusal.quoted,), detail.advice
         )
-    evidence = (*map(as_sentence, origins), refusal.quoted)
+    evidence = (*map(as_sentence, _joined_violations(origins)), refusal.quoted)
     reason = re.sub("^its ", "the ", re.sub("^it ", "a container ", detail.reason))
     return Wording(f"in {titles_of(refusal.subjects)}, {reason}", evidence, detail.advice)
+
+
+def _joined_violations(origins: Sequence[str]) -> list[str]:
+    """Name each rule once, with all the containers that violate it."""
+    parts = (origin.rpartition(" violates ") for origin in origins)
+    return [
+        f"{' and '.join(subjects)} {'violate' if subjects[1:] else 'violates'} {rule}" if subjects[0] else rule
+        for rule, subjects in group_pairs((rule, subject) for subject, _, rule in parts).items()
+    ]
 
 
 def _priority_without_quota(refusal: Refusal) -> Wording:

@@ -85,7 +85,9 @@ _BOTH = pytest.mark.parametrize("effects", ["in-flight", "immediate"])
 @pytest.mark.parametrize(
     ("quota", "why"),
     [
-        pytest.param(_quota(requests_cpu="2"), "has 2 of 2 requests.cpu used, and a new pod needs 1", id="requests"),
+        pytest.param(
+            _quota(requests_cpu="2"), "caps requests.cpu at 2, with 2 used, and a new pod needs 1", id="requests"
+        ),
         pytest.param(_quota(pods="2"), "is full, with 2 of 2 pods used", id="pods"),
     ],
 )
@@ -112,7 +114,7 @@ def test_pod_without_limit_required_by_quota_is_not_created(asked, effects):
         pytest.param(
             {"maxSurge": 1, "maxUnavailable": 0},
             1,
-            "ResourceQuota default/q has 2 of 2 requests.cpu used, and a new pod needs 1",
+            "ResourceQuota default/q caps requests.cpu at 2, with 2 used, and a new pod needs 1",
             id="a surge that never comes",
         ),
         pytest.param(

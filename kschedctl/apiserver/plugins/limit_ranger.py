@@ -9,6 +9,7 @@ from kschedctl.admission.rejection import FieldProblem, RuleViolation
 from kschedctl.apiserver.plugin import AdmissionPlugin
 from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.objects.core import LimitRange
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import parse_quantities
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.workloads import WorkloadKey
@@ -44,7 +45,8 @@ class LimitRanger(AdmissionPlugin):
         if isinstance(request.object, PersistentVolumeClaim):
             yield from _claim_violations(request, request.object, limit_ranges)
         elif not any(violation.is_invalid for violation in request.violations):
-            for problem in limit_range_problems(request.pod.spec, limit_ranges):
+            written = request.submitted.spec if isinstance(request.submitted, Pod) else None
+            for problem in limit_range_problems(request.pod.spec, limit_ranges, written):
                 yield limit_range_violation(problem, request.key.namespace)
 
 

@@ -12,7 +12,7 @@ from typing import Any, Final
 from msgspec import convert
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import found_label, requirement_text, title
 from kschedctl.causes.owners import SettingOwners
@@ -59,7 +59,7 @@ def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
     main = cause.main.cause
     covers_symptom = main.code not in SHORTAGES or main.key == mismatch.key
     hint = _Sides(mismatch, facts).hint() if main.code in (CauseCode.DEVICES, CauseCode.STORAGE_CAPACITY) else ""
-    effect = "Karpenter therefore adds no node for it" if _holder_kind(mismatch) == "NodePool" else ""
+    effect = "Karpenter cannot add a node for it from that NodePool" if _holder_kind(mismatch) == "NodePool" else ""
     return cause.with_remarks(Remark("Comparison", effect, hint, reason=reason, covers_symptom=covers_symptom))
 
 
@@ -101,6 +101,8 @@ class _Sides:
         """Return the comparison as a clause, or an empty string if a side is not known."""
         needs = self._mismatch.needs
         has = self._mismatch.has
+        if needs and has and needs.path == "/spec/storageCapacity":
+            return f"{_subject(needs)} publishes no CSIStorageCapacity for the StorageClass of its volume"
         if needs is None or has is None or has.object is None:
             return self._one_sided_text(needs) if needs and has is None else ""
         holder = title(has.object)
@@ -119,7 +121,10 @@ class _Sides:
         if needs.path.endswith("/count"):
             return self._device_count_text(needs, wanted, has, holder)
         if has.object.kind == "CSIStorageCapacity" and needs.path.endswith("/storage"):
-            return f"{_subject(needs)} requests {wanted}, but {holder} reports a {_field_name(has)} of only {self._value(has) or 0}"
+            size = self._value(has) or 0
+            return f"{_subject(needs)} requests {wanted}, but {holder} reports a {_field_name(has)} of only {size}"
+        if needs.path == "/spec/nodeName":
+            return f"{_subject(needs)} has nodeName {wanted}, but the node is named {has.object.name}"
         demand = (
             _CEL_DOMAIN.sub("", wanted)
             if needs.path.endswith("/expression")
@@ -131,7 +136,9 @@ class _Sides:
         """Return how to make two objects agree, or an empty string if a side is not known."""
         needs = self._mismatch.needs
         has = self._mismatch.has
-        if not (needs and needs.object and has and has.object):
+        if not (needs and needs.object and has and has.object) or needs.path.endswith(
+            ("/storage", "/storageCapacity")
+        ):
             return ""
         name = _field_name(needs)
         holder = title(has.object)
@@ -163,6 +170,8 @@ class _Sides:
     def _value(self, setting: Setting) -> Any:
         if setting.object:
             return value_at(self._owners.document(setting.object), setting.path)
+        if setting.path.startswith("/spec/volumeClaimTemplates/"):
+            return value_at(self._owners.document(named(self._facts.workload)), setting.path)
         return value_at({"spec": to_document(self._facts.pod.pod.spec)}, setting.path)
 
     def _field_text(self, has: Setting) -> str:
@@ -211,7 +220,8 @@ class _Sides:
         if is_one_field and isinstance(toleration, dict):
             subject = f"the toleration of {title(needs.object)}" if needs.object else "its toleration"
             return f"{subject} is for {_tolerated_text(toleration, field)}, but {holder} has the taint {taint}"
-        return f"{_subject(needs)} does not tolerate the {'new taint' if has.source else 'taint'} {taint} on {holder}"
+        subject = "it" if needs.object and needs.object.kind == "RuntimeClass" else _subject(needs)
+        return f"{subject} does not tolerate the {'new taint' if has.source else 'taint'} {taint} on {holder}"
 
     def _resource_text(self, has: Setting, holder: str) -> str:
         resource = self._mismatch.key

@@ -259,7 +259,9 @@ def _near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
         if code == CauseCode.CORDONED:
             yield _cordoned(fitting, idle)
         elif idle and code == CauseCode.UNTOLERATED_TAINT:
-            yield Remark("IdleNodes", f"taint {reason.cause.key} reserves {_empty_nodes_text(idle)} for other pods")
+            yield Remark(
+                "IdleNodes", f'the taint "{reason.cause.key}" reserves {_empty_nodes_text(idle)} for other pods'
+            )
         elif idle:
             yield Remark("IdleNodes", f"only {check} keeps it off {_empty_nodes_text(idle)}")
         elif code in SELECTING_CAUSES and main.cause.code not in SELECTING_CAUSES:

@@ -42,7 +42,8 @@ def request_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iter
     resource = cause.key
     spec = pod.spec
     yield from _default_request(resource, pod, objects)
-    parts = [f"{quantity_text(resource, amount)} for {label}" for label, amount in request_parts(resource, spec)]
+    unit = " cpu" if resource == "cpu" else ""
+    parts = [f"{quantity_text(resource, amount)}{unit} for {label}" for label, amount in request_parts(resource, spec)]
     origin = Origin(
         remarks=(Remark("RequestParts", f"the {resource} request consists of {listed(parts, len(parts))}"),)
         if request_parts_text(resource, spec)

@@ -85,6 +85,6 @@ def _rejection(quota: ResourceQuota, new_pods: list[PodRecord], cluster: Cluster
     return QUOTA_EXCEEDED.finding(
         f"{pods_title} would exceed {shortfall.name} of ResourceQuota {quota.full_name}",
         [workload_key(quota)],
-        evidence=[f"With {used_text} of {hard_limit_text} used, the API server would reject another {requested}."],
+        evidence=[f"The quota allows {hard_limit_text} and {used_text} is used, so another {requested} does not fit."],
         settings=quota_settings(quota, [shortfall.name], charged_pods[0].spec),
     )
