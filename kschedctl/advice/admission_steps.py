@@ -8,6 +8,7 @@ from math import ceil
 from typing import Final
 
 from kschedctl.admission.limit_range import BrokenBound, apply_limit_ranges, limit_range_violations
+from kschedctl.advice.harms import weakening_clause
 from kschedctl.advice.question import Failures
 from kschedctl.advice.suspect_steps import undo_steps
 from kschedctl.advice.trials import Trials
@@ -23,6 +24,7 @@ from kschedctl.objects.json_patch import (
     add_with_parents,
     apply_patch,
     pointer,
+    pointer_tokens,
     remove_op,
     split_pointer,
     to_document,
@@ -42,6 +44,7 @@ from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.workload import pod_template
 
 _STARTING_REQUESTS: Final = {"cpu": "100m", "memory": "128Mi"}
+_MIN_ROUNDED_BYTES: Final = 4 * 2**30
 
 
 def quota_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
@@ -55,11 +58,18 @@ def quota_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             if pod.not_created and pod.workload in blocked_workloads and pod.record is not None
         ]
         for quota, limits in groupby(result.session.quotas.exceeded_limits(pods), lambda exceeded: exceeded[0]):
-            needed = {limit.name: str(limit.used + limit.requested) for _, limit in limits}
+            needed = {limit.name: _round_quota(limit.name, limit.used + limit.requested) for _, limit in limits}
             steps.setdefault(quota.full_name, _quota_step(failures, quota, needed))
     if steps:
         yield from _restored_defaults(trials, failures)
         yield tuple(steps.values())
+
+
+def _round_quota(name: str, needed: Quantity) -> str:
+    """Round a large amount of memory or storage up to whole Gi, as quotas are written."""
+    if name.endswith(("memory", "storage")) and needed.value() > _MIN_ROUNDED_BYTES:
+        return f"{ceil(needed.value() / 2**30)}Gi"
+    return str(needed)
 
 
 def _restored_defaults(trials: Trials, failures: Failures) -> Iterator[Steps]:
@@ -88,9 +98,9 @@ def _quota_step(failures: Failures, quota: ResourceQuota, needed: Mapping[str, s
     is_doubled = any(
         parse_quantity(value).nano > 2 * parse_quantity(old.get(name, 0)).nano for name, value in hard.items()
     )
-    note = "that more than doubles it, so ask its owner whether it should count these pods" if is_doubled else ""
+    note = "that more than doubles it, so ask the quota's owner first" if is_doubled else ""
     if quota.spec.scopes or quota.spec.scope_selector:
-        note = "it has a scope, so first ask its owner whether that should cover these pods"
+        note = "first ask the quota's owner whether its scope is meant to include these pods"
     return ChangeStep(
         FixKind.QUOTA,
         f"Raise {limits_text} in ResourceQuota {quota.full_name}",
@@ -164,9 +174,9 @@ def _unset_amounts(
 
 
 def limit_range_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Raise a request to the least that a LimitRange allows, or else widen the LimitRange to admit the pods.
+    """Bring a request or a limit within a LimitRange, or else widen the LimitRange to admit the pods.
 
-    If a running pod breaks a bound too, the LimitRange is what has changed. A lower limit could stop a container.
+    If a running pod breaks a bound too, the LimitRange is what has changed.
     """
     bounds: dict[tuple[Reference, Tokens], tuple[BrokenBound, Quantity | None]] = {}
     for key, _, workload in _refused_workloads(failures):
@@ -181,7 +191,8 @@ def limit_range_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             yield (step,)
         for violation in limit_range_violations(spec, ranges):
             if not _needed_bounds(violation, cluster.descendant_pods(key)[:1]):
-                if step := _minimum_step(trials, key, violation, spec):
+                complying_step = _maximum_step if violation.rule[-2] == "max" else _minimum_step
+                if step := complying_step(trials, key, violation, spec):
                     yield (step,)
                 if violation.amount is None:
                     continue  # the workload lacks a limit, whose value only its owner knows
@@ -242,7 +253,7 @@ def _minimum_step(trials: Trials, key: WorkloadKey, violation: BrokenBound, spec
     *parents, side, name = split_pointer(violation.field.path)
     if violation.rule[-2] != "min":
         limit = value_at(to_document(Pod(spec=spec)), pointer(*parents, "limits", name))
-        if violation.rule[-2] == "max" or limit is None:
+        if limit is None:
             return None
         units = to_resource_units(name, parse_quantity(limit)) * 1000 / parse_quantity(minimum).milli_value()
         minimum = f"{ceil(units)}m" if name == "cpu" else f"{ceil(units / 2**20)}Mi"
@@ -261,6 +272,32 @@ def _minimum_step(trials: Trials, key: WorkloadKey, violation: BrokenBound, spec
     )
 
 
+def _maximum_step(trials: Trials, key: WorkloadKey, violation: BrokenBound, spec: PodSpec) -> ChangeStep | None:
+    """Lower a limit to the maximum, unless the container's request shows that it needs more."""
+    question = trials.question
+    maximum = _bound_of(violation)
+    *parents, side, name = pointer_tokens(violation.field.path)
+    request = value_at(to_document(Pod(spec=spec)), pointer(*parents, "requests", name))
+    path = (*template_path(key.kind), *parents, side, name)
+    limit = value_at(question.what_changed.document(key), pointer(*path))
+    if (
+        side != "limits"
+        or limit is None
+        or not parse_quantity(request or limit) <= parse_quantity(maximum) < parse_quantity(limit)
+    ):
+        return None
+    outcome = "throttled" if name == "cpu" else "killed"
+    return ChangeStep(
+        FixKind.REQUEST,
+        f"Lower limits.{name} of {violation.subject} to {maximum}",
+        changes=tuple(patch_changes(Reference(*key), [add_op(maximum, *path)], question.definitions)),
+        consequence=f"check its peak usage first, because it is {outcome} above that",
+        workloads=frozenset([key]),
+        places=(str(key),),
+        evidence=(SuspectField(key, pointer(*path)),),
+    )
+
+
 def _widening_step(target: Reference, violation: BrokenBound, amount: Quantity | None) -> ChangeStep:
     *_, kind, name = violation.rule
     place = f"LimitRange {violation.limit_range.full_name}"
@@ -273,7 +310,7 @@ def _widening_step(target: Reference, violation: BrokenBound, amount: Quantity |
         changes=(JsonPatch(target.path, (operation,)),),
         subject=f"{target.path} {kind}.{name}",
         risk=Risk.TRADE_OFF,
-        consequence="that applies to the whole namespace",
+        consequence=weakening_clause(WorkloadKey(target.kind, target.namespace, target.name)),
     )
 
 

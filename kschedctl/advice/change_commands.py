@@ -16,6 +16,7 @@ from kschedctl.advice.patch_commands import patch_command
 from kschedctl.apiserver.request import AdmissionResponse, Admitted, Refused
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.json_patch import (
     Operation,
     add_op,
@@ -228,12 +229,13 @@ class Definitions(Struct, frozen=True, dict=True):
             if isinstance(obj, PersistentVolume) and obj.spec.claim_ref:  # deleting it may delete its data
                 return []
             return [kubectl.recreate(target, change.operations)]
-        # A Job's template and a StatefulSet's claim templates are immutable, and an owner reverts what it controls.
-        is_immutable = (target.kind, target.group) == ("Job", "") or any(
-            "/volumeClaimTemplates" in operation["path"] for operation in change.operations
-        )
-        if is_immutable or (obj and obj.metadata.controller):
+        # A Job's template is immutable, and an owner reverts what it controls.
+        if (target.kind, target.group) == ("Job", "") or (obj and obj.metadata.controller):
             return []
+        in_claim_templates = ["/volumeClaimTemplates" in operation["path"] for operation in change.operations]
+        if any(in_claim_templates):
+            can_recreate = isinstance(obj, StatefulSet) and all(in_claim_templates)
+            return [kubectl.recreate(target, change.operations)] if can_recreate else []
         edits_volumes = any(operation["path"].startswith(_volumes_path(target)) for operation in change.operations)
         if obj and edits_volumes and not has_whole_template(obj, known_document(obj, {})):
             return _commands_by_volume_name(target, obj, change.operations)

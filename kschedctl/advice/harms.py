@@ -202,10 +202,12 @@ def _weakened_rules(targets: Iterable[WorkloadKey], before: Store, after: Store)
             new = after.find(kind.type, key.name, key.namespace)
             # A rule that has changed, and lets through what it held back, is weaker.
             if old and (new is None or rule_of(old) != rule_of(new)):
-                yield (
-                    harm,
-                    f"that weakens {key.in_words} for all pods, so ask its owner" if harm is Harm.POLICY else "",
-                )
+                yield harm, weakening_clause(key) if harm is Harm.POLICY else ""
+
+
+def weakening_clause(rule: WorkloadKey) -> str:
+    """State the price of a weaker rule, which the instruction has already named."""
+    return f"that weakens the {rule.kind} for all pods, so ask its owner"
 
 
 def _nodes(store: Store, names: Iterable[str]) -> list[Node]:

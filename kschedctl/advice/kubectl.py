@@ -53,16 +53,23 @@ def create(target: Reference, manifest: Mapping[str, Any]) -> str:
 
 
 def for_all_nodes(commands: Sequence[str]) -> list[str]:
-    """Join consecutive commands that differ only in their node."""
+    """Join the commands that differ only in their node. Those for any one node keep their order."""
     joined: list[str] = []
-    previous = None
+    index_by_action: dict[tuple[str, str], int] = {}
+    last_index_by_node: dict[str, int] = {}
     for command in commands:
-        match = _NODE_COMMAND.fullmatch(command)
-        if match and previous and match.group("verb", "rest") == previous.group("verb", "rest"):
-            joined[-1] = joined[-1].removesuffix(match["rest"]) + match["node"] + match["rest"]
-        else:
+        if (match := _NODE_COMMAND.fullmatch(command)) is None:
             joined.append(command)
-        previous = match
+            index_by_action.clear()
+            continue
+        verb, node, rest = match.group("verb", "node", "rest")
+        index = index_by_action.get((verb, rest), -1)
+        if index > last_index_by_node.get(node, -1):
+            joined[index] = joined[index].removesuffix(rest) + node + rest
+        else:
+            index = index_by_action[verb, rest] = len(joined)
+            joined.append(command)
+        last_index_by_node[node] = index
     return joined
 
 
@@ -91,10 +98,11 @@ def after_backup(target: Reference, command: str, *get_flags: str) -> str:
 
 
 def recreate(target: Reference, operations: Sequence[Operation]) -> str:
-    """Delete an immutable object and create a patched copy."""
+    """Delete an immutable object and create a patched copy. The pods and PVCs of a StatefulSet stay."""
     flags = shlex.join(["-o", "yaml", "--type=json", "-p", compact_json(operations)])
     manifest_command = f'kubectl patch --local -f "$saved" {flags}' if operations else 'cat "$saved"'
-    return after_backup(target, f"{manifest_command} | kubectl replace --force -f -")
+    cascade = " --cascade=orphan" if target.kind == "StatefulSet" else ""
+    return after_backup(target, f"{manifest_command} | kubectl replace --force{cascade} -f -")
 
 
 def delete_pending(pod: Reference) -> str:

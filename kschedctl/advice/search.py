@@ -40,6 +40,7 @@ from kschedctl.advice.suspect_steps import culprit_candidates, slip_steps, undo_
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, RUNS_FOR_ORDERS, Trials
 from kschedctl.advice.workload_steps import nodes_may_help, workload_repairs, workload_steps
 from kschedctl.causes.steps.costs import fix_cost
+from kschedctl.causes.steps.edits import ObjectCreation
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps, highest_risk
 from kschedctl.objects.quantity import parse_quantity
@@ -147,7 +148,7 @@ class FixSearch:
         fixes = _distinct([*blocked.screen.run(confirmation.confirm, [*candidates, *own]), *candidates], confirmation)
         slips = [fix for fix in fixes[:1] if fix.steps[0].kind in (FixKind.REVERT, FixKind.TYPO)]
         if slips:
-            fixes = [fix for fix in fixes if fix.steps[0].kind not in _superseded_kinds(slips[0].steps[0])]
+            fixes[1:] = [fix for fix in fixes[1:] if _is_alternative(fix.steps[0], slips[0].steps[0])]
         for candidate in self._autoscaler_candidates(confirmation, scale_up):
             if (fix := confirmation.confirm(candidate)) and not fix.verification.unscheduled_replicas:
                 fix = replace(fix, cost=fix_cost(fix.steps))
@@ -244,7 +245,7 @@ class FixSearch:
         trials = self.trials
         failures = self.trials.failures(review.parts)
         count = 0
-        tried = {_approach(step) for step in fix.steps} | _superseded_kinds(fix.steps[0])
+        tried = {_approach(step) for step in fix.steps}
         if not tried.isdisjoint({FixKind.AUTOSCALE, FixKind.POOL_LIMIT}):
             tried.add(FixKind.NEW_NODE)
         generators: list[_Generator] = [cause_steps]
@@ -256,7 +257,7 @@ class FixSearch:
         elif fix.steps[0].kind != FixKind.UNDO:  # a slip needs no alternative
             return
         for steps in (steps for generator in generators for steps in self._candidates(generator, failures)):
-            if _approach(steps[0]) in tried or not trials.runs_left:
+            if _approach(steps[0]) in tried or not trials.runs_left or not _is_alternative(steps[0], fix.steps[0]):
                 continue
             if (trial := trials.attempt(review.parts, steps)) and not trial.any_left and trials.review(steps).passes:
                 tried.add(_approach(steps[0]))
@@ -329,16 +330,19 @@ def _distinct(fixes: Sequence[Fix], confirmation: Confirmation) -> list[Fix]:
     return list(by_effect.values())
 
 
+def _is_alternative(step: ChangeStep, first: ChangeStep) -> bool:
+    """Return False if the `first` step corrects a slip, and the other repeats that or builds on the wrong value."""
+    if first.kind not in (FixKind.REVERT, FixKind.TYPO):
+        return True
+    if step.kind is FixKind.TOLERATION:
+        return not any("/tolerations" in field.path for field in first.evidence)
+    if step.kind is FixKind.CLAIM:
+        return not any(isinstance(edit, ObjectCreation) for part in step.parts or [step] for edit in part.edits)
+    return step.kind not in (FixKind.UNDO, FixKind.NEW_VOLUME, FixKind.NEW_CLASS)
+
+
 def _is_pod_of(blocked: PodToFix, pod: TrackedPod) -> bool:
     return pod.workload == blocked.workload or pod.name == blocked.pod.full_name
-
-
-def _superseded_kinds(step: ChangeStep) -> set[FixKind]:
-    """Return what is no alternative to correcting a slip: removing the whole setting, or adding it a second time."""
-    if step.kind not in (FixKind.REVERT, FixKind.TYPO):
-        return set()
-    corrects_toleration = any("/tolerations" in field.path for field in step.evidence)
-    return {FixKind.UNDO, FixKind.TOLERATION} if corrects_toleration else {FixKind.UNDO}
 
 
 def _approach(step: ChangeStep) -> str:

@@ -14,6 +14,7 @@ from kschedctl.objects.mismatch import Mismatch, mismatch_settings
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.well_known import REGION, ZONE
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
 
@@ -184,6 +185,8 @@ class BlockCause(Struct, frozen=True, kw_only=True):
             return ""
         kind, name = split_pointer(has.path)[1:3]
         holder = f"{has.object.kind} {has.object.name}"
+        if kind == "labels" and not has.before and name in (ZONE, REGION):
+            return f"Look up the {name.rpartition('/')[2]} in which {holder} runs, and restore its label {name}"
         if kind == "labels":
             return f"Restore the label {name}{f'={has.before}' if has.before else ''} on {holder}"
         if name.startswith("hugepages-"):

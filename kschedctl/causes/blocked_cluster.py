@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.owners import SettingOwners
 from kschedctl.causes.stages.base import StageCause
+from kschedctl.causes.stages.rollback import is_template_fault, with_rollback
 from kschedctl.causes.witnesses import Witnesses
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.records import Records
@@ -52,7 +53,14 @@ class BlockedCluster(Struct, frozen=True, dict=True):
     def traced(self, entry: BlockedWorkload) -> BlockedWorkload:
         """Return an entry with the settings of its cause, each at its owner and any changed one first."""
         if isinstance(entry.cause, StageCause):
-            entry = replace(entry, cause=entry.cause.in_cluster(entry, self))
+            entry = replace(entry, cause=self._with_rollback(entry.cause.in_cluster(entry, self)))
         settings = self._owners.trace(entry.cause.settings(), named(entry.workload), entry.pod)
         changed = Witnesses.of(self.session).changed_settings(entry, settings, self.session)
         return replace(entry, settings=list(dict.fromkeys([*map(self._owners.described, changed), *settings])))
+
+    def _with_rollback(self, cause: StageCause) -> StageCause:
+        """A release brings its own template, so only a question about the cluster gets a rollback."""
+        if (self.release and self.release.objects) or not is_template_fault(cause.reason):
+            return cause
+        words = with_rollback(cause.words, cause.workload, self.records.store)
+        return replace(cause, reason=replace(cause.reason, wording=words))

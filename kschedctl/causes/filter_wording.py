@@ -122,7 +122,8 @@ WORDING: Final[Mapping[str, tuple[str, str]]] = {
     ),
     CauseCode.STORAGE_CAPACITY: (
         "there is not enough storage capacity for {claim} on {nodes}",
-        "Add storage capacity for the StorageClass of {claim}, or request a smaller volume",
+        "Add storage for {claim} on {first}. If its disks are not full, repair the CSI driver that publishes "
+        "their CSIStorageCapacity",
     ),
     CauseCode.VOLUME_IN_USE: (
         "another pod uses {claim}, which only one pod can mount",

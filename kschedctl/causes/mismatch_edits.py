@@ -157,11 +157,47 @@ class MismatchEdits(Struct, frozen=True):
                 yield from map(naming_owner, self._same_class(mismatch.needs, mismatch.has))
             elif owner.kind == "ResourceFlavor" and "/nodeTaints/" in mismatch.has.path:
                 yield from self._toleration(mismatch.has, workload)
+            elif mismatch.has.path.endswith("/coveredResources"):
+                yield from self._covered_resource(mismatch, owner)
+            elif owner.kind == "Node" and (number := self._number_in_label(mismatch, workload)):
+                note = "Gt and Lt match only integers. Also set it where the nodes are configured."
+                edits = self._edit(replace(mismatch, required=number), owner)
+                yield from (replace(edit, kind=FixKind.SETTING, note=note) for edit in edits)
             elif "/labels/" in mismatch.has.path and self._value(mismatch.has) is not None:
                 continue  # other pods may select that value
             elif mismatch.required is not UNSET and (rule := _adaptation(owner, mismatch.has)):
                 edits = self._edit(mismatch, owner)
                 yield from (replace(edit, looks_meant=True, kind=rule[0], note=rule[1]) for edit in edits)
+
+    def _number_in_label(self, mismatch: Mismatch, workload: WorkloadKey) -> str:
+        """Return a label without its unit, if pods that compare it as an integer show that it had none."""
+        needs = mismatch.needs and (in_workload(mismatch.needs, named(workload)) or mismatch.needs)
+        rule = self._value(needs) if needs and mismatch.distance == Distance.CHANGED else None
+        if not (mismatch.has and isinstance(rule, dict) and rule.get("operator") in ("Gt", "Lt")):
+            return ""
+        match = re.fullmatch(r"(\d+)[A-Za-z]+", str(self._value(mismatch.has)))
+        return match[1] if match else ""
+
+    def _covered_resource(self, mismatch: Mismatch, queue: WorkloadKey) -> Iterator[Suspect]:
+        """Give a queue just the quota that a workload needs. Kueue wants it listed in every flavor of the group."""
+        assert mismatch.has is not None
+        resource = mismatch.key
+        path = pointer_tokens(mismatch.has.path)[:-1]
+        group = value_at(self.document(queue), pointer(*path))
+        if not group or any(is_similar(resource, covered) for covered in group["coveredResources"]):
+            return
+        quota = {"name": resource, "nominalQuota": mismatch.demand}
+        in_flavors = (
+            add_op(quota, *path, "flavors", index, "resources", "-") for index in range(len(group["flavors"]))
+        )
+        yield Suspect(
+            f"Add {resource} to the coveredResources of {queue.in_words}, with a nominalQuota of {mismatch.demand}",
+            (SuspectField(queue, mismatch.has.path),),
+            (add_op(resource, *path, "coveredResources", "-"), *in_flavors),
+            looks_meant=True,
+            kind=FixKind.QUOTA,
+            note="that is enough for this workload alone, so ask the queue's owner for the right amount",
+        )
 
     def _value(self, setting: Setting) -> Any:
         owner = _owner(setting)

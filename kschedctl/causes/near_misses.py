@@ -189,7 +189,7 @@ class _Walk(Struct, frozen=True):
             known = self._labels_for(path).get(key, set())
             if not known.isdisjoint(getattr(parent, "values", ())):
                 return
-            if right := _closest_value(value, known):
+            if right := closest_value(value, known):
                 yield self._suspect(f"Change {_section(path)} {key} from {value} to {right}", path, value, right)
             elif known and key != HOSTNAME and self.owner.kind == "StorageClass" and path[-1] == 0:
                 # As it is, no node can use the class.
@@ -197,7 +197,7 @@ class _Walk(Struct, frozen=True):
                 values = sorted(known)
                 text = f"Set {key} in {_section(path)} to that of the nodes ({format_names(values)})"
                 yield Suspect(text, (evidence,), (replace_op(values, *path[:-1]),))
-        elif right := _closest_value(value, self.vocabulary.names(field, self.owner.namespace, self.owner.name) or ()):
+        elif right := closest_value(value, self.vocabulary.names(field, self.owner.namespace, self.owner.name) or ()):
             yield self._suspect(f"Change {field} from {value} to {right}", path, value, right)
 
     def _label_map(self, labels: Mapping[str, str], path: Tokens) -> Iterator[Suspect]:
@@ -208,7 +208,7 @@ class _Walk(Struct, frozen=True):
                 operations = (remove_op(*path, key), add_op(value, *path, right))
                 evidence = SuspectField(self.owner, pointer(*path, key), section, key, right)
                 yield Suspect(f"Change {section} key {key} to {right}", (evidence,), operations)
-            elif right := _closest_value(value, known.get(key, ())):
+            elif right := closest_value(value, known.get(key, ())):
                 yield self._suspect(f"Change {section} {key} from {value} to {right}", (*path, key), value, right)
 
     def _amounts(self, resources: Struct, path: Tokens) -> Iterator[Suspect]:
@@ -255,7 +255,7 @@ def _in_smaller_unit(amounts: Mapping[str, str], largest: Quantity) -> dict[str,
     return corrected if next(iter(amounts)) in corrected else {}
 
 
-def _closest_value(value: str, known: Collection[str]) -> str | None:
+def closest_value(value: str, known: Collection[str]) -> str | None:
     """Like `closest_name`, and also ignore case, punctuation and a missing or surplus DNS domain."""
     if value in known:
         return None
@@ -275,7 +275,7 @@ def _is_same_host(*names: str) -> bool:
 
 
 def _closest_key(key: str, known: Collection[str]) -> str | None:
-    """Like `_closest_value`, and also accept another prefix if only one key has the name."""
+    """Like `closest_value`, and also accept another prefix if only one key has the name."""
     if key in known:
         return None
     prefix, _, name = key.rpartition("/")
@@ -289,7 +289,7 @@ def _closest_key(key: str, known: Collection[str]) -> str | None:
     ] or same_name
     # Vendors use the same names for different hardware.
     is_other_vendor = "/" in key and names_accelerator(key)
-    return _closest_value(key, known) or (stable[0] if len(stable) == 1 and not is_other_vendor else None)
+    return closest_value(key, known) or (stable[0] if len(stable) == 1 and not is_other_vendor else None)
 
 
 def _letters(text: str) -> str:

@@ -13,6 +13,8 @@ from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.wording import Wording, quotation
 from kschedctl.workloads import WorkloadKey
 
+_DEMANDS_KEY: Final = re.compile(r"""["'](?P<key>[\w./-]+)["'] in object\.metadata\.(?P<noun>label|annotation)s""")
+
 
 class Refusal(NamedTuple):
     """The requests that one rule refuses in the same words.
@@ -181,6 +183,8 @@ def _policy(refusal: Refusal) -> Wording:
     is_quotable = refusal.part in ("", "Pod") and 0 < len(expression) <= MAX_CLAUSE and expression not in reason
     place = "pod template" if refusal.part else "manifest"
     advice = f"Change the {place} so that `{expression}` is true, or ask the policy's owner for an exemption"
+    if demand := _DEMANDS_KEY.fullmatch(expression):
+        advice = f"Add the {demand['noun']} {demand['key']} to the {place}, or ask the policy's owner for an exemption"
     return Wording(
         with_reason if reason and len(with_reason) <= MAX_CLAUSE else message,
         (as_sentence(refusal.errors),),

@@ -85,7 +85,8 @@ def _pod_set_mismatches(manager: QueueManager, workload: WorkloadInfo, queue: Cl
         )
         index = next(similar, 0 if len(groups) == 1 else None)
         has = field_of(queue, "spec", "resourceGroups", *(() if index is None else (index, "coveredResources")))
-        yield Mismatch(_request(spec, waiting.detail), has, waiting.detail)
+        total = sum(other.requests.get(waiting.detail, 0) * other.count for other in workload.pod_sets)
+        yield Mismatch(_request(spec, waiting.detail), has, waiting.detail, demand=_quantity(waiting.detail, total))
     shortages = [problem for problem in waiting.problems if isinstance(problem, Shortage)]
     for shortage in sorted(shortages, key=lambda shortage: shortage.is_maximum):
         fields = [] if shortage.resource == "pods" else [_request(spec, shortage.resource)]
@@ -99,6 +100,12 @@ def _pod_set_mismatches(manager: QueueManager, workload: WorkloadInfo, queue: Cl
     unfit = (manager.flavors[problem.flavor] for problem in waiting.problems if isinstance(problem, FlavorMismatch))
     for mismatches in sorted((_compare_flavor(spec, flavor) for flavor in unfit), key=total_distance):
         yield from mismatches
+
+
+def _quantity(resource: str, amount: int) -> str:
+    if resource == "cpu":
+        return str(parse_quantity(f"{amount}m"))
+    return str(parse_quantity(amount if amount % 2**20 else f"{amount // 2**20}Mi"))
 
 
 def _sufficient_quota(queue: ClusterQueue, field: Setting, shortage: Shortage) -> str | UnsetType:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from kschedctl.kueue.diagnosis import blocking_object, owner_key
 from kschedctl.kueue.manager import QueueManager
-from kschedctl.kueue.waiting import FlavorMismatch, FlavorProblem, WaitCode
+from kschedctl.kueue.waiting import FlavorMismatch, FlavorProblem, Shortage, WaitCode
 from kschedctl.kueue.workload_info import WorkloadInfo
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.units import format_distinct_amounts
@@ -48,7 +49,10 @@ _REASON_AND_ADVICE: Final = {
         "Recreate the workload with a toleration or a selector that suits the flavor. Waiting, more quota and more "
         "nodes do not help",
     ),
-    WaitCode.EXCEEDS_MAXIMUM: ("{problem}", "Request less, or raise the nominalQuota or borrowingLimit of {queue}"),
+    WaitCode.EXCEEDS_MAXIMUM: (
+        "{problem}",
+        "Request {ceiling} for all its pods together, or ask the owner of {queue} for a higher nominalQuota",
+    ),
     WaitCode.QUOTA_IN_USE: ("{problem}", "Wait for workloads to finish, or raise the nominalQuota of {queue}"),
     WaitCode.SKIPPED: (
         "another ClusterQueue in the cohort reserves the quota for its first waiting workload",
@@ -89,11 +93,21 @@ def wait_wording(manager: QueueManager, workload: WorkloadInfo) -> Wording:
         "namespace": source.namespace,
         "detail": waiting.detail,
         "problem": problems[0] if problems else f"no flavor of {queue} suits it",
+        "ceiling": _ceiling(waiting.problems),
         "rival": owner_key(rival.source).in_words if rival else "an earlier workload",
     }
     reason, advice = (text.format_map(slots) for text in _REASON_AND_ADVICE.get(waiting.code, _INVALID))
     commands = (describe_command(*blocking_object(workload)),) if waiting.code in _NEEDS_INSPECTION else ()
     return Wording(reason, tuple(evidence), advice, commands)
+
+
+def _ceiling(problems: Sequence[FlavorProblem]) -> str:
+    """Return the most that a workload may request, if only one limit is in the way."""
+    match [problem for problem in problems if isinstance(problem, Shortage) and problem.is_maximum]:
+        case [limit] if limit.available:
+            _, available = format_distinct_amounts(limit.resource, (limit.requested, limit.available))
+            return f"at most {available} {limit.resource}"
+    return "less"
 
 
 def _rank(problem: FlavorProblem, code: WaitCode) -> int:

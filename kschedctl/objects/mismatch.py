@@ -53,6 +53,7 @@ class Mismatch(Struct, frozen=True):
         required: The value with which `has` would pass, or None to remove it. UNSET if there is no single one.
         via: Further fields that take part.
         amount: How much `has` offers, if that is too little. Of equal candidates, the largest is the closest.
+        demand: The quantity that all pods need together, if `has` offers none.
     """
 
     needs: Setting | None
@@ -62,6 +63,7 @@ class Mismatch(Struct, frozen=True):
     required: Any = UNSET
     via: tuple[Setting, ...] = ()
     amount: int = 0
+    demand: str = ""
 
     def sides(self) -> list[Setting]:
         """Return both sides. One that is known to have changed is first."""

@@ -193,6 +193,23 @@ def test_unusable_pvc(cluster, claims):
     expect_rollout(cluster)
 
 
+def test_local_volume_is_created(cluster):
+    local_class = m.storage_class() | {"provisioner": "kubernetes.io/no-provisioner", "metadata": {"name": "local"}}
+    cluster.apply(local_class, claim(storageClassName="local"), web(m.pod_spec(500, **MOUNT)))
+    paste(cluster)
+    expect_rollout(cluster)
+
+
+def test_misspelled_class_in_a_claim_template(cluster):
+    template = {"metadata": {"name": "data"}, "spec": m.CLAIM_SPEC | {"storageClassName": "zonl"}}
+    cluster.apply(m.storage_class(), m.stateful_set("web", 2, m.pod_spec(500), volumeClaimTemplates=[template]))
+    cluster.settle()
+    (step,) = cli.run("explain", "-n", cluster.namespace, "-o", "json").report["fixes"][0]["steps"]
+    cluster.shell("\n".join(step["commands"]))  # too long for the default screen
+    cluster.settle()
+    expect_rollout(cluster, "StatefulSet", replicas=2)
+
+
 def test_stateful_set_pod_of_an_old_revision(cluster):
     cluster.apply(web(m.pod_spec(9000), "StatefulSet"))
     cluster.apply(web(m.pod_spec(500), "StatefulSet"))

@@ -142,13 +142,20 @@ class _Sides:
             return ""
         name = _field_name(needs)
         holder = title(has.object)
+        if "/labels/" in has.path and needs.object.kind in ("CSIStorageCapacity", "ResourceSlice"):
+            return (
+                f"Correct the topology in the driver that publishes {title(needs.object)}, since it would undo an "
+                f"edit. If the label of {holder} is the wrong one, correct that"
+            )
         if "/labels/" in has.path:
             return f"Make {title(needs.object)} and {holder} use the same label, by correcting the one that is wrong"
         field = f"{name} of {title(needs.object)}"
         if not has.path:
             return f"Create {holder}, or correct the {field}"
         if name == "count" and isinstance(devices := self._value(has), list | tuple) and devices:
-            return f"Lower the {field}, or add devices. {holder} has {len(devices)} in total"
+            return f"Lower the {field} to at most {len(devices)}, or add a node with more devices"
+        if has.path.endswith("/devices") and not self._value(has):
+            return f"Repair the driver that publishes {holder}, which lists no devices"
         return f"Correct the {field}. If it is right, repair the driver that publishes {holder}"
 
     def _one_sided_text(self, needs: Setting) -> str:

@@ -20,6 +20,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.selectors import Requirement, lenient_node_terms, matches_any_term, required_node_affinity
+from kschedctl.products.accelerators import names_accelerator
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.mutation.platform_admission import platform_with_default_label
 from kschedctl.scheduler.plugins.node_affinity import required_node_mask
@@ -46,6 +47,8 @@ def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]
     is_satisfiable = bool(required_node_mask(context.spec, context.cluster).any())
     if typo_steps := () if is_satisfiable else context.typo_steps("nodeSelector", "affinity/nodeAffinity"):
         yield typo_steps
+    elif not is_satisfiable:
+        yield from ((step,) for step in _values_of_dedicated_nodes(context))
     # If the pod's pool exists, a label would move an unrelated node into it.
     has_pool = is_satisfiable and selects_pool(context.spec)
     seen_fix_texts: set[str] = set()
@@ -69,6 +72,29 @@ def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]
             # A managed pool replaces its nodes, and the label goes with them.
             is_managed = node_pool(node) is not None
             yield (replace(step, risk=Risk.DISRUPTIVE) if has_pool or is_managed else step,)
+
+
+def _values_of_dedicated_nodes(context: FixContext) -> Iterator[ChangeStep]:
+    """Select the only value that a label has, if nodes with it have a taint that dedicates them to the pod."""
+    tolerated = {
+        (toleration.key, toleration.value)
+        for toleration in context.spec.tolerations
+        if toleration.value not in ("", "true") and not names_accelerator(f"{toleration.key} {toleration.value}")
+    }
+    for key, wanted in context.document["spec"].get("nodeSelector", {}).items() if tolerated else ():
+        nodes = [node for node in context.cluster.nodes.objects if key in node.metadata.labels]
+        values = {node.metadata.labels[key] for node in nodes}
+        if len(values) != 1 or wanted in values or is_managed_label(key) or names_accelerator(key):
+            continue
+        if any((taint.key, taint.value) in tolerated for node in nodes for taint in node.spec.taints):
+            (value,) = values
+            yield ChangeStep(
+                FixKind.SELECTOR_RELAX,
+                f"Change nodeSelector {key} from {wanted} to {value}",
+                (PodPatch((add_op(value, "spec", "nodeSelector", key),)),),
+                risk=Risk.TRADE_OFF,
+                consequence="First check that such nodes suit the pods.",
+            )
 
 
 def selects_pool(spec: PodSpec) -> bool:

@@ -58,8 +58,10 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[Steps]]:
             if affinity_field == "podAffinity" and (namespaces := _namespaces_with_matches(context, term)):
                 patch = PodPatch((add_op([*term.namespaces, *namespaces], *term_path, "namespaces"),))
                 fix_text = f"Add namespace {format_names(namespaces)} to the {rule_text}"
+                # Correcting a namespaceSelector, or the label that it reads, comes first.
+                kind = FixKind.TYPO if term.namespace_selector is None else FixKind.SETTING
                 term_fixes.append(
-                    (ChangeStep(FixKind.TYPO, fix_text, (patch,), consequence="The pod then follows the pods there."),)
+                    (ChangeStep(kind, fix_text, (patch,), consequence="The pod then follows the pods there."),)
                 )
             for other_key in _other_topology_keys(term.topology_key, wider=affinity_field == "podAffinity"):
                 patch = PodPatch((add_op(other_key, *term_path, "topologyKey"),))
@@ -69,14 +71,13 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[Steps]]:
 
 
 def _namespaces_with_matches(context: FixContext, term: PodAffinityTerm) -> list[str]:
-    """Return the only namespace whose pods a term's selector matches, if the term does not search it."""
+    """Return the only namespace whose pods a term's selector matches, if the term does not name it."""
     classes = context.cluster.pods.classes
     selector = lenient_selector(term.label_selector)
     pods = (classes[index].pod for index in range(len(classes)))
     namespaces = {pod.namespace for pod in pods if selector.matches(pod.labels)}
-    is_searched = term.namespace_selector is not None or not namespaces.isdisjoint(
-        term.namespaces or [context.pod.namespace]
-    )
+    default = [context.pod.namespace] if term.namespace_selector is None else []
+    is_searched = not namespaces.isdisjoint(term.namespaces or default)
     return [] if is_searched or len(namespaces) > 1 else list(namespaces)
 
 

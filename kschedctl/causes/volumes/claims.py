@@ -46,9 +46,22 @@ def unmatched_claim_origin(cause: Cause, _: AdmittedPod, objects: ObjectStore) -
             f"Create a PV for PVC {cause.name} on a node that the pod can use, "
             f"unless it needs the data of {volume.name}"
         )
+        if _has_only_empty_terms(volume):
+            hint = (
+                f"Set the reclaim policy of PV {volume.name} to Retain, and recreate it with a nodeAffinity for the "
+                f"node that has its disk. If that disk is gone, create a new PV for PVC {cause.name}"
+            )
         location = _location(volume)
         remarks = (Remark("UnmatchedVolume", f"the nodeAffinity of the free PV {volume.name} asks for {location}"),)
         yield Origin("", named(volume), "spec.nodeAffinity", hint, remarks if location else ())
+
+
+def _has_only_empty_terms(volume: PersistentVolume) -> bool:
+    """Return whether a PV's nodeAffinity can match no node at all."""
+    required = volume.spec.node_affinity.required if volume.spec.node_affinity else None
+    return required is not None and not any(
+        term.match_expressions or term.match_fields for term in required.node_selector_terms
+    )
 
 
 def unusable_claim_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:

@@ -96,12 +96,15 @@ def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> Chang
         provisioner=provisioner,
         volume_binding_mode=WAIT_FOR_FIRST_CONSUMER,
     )
+    provisioner_step = "Install a CSI driver as its provisioner if the cluster has none"
+    if working_classes := provisioning_classes(catalog):
+        provisioner_step = f"Copy the provisioner and parameters of StorageClass {working_classes[0].name}"
     return ChangeStep(
         FixKind.NEW_CLASS,
         f"Create StorageClass {class_name}",
         (ObjectCreation((storage_class,)),),
-        cost_factor=1.1 if provisioning_classes(catalog) else 0.5,  # a class that exists is known to work
-        consequence="Give it volumeBindingMode: WaitForFirstConsumer.",
+        cost_factor=1.1 if working_classes else 0.5,  # a class that exists is known to work
+        consequence=f"{provisioner_step}, and set volumeBindingMode: {WAIT_FOR_FIRST_CONSUMER}.",
     )
 
 

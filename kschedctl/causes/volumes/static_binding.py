@@ -161,4 +161,9 @@ def _step(claim: PersistentVolumeClaim, closest: NearMiss) -> str:
             f"Create {create}. If PV {name} was meant for it, set its reclaim policy to Retain to keep the data, and "
             "bind it again with spec.claimRef"
         )
+    if closest.field == "volumeMode" and closest.volume.spec.volume_mode == "Block":
+        return (
+            f"If the disk of PV {name} has a file system or may be formatted, set the PV's reclaim policy to Retain "
+            f"and recreate it with volumeMode: Filesystem. Otherwise, create {create}"
+        )
     return f"Create {create}, or recreate the PVC to match PV {name}"

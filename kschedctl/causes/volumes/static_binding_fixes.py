@@ -17,6 +17,7 @@ from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, r
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, ResourceList
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.selectors import lenient_selector
+from kschedctl.objects.similar_names import closest_name, is_similar
 from kschedctl.objects.storage import (
     CsiStorageCapacity,
     LocalVolumeSource,
@@ -37,6 +38,7 @@ from kschedctl.workloads.workload import replica_count
 _MAX_SIZES: Final = 2
 _MAX_NODES: Final = 2
 _MAX_VOLUMES: Final = 5
+_WORDS_FOR_VOLUME: Final = frozenset({"disk", "local", "pv", "vol", "volume"})
 
 
 def volume_match_fixes(
@@ -50,18 +52,24 @@ def volume_match_fixes(
         if volume.spec.storage_class_name == class_name
     ]
     labels = claim.spec.selector.match_labels if claim.spec.selector else {}
+    is_mislabeled = False
     for volume in class_volumes:
         if _is_released(context, volume):
             yield _clear_claim_ref(volume, claim)
         missing_labels = {k: v for k, v in labels.items() if volume.metadata.labels.get(k) != v}
         if missing_labels and volume.spec.claim_ref is None:
-            yield _label_volume(volume, missing_labels)
+            if _is_made_for(context, volume, claim) and not _differs_by_typo(volume, missing_labels):
+                is_mislabeled = True
+                yield _match_labels(volume, missing_labels, claim, claim_source)
+            else:
+                yield _label_volume(volume, missing_labels)
     yield from _match_volume(context, claim, claim_source)
     yield from _shrink_claim(context, claim, claim_source, class_volumes)
     storage_class = context.cluster.objects.find(StorageClass, class_name, "")
     if storage_class is not None and storage_class.provisioner == NO_PROVISIONER:
         # A PVC that selects an existing PV asks for its data, which an empty volume would only pretend to have.
-        risk = Risk.DISRUPTIVE if selected_volumes(context, claim) or _is_shared(context, claim) else None
+        has_own_volume = selected_volumes(context, claim) or is_mislabeled
+        risk = Risk.DISRUPTIVE if has_own_volume or _is_shared(context, claim) else None
         yield from (replace(step, risk=risk) for step in _create_local_volume(context, claim, labels, node_rows))
 
 
@@ -138,6 +146,50 @@ def _label_volume(volume: PersistentVolume, missing_labels: Mapping[str, str]) -
     return ChangeStep(FixKind.CLAIM, fix_text, (edit,), cost_factor=0.9, risk=Risk.DISRUPTIVE, consequence=note)
 
 
+def _is_made_for(context: FixContext, volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+    """Return whether a PV alone is named after a PVC, and no other PVC has a claim to it."""
+    objects = context.cluster.objects
+    namesakes = [other for other in objects.all(PersistentVolume).values() if _has_word(other.name, claim.name)]
+    others = (other for other in objects.all(PersistentVolumeClaim).values() if other.full_name != claim.full_name)
+    own_words = set(volume.name.split("-")) - {*claim.name.split("-"), *claim.namespace.split("-")}
+    return (
+        namesakes == [volume]
+        and own_words <= _WORDS_FOR_VOLUME
+        and not any(
+            other.name == claim.name
+            or (other.spec.selector and lenient_selector(other.spec.selector).matches(volume.metadata.labels))
+            for other in others
+        )
+    )
+
+
+def _differs_by_typo(volume: PersistentVolume, labels: Mapping[str, str]) -> bool:
+    """Return whether a key or a value looks misspelled on one side, which a new label might copy."""
+    own = volume.metadata.labels
+    return any(closest_name(key, own) or is_similar(value, own.get(key, "")) for key, value in labels.items())
+
+
+def _has_word(name: str, word: str) -> bool:
+    return f"-{word}-" in f"-{name}-"
+
+
+def _match_labels(
+    volume: PersistentVolume, missing_labels: Mapping[str, str], claim: PersistentVolumeClaim, source: ClaimSource
+) -> ChangeStep:
+    """Label the PV of a PVC. If the PV's labels agree with its name, correct the selector instead."""
+    note = "First check that the data on that PV is meant for this workload."
+    labels = {key: volume.metadata.labels.get(key, "") for key in missing_labels}
+    if source.template or not all(_has_word(volume.name, value) for value in labels.values()):
+        return replace(_label_volume(volume, missing_labels), risk=None, consequence=note)
+    pairs = " and ".join(f"{key}={value}" for key, value in labels.items())
+    return ChangeStep(
+        FixKind.CLAIM,
+        f"Change the selector of PVC {claim.name} to {pairs}, as PV {volume.name} has",
+        source.edits(*(add_op(value, "spec", "selector", "matchLabels", key) for key, value in labels.items())),
+        consequence=f"That recreates the unbound PVC. {note}",
+    )
+
+
 def _shrink_claim(
     context: FixContext,
     claim: PersistentVolumeClaim,
@@ -170,7 +222,10 @@ def _shrink_claim(
 def _create_local_volume(
     context: FixContext, claim: PersistentVolumeClaim, labels: dict[str, str], node_rows: Ints
 ) -> Iterator[ChangeStep]:
-    """Create a local PersistentVolume on one of the closest nodes."""
+    """Create a local PersistentVolume on one of the closest nodes. Its path is one that no other PVC would get."""
+    path = f"/mnt/local-pvs/{claim.namespace}/{claim.name}"
+    volumes = context.cluster.objects.all(PersistentVolume).values()
+    is_path_taken = any(volume.spec.local and volume.spec.local.path == path for volume in volumes)
     for node_row in context.closest_rows(node_rows, _MAX_NODES).tolist():
         node = context.cluster.nodes.objects[node_row]
         hostname = node.metadata.labels.get(HOSTNAME)
@@ -188,16 +243,20 @@ def _create_local_volume(
                 storage_class_name=claim_class_name(claim),
                 volume_mode=claim.spec.volume_mode,
                 node_affinity=VolumeNodeAffinity(NodeSelector((term,))),
-                local=LocalVolumeSource(path=f"/mnt/{claim.name}"),
+                local=LocalVolumeSource(path=path),
             ),
             status=PersistentVolumeStatus(phase="Available"),
         )
+        # Only the user knows the path of a block device.
+        is_manual = is_path_taken or claim.spec.volume_mode == "Block"
         labels_suffix = "".join(f" and label {key}={value}" for key, value in labels.items())
         yield ChangeStep(
             FixKind.NEW_VOLUME,
             f"Create a {requested_storage} local PersistentVolume on {node.name} "
             f"with StorageClass {claim_class_name(claim)}" + labels_suffix,
             (ObjectCreation((volume,)),),
+            consequence="" if is_manual else f"First mount a disk at {path} on that node. The volume starts empty.",
+            is_manual=is_manual,
             node_row=node_row,
             dedup_key=f"volume for {claim.name}",
         )

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.near_misses import closest_value
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectCreation, ObjectPatch, ObjectReplacement, Reference
 from kschedctl.causes.steps.kinds import FixKind, StepLoss
@@ -29,7 +30,6 @@ from kschedctl.causes.volumes.static_binding_fixes import selected_volumes, volu
 from kschedctl.objects.json_patch import add_op, add_with_parents, to_document
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.phrases import lower_first
-from kschedctl.objects.similar_names import closest_name
 from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim, PersistentVolumeClaimStatus, StorageClass
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
@@ -52,7 +52,7 @@ def valid_claim_fixes(
     if not claim.spec.volume_name:
         class_name = claim_class_name(claim)
         is_static = bool(static_volumes(class_name, context.cluster.objects))  # such PVs need no StorageClass object
-        if not is_static and (corrected_name := closest_name(class_name, catalog.classes)):
+        if not is_static and (corrected_name := closest_value(class_name, catalog.classes)):
             yield replace(_change_class(claim, claim_source, catalog.classes[corrected_name]), kind=FixKind.TYPO)
         elif class_name and class_name not in catalog.classes and not is_static:
             yield create_storage_class_step(class_name, catalog)

@@ -37,7 +37,7 @@ from kschedctl.reports.suggest.fixes import (
 from kschedctl.whatif.changes.autoscaler_changes import SetPoolLimit
 from kschedctl.whatif.changes.change_entries import change_entry
 from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Scale
-from kschedctl.whatif.changes.immutable_patches import is_recreated_by
+from kschedctl.whatif.changes.immutable_patches import with_recreation
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.workloads import WorkloadKey
@@ -260,7 +260,11 @@ def _recreation_sentence(step: ChangeStep, definitions: Definitions) -> str:
     """Warn that a command deletes an object. The steps for volumes say so themselves."""
     if step.kind in (FixKind.CLAIM, FixKind.STORAGE_CLASS, FixKind.NEW_CLAIM, FixKind.DATA_LOSS):
         return ""
-    for change in filter(is_recreated_by, step.changes):
+    if "recreate" in step.effect:
+        return ""
+    for change in step.changes:
+        if not (isinstance(change, JsonPatch) and with_recreation(change).recreate):
+            continue
         if (target := change_target(change)) and definitions.file_of(target) is None and definitions.commands(change):
             return f"The command saves and recreates the {target.kind}, which is immutable."
     return ""

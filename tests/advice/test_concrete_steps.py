@@ -1,0 +1,136 @@
+"""A step names its value and has a command if the input shows that value. Without such evidence, none is guessed."""
+
+import pytest
+
+from kschedctl.advice.kubectl import for_all_nodes
+from tests.support import kueue as k
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.cases import Case, annotated, labeled, web
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+LOCAL_CLASS = m.storage_class() | {"provisioner": "kubernetes.io/no-provisioner"}
+
+
+def fixes_of(case):
+    """Return the fixes of a failing command. The first must make it pass."""
+    report = case.run("--save-fix", "fix.yaml").report
+    assert report["verdict"] == "no"
+    if report["fixes"]:
+        assert case.run("--changes", "fix.yaml").report["verdict"] != "no"
+    return report["fixes"]
+
+
+def first_write(fix):
+    change = fix["changes"][0]
+    return change["object"]["kind"], change["patch"][-1].get("value") if change["patch"] else None
+
+
+@pytest.mark.parametrize(
+    ("name", "label", "selected", "write"),
+    [
+        ("index-disk", "legacy", "index", ("PersistentVolume", "index")),
+        ("index-disk", "index", "legacy", ("PersistentVolumeClaim", "index")),
+        ("billing-disk", "legacy", "index", ("PersistentVolume", None)),
+        ("billing-index", "legacy", "index", ("PersistentVolume", None)),
+    ],
+)
+def test_pvc_gets_a_pv_with_another_label_only_if_that_is_named_after_it(name, label, selected, write):
+    claim = s.pvc("index", selector={"matchLabels": {"use": selected}})
+    volume = m.zonal_volume(claim, "a") | {"status": {"phase": "Available"}}
+    volume["metadata"] = {"name": name, "labels": {"use": label}}
+    del volume["spec"]["claimRef"]
+    release = [m.deployment("web", 1, s.with_pvc("index"))]
+
+    (fix,) = fixes_of(Case("gate", [m.node("a1"), LOCAL_CLASS, claim, volume], release))
+
+    assert first_write(fix) == write
+    assert fix["steps"][0]["commands"]
+
+
+def test_misspelled_storage_class_is_not_created():
+    claim = s.pvc("data", storageClassName="zo-n-al")
+    release = [m.deployment("web", 1, s.with_pvc("data"))]
+
+    fixes = fixes_of(Case("gate", [m.node("a1"), m.storage_class(), claim], release))
+
+    assert list(map(first_write, fixes)) == [("PersistentVolumeClaim", "zonal")]
+
+
+@pytest.mark.parametrize(("cpu", "write"), [(500, ("Deployment", "1")), (1500, ("LimitRange", "2"))])
+def test_limit_is_lowered_to_the_maximum_unless_the_request_is_higher(cpu, write):
+    bounds = {"limits": [{"type": "Container", "max": {"cpu": "1"}}]}
+    cluster = [m.node("a1"), m.manifest("v1", "LimitRange", "bounds", m.NAMESPACE, spec=bounds)]
+    spec = m.pod_spec(cpu)
+    spec["containers"][0]["resources"]["limits"] = {"cpu": "2"}
+
+    assert first_write(fixes_of(Case("gate", cluster, [m.deployment("web", 1, spec)]))[0]) == write
+
+
+def test_large_memory_quota_is_whole_gi():
+    spec = m.pod_spec(100)
+    spec["containers"][0]["resources"]["requests"]["memory"] = "12648Mi"
+    case = Case("gate", [m.node("a1"), m.quota({"requests.memory": "12Gi"})], [m.deployment("web", 1, spec)])
+
+    assert first_write(fixes_of(case)[0]) == ("ResourceQuota", "13Gi")
+
+
+def test_queue_covers_a_resource_with_what_all_pods_request():
+    queue = k.cluster_queue()
+    (group,) = queue["spec"]["resourceGroups"]
+    del group["coveredResources"][1], group["flavors"][0]["resources"][1]
+    case = Case("gate", [m.node("a1"), k.flavor(), queue, k.local_queue()], [k.job(pods=2)])
+
+    assert first_write(fixes_of(case)[0]) == ("ClusterQueue", {"name": "memory", "nominalQuota": "256Mi"})
+
+
+@pytest.mark.parametrize("is_dedicated", [True, False])
+def test_selector_takes_the_value_only_of_nodes_that_are_dedicated_to_the_pods(is_dedicated):
+    node = labeled(m.node("a1", tainted=is_dedicated), {"disk": "nvme"})
+    release = [web(1, 100, nodeSelector={"disk": "legacy"}, tolerations=[m.POOL_TAINT])]
+
+    assert list(map(first_write, fixes_of(Case("gate", [node], release)))) == [("Deployment", "nvme")] * is_dedicated
+
+
+def test_label_loses_its_unit_if_running_pods_compare_it_as_an_integer():
+    terms = [{"matchExpressions": [{"key": "generation", "operator": "Gt", "values": ["5"]}]}]
+    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}
+    spec = m.pod_spec(100, affinity=affinity)
+    deployment, replica_set = s.deployment("web", 1, spec)
+    cluster = [labeled(s.node("a1"), {"generation": "6m"}), deployment, replica_set, s.pod("web-1", replica_set)]
+
+    assert first_write(fixes_of(Case("gate", cluster, [m.deployment("web", 2, spec)]))[0]) == ("Node", "6")
+
+
+@pytest.mark.parametrize(
+    ("failure", "is_old_ready", "annotations", "rolls_back"),
+    [
+        ("ImagePullBackOff", True, {}, True),
+        ("ImagePullBackOff", False, {}, False),
+        ("ImagePullBackOff", True, {"meta.helm.sh/release-name": "web"}, False),
+        ("CrashLoopBackOff", True, {}, False),
+    ],
+)
+def test_rollback_goes_to_the_revision_that_runs(failure, is_old_ready, annotations, rolls_back):
+    deployment, new = s.deployment("web", 1, m.pod_spec(100, image="app:2"))
+    _, old = s.deployment("web", 1, m.pod_spec(100, image="app:1"))
+    old["metadata"] |= {"name": "web-old", "uid": "old"}
+    pods = [s.pod("web-1", old, ready=is_old_ready), s.pod("web-2", new, waiting=failure)]
+
+    (blocked,) = Case("explain", [s.node("a1"), annotated(deployment, annotations), new, old, *pods]).report()[
+        "blocked"
+    ]
+
+    (command,) = blocked["cause"]["commands"]
+    assert ("get rs web-old" in command and "rollout undo deployment web" in command) is rolls_back
+
+
+@pytest.mark.parametrize(
+    ("arguments", "joined"),
+    [(["a x=1", "b x=2", "c x=1"], ["a c x=1", "b x=2"]), (["a x=1", "b x-", "b x=1"], ["a x=1", "b x-", "b x=1"])],
+)
+def test_nodes_share_a_command_unless_that_reorders_their_own(arguments, joined):
+    commands = for_all_nodes([f"kubectl label node {words}" for words in arguments])
+
+    assert commands == [f"kubectl label node {words}" for words in joined]
