@@ -56,6 +56,13 @@ def change_target(change: Change) -> Reference | None:
     return None
 
 
+def edits_claim_templates(change: Change) -> bool:
+    """Return whether a change patches volumeClaimTemplates, and nothing else."""
+    return isinstance(change, JsonPatch) and all(
+        operation["path"].startswith("/spec/volumeClaimTemplates") for operation in change.operations
+    )
+
+
 class Definitions(Struct, frozen=True, dict=True):
     """Where objects are defined: in the release, or else in the cluster as it was loaded."""
 
@@ -131,9 +138,26 @@ class Definitions(Struct, frozen=True, dict=True):
         """Return the commands of each change of a step."""
         is_manual = all(part.needs_person for part in step.parts or [step])
         return [
-            [] if is_manual or change in step.manual else self.commands(change, step.changes[index + 1 :])
+            []
+            if is_manual or change in step.manual
+            else self._claim_renewal(change, step.changes[:index]) or self.commands(change, step.changes[index + 1 :])
             for index, change in enumerate(step.changes)
         ]
+
+    def _claim_renewal(self, change: Change, earlier: Sequence[Change]) -> list[str]:
+        """Let a StatefulSet recreate an unbound PVC from the template that an `earlier` change has corrected.
+
+        `kubectl replace --force` would hang, because the controller creates the PVC before kubectl sees it gone.
+        """
+        claim = change_target(change)
+        if claim is None or claim.kind != "PersistentVolumeClaim" or not is_recreated_by(change):
+            return []
+        for stateful_set in filter(None, map(change_target, filter(edits_claim_templates, earlier))):
+            for pod in self.pending_pods(stateful_set):
+                if claim.name.endswith(f"-{pod.name}"):
+                    deletion = kubectl.after_backup(claim, kubectl.kubectl("delete", claim, "--wait=false"))
+                    return [deletion, kubectl.delete_pending(Reference("Pod", pod.namespace, pod.name))]
+        return []
 
     def commands(self, change: Change, later: Sequence[Change] = ()) -> list[str]:
         """Return the commands that make a change before the `later` ones.
@@ -232,9 +256,8 @@ class Definitions(Struct, frozen=True, dict=True):
         # A Job's template is immutable, and an owner reverts what it controls.
         if (target.kind, target.group) == ("Job", "") or (obj and obj.metadata.controller):
             return []
-        in_claim_templates = ["/volumeClaimTemplates" in operation["path"] for operation in change.operations]
-        if any(in_claim_templates):
-            can_recreate = isinstance(obj, StatefulSet) and all(in_claim_templates)
+        if any("/volumeClaimTemplates" in operation["path"] for operation in change.operations):
+            can_recreate = isinstance(obj, StatefulSet) and edits_claim_templates(change)
             return [kubectl.recreate(target, change.operations)] if can_recreate else []
         edits_volumes = any(operation["path"].startswith(_volumes_path(target)) for operation in change.operations)
         if obj and edits_volumes and not has_whole_template(obj, known_document(obj, {})):

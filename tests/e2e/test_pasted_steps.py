@@ -193,9 +193,14 @@ def test_unusable_pvc(cluster, claims):
     expect_rollout(cluster)
 
 
-def test_local_volume_is_created(cluster):
-    local_class = m.storage_class() | {"provisioner": "kubernetes.io/no-provisioner", "metadata": {"name": "local"}}
-    cluster.apply(local_class, claim(storageClassName="local"), web(m.pod_spec(500, **MOUNT)))
+def test_rollback_skips_a_revision_that_never_ran(cluster):
+    cluster.apply(web(m.pod_spec(500)))
+    cluster.apply(web(m.pod_spec(9000)))
+    cluster.apply(web(m.pod_spec(500, image=UNREADY_IMAGE)))
+    (pod,) = (pod for pod in cluster.pods() if pod["spec"]["containers"][0]["image"] == UNREADY_IMAGE)
+    container = {"name": "main", "image": UNREADY_IMAGE, "state": {"waiting": {"reason": "ImagePullBackOff"}}}
+    patch = json.dumps({"status": {"containerStatuses": [container]}})
+    cluster.kubectl("patch", "pod", pod["metadata"]["name"], "--subresource=status", "-p", patch)
     paste(cluster)
     expect_rollout(cluster)
 

@@ -358,6 +358,16 @@ def test_fix_binds_pvc_to_existing_persistent_volume(cluster, problem):
     wait_for_phase(cluster, "pv/pvc-old", "Bound")
 
 
+def test_local_volume_is_created(cluster):
+    cluster.add_nodes("a1")
+    local_class = m.storage_class() | {"provisioner": "kubernetes.io/no-provisioner"}
+    claim = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC)
+    cluster.apply(local_class, claim, web("Deployment", m.pod_spec(500, **MOUNT)))
+    run_fix(cluster, "new-volume")
+    cluster.settle()
+    cluster.expect(web=Pods(running=1))
+
+
 def test_fix_for_lost_pvc_backs_it_up_and_schedules_the_pod(cluster):
     cluster.add_nodes("a1")
     claim = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC | {"volumeName": "gone"})

@@ -18,7 +18,7 @@ from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.revisions import outdated_pods
 
-_REVISION: Final = r"jsonpath={.metadata.annotations.deployment\.kubernetes\.io/revision}"
+_REVISION: Final = r"jsonpath={..annotations.deployment\.kubernetes\.io/revision}"
 _TEMPLATE_FAULT: Final = re.compile(r"ErrImagePull|ImagePullBackOff|InvalidImageName|serviceaccount \S+ not found")
 
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.change_commands import Definitions, change_target
+from kschedctl.advice.change_commands import Definitions, change_target, edits_claim_templates
 from kschedctl.advice.fix import Fix, FixScope, joined_instructions
 from kschedctl.advice.kubectl import for_all_nodes
 from kschedctl.advice.workload_changes import merged_changes
@@ -253,7 +253,8 @@ def _commands(step: ChangeStep, changes: Sequence[FixChange]) -> list[str]:
     """Return the commands of a step. They are chained if one would do harm without those before it."""
     commands = for_all_nodes([command for change in changes for command in change.commands])
     deleted = {reference_key(change.reference).kind for change in step.changes if isinstance(change, Delete)}
-    return [" && ".join(commands)] if commands and (deleted - {"Pod"} or step.kind is FixKind.PDB) else commands
+    is_chained = deleted - {"Pod"} or step.kind is FixKind.PDB or any(map(edits_claim_templates, step.changes))
+    return [" && ".join(commands)] if commands and is_chained else commands
 
 
 def _recreation_sentence(step: ChangeStep, definitions: Definitions) -> str:
