@@ -44,7 +44,7 @@ def test_only_a_whole_group_of_nodes_is_named_by_its_scope(nodes, text):
     [
         (NODES, 1, m.pod_spec(9000), ["9 cpu", "4 cpu allocatable"]),
         (NODES, 1, m.pod_spec(100, nodeSelector={"pool": "genral"}), ["pool=genral", "pool=general"]),
-        (NODES, 1, m.pod_spec(100, topologySpreadConstraints=[SPREAD]), ["label pol,", "has pool"]),
+        (NODES, 1, m.pod_spec(100, topologySpreadConstraints=[SPREAD]), ['label "pol"', 'has "pool"']),
         (NODES, 3, m.pod_spec(100, affinity=APART), ["3 replicas", "2 usable nodes"]),
         ([NODES[0], *running(m.pod_spec(100, affinity=APART))], 1, m.pod_spec(200, affinity=APART), ["old pods"]),
         ([*NODES, *running(m.pod_spec(3000))], 3, m.pod_spec(3000), ["from 1 to 3", "cpu"]),
@@ -57,6 +57,24 @@ def test_reason_has_the_real_cause_and_text_adds_only_the_evidence(cluster, repl
     cause = report["blocked"][0]["cause"]
     assert [word for word in words if word not in cause["reason"]] == []
     assert cause["text"].rstrip(".") == " ".join([f"{cause['reason']}.", *cause["evidence"]]).rstrip(".")
+
+
+def test_label_that_no_node_has_is_the_cause_and_other_requirements_are_asides():
+    rule = {"key": "generation", "operator": "Gt", "values": ["5"]}
+    required = {"nodeSelectorTerms": [{"matchExpressions": [rule]}]}
+    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}
+    web = m.deployment("web", 2, m.pod_spec(100, nodeSelector={"kubernetes.io/hostname": "a1"}, affinity=affinity))
+
+    cause = run("simulate", NODES, web, flags=("-o", "json", "--no-fixes")).report["blocked"][0]["cause"]
+    default, wide = (
+        " ".join(run("simulate", NODES, web, flags=("--no-fixes", *flags)).stdout.split())
+        for flags in ((), ("-o", "wide"))
+    )
+
+    (aside,) = cause["asides"]
+    assert "their node affinity asks for generation > 5, but no node has that label" in default
+    assert "nodeSelector" in aside
+    assert (aside in cause["evidence"], aside in wide, aside in default) == (True, True, False)
 
 
 @pytest.mark.parametrize("command", ["explain", "gate"])

@@ -12,7 +12,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.refused_fields import resource_setting
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable, pods_by_owner
-from kschedctl.causes.naming import NamedNodes, kubectl_command, listed, title
+from kschedctl.causes.naming import kubectl_command, listed, title
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.resources.request_parts import quantity_text, request_parts, request_parts_text, request_setters
 from kschedctl.objects.core import LimitRange
@@ -231,7 +231,7 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
         )
         yield Remark(
             "LargestConsumer",
-            f"{consumer} {share_text} on {NamedNodes(nodes) if len(nodes) == 1 else 'those nodes'}",
+            f"{consumer} {share_text} on {'those nodes' if nodes[1:] else nodes[0]}",
             settings=tuple(Setting(object=named(owner), path=path) for path in paths),
         )
 

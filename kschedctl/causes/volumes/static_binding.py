@@ -61,7 +61,7 @@ def _sides(miss: NearMiss, claim: PersistentVolumeClaim) -> tuple[str, str]:
     volume = miss.volume
     match miss.field:
         case "resources.requests.storage":
-            return str(requested_storage(claim)), f"has only {_size_text(volume, claim)}"
+            return str(requested_storage(claim)), f"is too small, with {_size_text(volume, claim)}"
         case "volumeMode":
             return f"volumeMode {claim.spec.volume_mode or 'Filesystem'}", miss.text
         case "accessModes":

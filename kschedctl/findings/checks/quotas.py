@@ -82,9 +82,12 @@ def _rejection(quota: ResourceQuota, new_pods: list[PodRecord], cluster: Cluster
     if len(charged_pods) > 1:
         pods_title += f" and {len(charged_pods) - 1} more"
     hard_limit_text, used_text, requested = shortfall.formatted_amounts
+    usage = f"With {used_text} of {hard_limit_text} used"
+    if shortfall.used > shortfall.hard or shortfall.name.endswith("cpu"):  # "3400m of 1" is hard to read
+        usage = f"With a quota of {hard_limit_text} and {used_text} in use"
     return QUOTA_EXCEEDED.finding(
         f"{pods_title} would exceed {shortfall.name} of ResourceQuota {quota.full_name}",
         [workload_key(quota)],
-        evidence=[f"The quota allows {hard_limit_text} and {used_text} is used, so another {requested} does not fit."],
+        evidence=[f"{usage}, the API server would reject another {requested}."],
         settings=quota_settings(quota, [shortfall.name], charged_pods[0].spec),
     )

@@ -127,7 +127,7 @@ def _headline(state: str, reason: str) -> str:
     if re.match(r"[\d,]+ pods of ", state):
         reason = re.sub("^it ", "each pod ", reason)
         if reason.startswith("its "):
-            reason = re.sub(r"(^| )its ", r"\1their ", reason)
+            reason = re.sub(r"(^|but |and )its ", r"\1their ", reason)
         if not reason.startswith("each pod "):
             reason = reason.replace(" it can use", " they can use").replace(" keeps it ", " keeps them ")
     return f"{state}: {reason}"

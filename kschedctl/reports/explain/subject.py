@@ -48,7 +48,7 @@ def explain_subject(report: Explanation) -> Subject:
         if report.verdict == "no" and report.scheduled:
             # Another stage stops the pod, so the reasons for the scheduler's choice would read as a pass.
             is_refused = any(entry.stage in ("apply", "create") for entry in report.blocked_workloads)
-            placement = f"If it were created, the pod would go to {report.selected_node}."
+            placement = f"Once that is resolved, the pod would go to {report.selected_node}."
             return replace(subject, evidence=[placement] if is_refused else [])
     return with_new_nodes_subject(with_kueue_subject(subject, report.kueue), report.cluster)
 
