@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Sequence
 from enum import StrEnum
-from typing import Any
+from typing import Any, Final
 
 from msgspec import Struct, field
 
@@ -14,11 +15,14 @@ from kschedctl.autoscaling.results import NoScaleUpReason
 from kschedctl.objects.dra import ResourceClaimTemplate
 from kschedctl.objects.mismatch import POD_SPEC, Mismatch, field_of, mismatch_settings, missing_object
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.wording import Wording
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.simulation.kubelet import KubeletRejection
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.workloads import WorkloadKey
+
+_MISSING_CLAIM: Final = re.compile(r'could not find ResourceClaim "([^"]+)"')
 
 
 class PodOrigin(StrEnum):
@@ -205,6 +209,12 @@ def outcome_reason(outcome: Outcome | None, pod: Pod | AdmittedPod, message: str
             return BlockReason(Stage.HOLD, BlockCode.SCHEDULING_GATE, own_pod_key, message)
         case Outcome.GATED if missing_template := _missing_claim_template(pod, message):
             return missing_template
+        case Outcome.GATED if missing_claim := _MISSING_CLAIM.fullmatch(message):
+            words = Wording(
+                f"it uses ResourceClaim {missing_claim[1]}, which was not found",
+                advice=f"Create ResourceClaim {missing_claim[1]}, or correct its name in the pod's resourceClaims",
+            )
+            return BlockReason(Stage.HOLD, BlockCode.GATED, None, message, wording=words)
         case Outcome.GATED:
             return BlockReason(Stage.HOLD, BlockCode.GATED, None, message)
         case Outcome.NO_PROFILE:

@@ -33,7 +33,7 @@ class EntryRemark(Struct, frozen=True):
     @property
     def title(self) -> str:
         """The workload and the container."""
-        return f"{self.workload} ({self.container})" if self.container else str(self.workload)
+        return f"{self.workload.in_words} ({self.container})" if self.container else self.workload.in_words
 
 
 class RightSizing(Struct):

@@ -41,7 +41,8 @@ class DrainDeadlock(BlockCause, frozen=True, kw_only=True):
     def text(self) -> str:
         """See `BlockCause.text`."""
         by = f" by {self.controller.name}" if self.controller else ""
-        return f"it needs {NamedNodes(self.nodes)}, cordoned{by} for a drain that itself waits for pending pods"
+        nodes = f"one of {NamedNodes(self.nodes)}" if self.nodes[1:] else NamedNodes(self.nodes)
+        return f"it needs {nodes}, cordoned{by} for a drain that itself waits for pending pods"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""

@@ -180,9 +180,8 @@ class NoCapacityPublished(ComparisonCause, frozen=True, kw_only=True):
         """See `BlockCause.candidates`."""
         if self.owner and not self.publishes_any:
             text = f"Set storageCapacity: false in CSIDriver {self.owner.name}, unless it is meant to publish capacity"
-            yield patch_step(
-                FixKind.SETTING, text, self.owner, add_op(False, "spec", "storageCapacity"), "gives up capacity checks"
-            )
+            price = "The scheduler then ignores the driver's capacity."
+            yield patch_step(FixKind.SETTING, text, self.owner, add_op(False, "spec", "storageCapacity"), price)
 
 
 def storage_capacity(facts: PodFacts) -> BlockCause | None:

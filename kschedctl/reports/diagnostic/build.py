@@ -110,7 +110,8 @@ def _yes(
     if limit is None:
         return headline, diagnostic
     statement = _statements(doubts or [limit], answer)[0]
-    link = ", but that is uncertain: " if limit.is_open else ", but "
+    conjunction = "and" if ", but " in subject.result else "but"
+    link = f", {conjunction} that is uncertain: " if limit.is_open else f", {conjunction} "
     return replace(headline, text=f"{subject.result}{link}{statement.text}", is_qualified=True), replace(
         diagnostic,
         evidence=[*statement.evidence, *subject.evidence],

@@ -26,6 +26,9 @@ _BACKGROUND_NOTES: Final = frozenset(
 )
 """Notes that need no action and explain nothing in the result."""
 
+_GENERAL_DOUBTS: Final = frozenset({"kind-absent", "no-pods"})
+"""Most partial inputs have these, so they must not push a particular doubt out of the headline."""
+
 
 def finding_statement(caveat: Caveat, cluster: ClusterSummary | None) -> Statement:
     """Word a finding, with its advice."""
@@ -48,7 +51,11 @@ def untested_step(instruction: str, commands: Sequence[str], cluster: ClusterSum
 def ranked_doubts(caveats: Iterable[Caveat]) -> list[Caveat]:
     """Return the unknowns. Those that leave no answer come first, and then those about particular objects."""
     doubts = taking_turns(dict.fromkeys(caveat for caveat in caveats if caveat.is_open), lambda caveat: caveat.code)
-    return sorted(doubts, key=lambda doubt: (not doubt.voids_pass, doubt.code != "not-judged", not doubt.objects))
+    return sorted(doubts, key=_rank)
+
+
+def _rank(doubt: Caveat) -> tuple[bool, ...]:
+    return not doubt.voids_pass, doubt.code != "not-judged", not doubt.objects, doubt.code in _GENERAL_DOUBTS
 
 
 def is_background(note: Caveat) -> bool:

@@ -83,13 +83,15 @@ def _screen_blocks(report: Gate, context: DocumentContext) -> Iterator[Block]:
     if not report.passed or is_withheld:
         return
     if not scenarios[1:]:
-        yield _met_expectations(scenarios[0])
+        yield _met_expectations(scenarios[0], is_certain=not any(caveat.is_open for caveat in report.all_caveats()))
     yield FactList.from_pairs(dict.fromkeys(row for scenario in scenarios for row in sentences.scope_rows(scenario)))
     yield from next(filter(None, map(_impact_tables, scenarios)), ())
 
 
-def _met_expectations(scenario: ScenarioResult) -> Checklist:
-    items = [CheckItem(True, item.title, []) for item in scenario.expectations if not item.excused]
+def _met_expectations(scenario: ScenarioResult, *, is_certain: bool) -> Checklist:
+    """List what was checked. The default expectations never change, so a doubt gets their rows."""
+    expectations = scenario.expectations if is_certain or not scenario.is_default else ()
+    items = [CheckItem(True, item.title, []) for item in expectations if not item.excused]
     headline = Headline(sentences.tone(scenario), "" if scenario.is_default else scenario.name)
     return Checklist(headline, scenario.description, sentences.outcome_text(scenario), items)
 

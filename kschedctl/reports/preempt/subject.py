@@ -53,7 +53,7 @@ def _state(report: Preemption, entry: Blocked) -> str:
 
 
 def _warnings(report: Preemption) -> Iterator[str]:
-    if report.pod.running_on:
+    if report.pod.running_on and not report.resize:
         yield f"It runs on {report.pod.running_on} now, and was evaluated as if it were recreated"
     if report.verdict != "no" and report.group is None:
         yield from unevaluated_replicas(report.pod)

@@ -272,7 +272,8 @@ class Scale(Change):
         owner = _owning_deployment(world, workload)
         if owner and self.replicas < len(world.pods_of(workload)):
             world.ignored_scaling.append(
-                f"{workload_key(workload)} was not scaled down: {owner} would undo it; scale that instead"
+                f"{workload_key(workload).in_words} was not scaled down, because {owner.in_words} would undo it; "
+                "scale that instead"
             )
         else:
             scale(world, workload, self.replicas, self.place)
