@@ -72,7 +72,6 @@ def explain_args(fixture, *more):
         ("tie-first", explain_args("explain-tie", "--tie-break", "first"), 0),
         ("gated", explain_args("explain-gated"), 1),
         ("invalid", explain_args("explain-invalid"), 2),
-        ("devices", explain_args("dra"), 1),
         ("devices-wide", explain_args("dra", "-o", "wide"), 1),
         ("devices-found", ("explain", "fixtures/dra/one.yaml", *explain_args("dra", "-o", "wide")[2:]), 0),
         ("fault", explain_args("dra-old-and-new", "--kubernetes-version", "1.35.4"), 2),

@@ -9,7 +9,7 @@ import pytest
 from tests.support.builders import pod
 
 ROOT = Path(__file__).parents[2]
-STORED = Path(__file__).parent / "golden"
+STORED = Path(__file__).parents[1] / "gallery" / "commands"
 POOL = "gke-prod-cluster-europe-west1-pool-highmem-1-3f2a9c1d"
 NAMES = {
     "w1": "ip-10-0-12-34.eu-west-1.compute.internal",

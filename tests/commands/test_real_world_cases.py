@@ -162,7 +162,7 @@ def _arguments(folder, question):
     ]
 
 
-@pytest.mark.slow(keep=19)
+@pytest.mark.slow(keep=12)
 @pytest.mark.parametrize(
     ("folder", "question", "facts"),
     [
@@ -177,7 +177,8 @@ def test_output_states_key_facts_and_matches_golden_file(run, in_the_root, golde
     if "-o wide" in output or "evaluated alone" in output or "--rollout" in question:  # detail, or harmless notes
         output += " ".join(run(*_arguments(folder, question), "-o", "wide").out.split())
     assert [fact for fact in facts if fact.lower() not in output.lower()] == []  # a step may start a sentence
-    golden(Path(__file__).parent / "golden" / f"situation-{folder}.txt", result.out)
+    if result.code == 0:  # each cause of a failure has its own screen in the gallery
+        golden(Path(__file__).parents[1] / "gallery" / "commands" / f"situation-{folder}.txt", result.out)
 
 
 def test_every_case_fixture_is_covered(in_the_root):

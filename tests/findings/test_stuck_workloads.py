@@ -207,7 +207,7 @@ def incident():
 def test_many_workloads_fit_one_screen(cli, golden):
     code, out = cli("explain", "-c", cluster_file(incident()))
     assert code == 1
-    golden(Path(__file__).parent / "stuck-workloads.txt", out)
+    golden(Path(__file__).parents[1] / "gallery" / "commands" / "stuck-workloads.txt", out)
 
 
 @pytest.mark.slow(keep=1)

@@ -10,7 +10,7 @@ from tests.support import cli
 from tests.support.builders import node, pod
 from tests.support.own_formats import catalogue, scenario
 
-GOLDEN = Path(__file__).parents[1] / "commands" / "golden"
+GOLDEN = Path(__file__).parents[1] / "gallery" / "commands"
 SUFFIX = ".eu-west-1.compute.internal"
 NODES = [f"ip-10-42-114-{number}{SUFFIX}" for number in (22, 123, 204)]
 STALE = pod("stale", cpu="64")

@@ -9,7 +9,7 @@ from grimp import build_graph
 
 ROOT = Path(__file__).parents[2]
 TESTS = ROOT / "tests"
-SUITES = {"accuracy", "benchmarks", "e2e", "fuzz", "laws", "mutation", "repository"}
+SUITES = {"accuracy", "benchmarks", "e2e", "fuzz", "gallery", "laws", "mutation", "repository"}
 """Folders whose tests belong to no single package."""
 
 FILES = sorted(

@@ -4,6 +4,7 @@ import copy
 import io
 import json
 import shlex
+from contextlib import nullcontext
 from pathlib import Path
 
 from kschedctl.sources.load import load
@@ -19,11 +20,16 @@ class Case:
         self.arguments = [*shlex.split(command), "-c", "cluster.json", *(["-f", "release.json"] if release else [])]
         self.files = {"cluster": list(cluster), "release": list(release), **files}
 
+    def environment(self):
+        """Return a context manager for what the command needs besides its files."""
+        return nullcontext()
+
     def run(self, *options):
         """Run it in the current directory."""
-        for name, data in self.files.items():
-            Path(f"{name}.json").write_text(json.dumps(m.as_list(data) if isinstance(data, list) else data))
-        result = cli.run(*self.arguments, *options, "-o", "json", exit_codes=(0, 1, 2))
+        with self.environment():
+            for name, data in self.files.items():
+                Path(f"{name}.json").write_text(json.dumps(m.as_list(data) if isinstance(data, list) else data))
+            result = cli.run(*self.arguments, *options, "-o", "json", exit_codes=(0, 1, 2))
         assert "verdict" in result.stdout, result.stderr or result.stdout
         return result
 

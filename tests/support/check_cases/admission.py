@@ -1,5 +1,7 @@
 """Cases for the checks of what the API server refuses."""
 
+from contextlib import contextmanager
+
 import pytest
 from msgspec.structs import replace
 
@@ -72,16 +74,17 @@ class DryRun(Case):
 
     def __init__(self, of_manifest, of_pod="ACCEPTED", cluster=(), workload=WEB):
         super().__init__("simulate", [*NODES, *cluster], [workload])
-        name = ObjectName("Deployment", m.NAMESPACE, "web")
-        self.answers = DryRunResults(
-            *({name: DryRunAnswer(DryRunOutcome[outcome])} for outcome in (of_manifest, of_pod))
-        )
+        self.outcomes = (of_manifest, of_pod)
 
-    def run(self, *options):
+    @contextmanager
+    def environment(self):
+        metadata = self.files["release"][0]["metadata"]
+        name = ObjectName("Deployment", metadata["namespace"], metadata["name"])
+        answers = DryRunResults(*({name: DryRunAnswer(DryRunOutcome[outcome])} for outcome in self.outcomes))
         load = manifests.load_manifests
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(manifests, "load_manifests", lambda *a, **k: replace(load(*a, **k), dry_run=self.answers))
-            return super().run(*options)
+            patch.setattr(manifests, "load_manifests", lambda *a, **k: replace(load(*a, **k), dry_run=answers))
+            yield
 
 
 CASES["apply-rejected"] = {

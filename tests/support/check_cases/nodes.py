@@ -1,5 +1,7 @@
 """Cases for the checks of nodes, volumes and platforms."""
 
+from contextlib import contextmanager
+
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import Case, annotated, container, labeled, patched, web, with_last
@@ -51,12 +53,13 @@ class Extended(Case):
         items = [{"metadata": {"name": name}} for name in nodes]
         self.answers = {"filter": {"Nodes": {"items": items}}, "prioritize": [{"Host": nodes[0], "Score": 10}]}
 
-    def run(self, *options):
+    @contextmanager
+    def environment(self):
         server = Server()
         server.answers = self.answers
         self.files["scheduler"] = with_extenders(extender(server.url, nodeCacheCapable=False))
         try:
-            return super().run(*options)
+            yield
         finally:
             server.close()
 

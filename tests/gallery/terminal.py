@@ -1,0 +1,84 @@
+"""Run a case as a user would: with YAML files, and with names as long as real ones."""
+
+import copy
+import json
+import re
+import shlex
+from dataclasses import dataclass
+from pathlib import Path
+
+import yaml
+
+from tests.support import cli
+
+COLUMNS = 80
+ROWS = 24
+REAL_NAMES = {
+    "a1": "ip-10-42-114-22.eu-west-1.compute.internal",
+    "a2": "ip-10-42-114-87.eu-west-1.compute.internal",
+    "b1": "ip-10-42-131-204.eu-west-1.compute.internal",
+    "b2": "ip-10-42-131-219.eu-west-1.compute.internal",
+    "c1": "ip-10-42-167-35.eu-west-1.compute.internal",
+    "shop": "storefront",
+    "web": "checkout-api",
+    "db": "orders-postgres",
+    "solo": "debug-console",
+    "task": "schema-migration",
+    "daily": "nightly-export",
+    "root": "session-cache",
+    "5d4f": "5d4f7c9b86",
+    "abc": "7b9c6d8f54",
+}
+_SHORT_NAME = re.compile(rf"\b({'|'.join(REAL_NAMES)})\b")
+
+
+@dataclass(frozen=True)
+class Screen:
+    command: str
+    text: str
+    report: dict
+
+    @property
+    def row_count(self):
+        """The rows that it takes in a terminal, which wraps a long command."""
+        return sum(max(len(line) - 1, 0) // COLUMNS + 1 for line in self.text.splitlines())
+
+    def says(self, clause):
+        """Return whether it has a clause's words in order. It may shorten node names and qualify other names."""
+        shown_words = iter(_words(self.text))
+        return bool(clause) and all(word in shown_words for word in _words(clause))
+
+
+def _words(text):
+    return re.findall("[a-z]+", re.sub(r"\bip-10\S+", "", text.lower()))
+
+
+def _with_real_names(text):
+    text = re.sub(r"(?<![\w/])(\w+)\.json", r"\1.yaml", text)  # the files in a dump's folders keep their names
+    return _SHORT_NAME.sub(lambda match: REAL_NAMES[match[0]], text)
+
+
+def _write(name, content):
+    """Write a list as YAML documents, and a string as it is."""
+    if not isinstance(content, str):
+        documents = content if isinstance(content, list) else [content]
+        content = yaml.safe_dump_all(documents, sort_keys=False)
+    path = Path(name if "." in name else f"{name}.yaml")
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(content)
+
+
+def screen_of(case):
+    """Run a case in the current directory."""
+    arguments = list(map(_with_real_names, case.arguments))
+    case = copy.copy(case)
+    case.files = json.loads(_with_real_names(json.dumps(case.files)))
+    with case.environment():
+        for name, content in case.files.items():
+            _write(name, content)
+        result = cli.run(*arguments, exit_codes=(0, 1, 2))
+        assert result.stdout, result.stderr
+        report = cli.run(*arguments, "-o", "json", exit_codes=(result.exit_code,)).report
+    text = re.sub(r"127\.0\.0\.1:\d+", "127.0.0.1:48080", result.stdout)  # a mock server takes any free port
+    command = f"$ kschedctl {shlex.join(arguments)}  # exit code {result.exit_code}"
+    return Screen(command, text, report)

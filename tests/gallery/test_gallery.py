@@ -1,0 +1,109 @@
+"""Every cause, blocker and doubt has a whole screen in `screens/`, which fits a terminal of 80 by 24."""
+
+import importlib
+import pkgutil
+from pathlib import Path
+
+import pytest
+
+import kschedctl.causes
+from kschedctl.causes.base import BlockCause
+from kschedctl.findings.finding import Weight
+from kschedctl.findings.registry import all_checks
+from kschedctl.reports.cause import build
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.stages import BlockCode
+from tests.gallery import causes, doubts
+from tests.gallery.terminal import COLUMNS, ROWS, screen_of
+from tests.support import block_cases, check_cases
+
+SCREENS = Path(__file__).parent / "screens"
+ABSTRACT_CAUSES = {"ComparisonCause", "InputOmission", "WaitsForPod"}
+UNREPORTED_CODES = {CauseCode.RESIZE}
+"""A refused resize is reported as `unschedulable`. Its screen is that of `StageCause`."""
+
+
+def heaviest_check_cases():
+    """Yield each check's first blocker, or else its first doubt."""
+    for check_id, table in check_cases.CASES.items():
+        cases = [case for weight in ("blocker", "unknown") for weights, case in table.values() if weight in weights]
+        if cases:
+            yield check_id, cases[0]
+
+
+CASES = (
+    dict(heaviest_check_cases())
+    | {code: build_case(failing) for code, (build_case, _, failing) in block_cases.CASES.items()}
+    | causes.CASES
+    | doubts.CASES
+)
+"""By the code, check id or class name that the screen must show."""
+
+
+@pytest.fixture
+def class_by_reason(monkeypatch):
+    """The class that has worded each reason. A report has only codes, which several classes share."""
+    names = {}
+    in_words = build._cause_in_words
+
+    def record(cause):
+        names[cause.text()] = type(cause).__name__
+        return in_words(cause)
+
+    monkeypatch.setattr(build, "_cause_in_words", record)
+    return names
+
+
+def worded_parts(data):
+    """Yield the causes and findings anywhere in a report, except notes."""
+    if isinstance(data, dict):
+        if {"code", "reason"} <= data.keys() and data.get("weight") != "note":
+            yield data
+        data = list(data.values())
+    for item in data if isinstance(data, list) else ():
+        yield from worded_parts(item)
+
+
+def shown_names(screen, class_by_reason):
+    """Return the codes and classes of the causes and findings whose reason is on the screen."""
+    parts = list(worded_parts(screen.report))
+    shown = [part for part in parts if screen.says(part["reason"] or part.get("message"))]
+    names = {name for part in shown for name in (part["code"], part.get("type"), class_by_reason.get(part["reason"]))}
+    # A blocker is shown through the cause of the workload that it blocks.
+    if any("type" in part for part in shown):
+        names |= {part["code"] for part in parts if part.get("weight") == "blocker" and part.get("workloads")}
+    return names
+
+
+@pytest.mark.slow(keep=5)
+@pytest.mark.all_orders
+@pytest.mark.parametrize("name", CASES)
+def test_screen_shows_its_code_and_fits_a_terminal(name, class_by_reason, golden, in_tmp_path, monkeypatch):
+    monkeypatch.setenv("COLUMNS", str(COLUMNS))
+    screen = screen_of(CASES[name])
+
+    golden(SCREENS / f"{name}.txt", f"{screen.command}\n{screen.text}")
+    expected = {name, *(cause for cause, shown_by in causes.SHOWN_BY.items() if shown_by == name)}
+    shown = shown_names(screen, class_by_reason)
+    assert expected <= shown, f"{name} shows only {shown}"
+    assert screen.row_count <= ROWS
+
+
+def subclass_names(base):
+    for subclass in base.__subclasses__():
+        if subclass.__module__.startswith("kschedctl."):
+            yield subclass.__name__
+            yield from subclass_names(subclass)
+
+
+def test_every_cause_blocker_and_doubt_has_a_case():
+    for module in pkgutil.walk_packages(kschedctl.causes.__path__, "kschedctl.causes."):
+        importlib.import_module(module.name)
+    checks = [check.id for check in all_checks().values() if check.weight is not Weight.NOTE]
+    required = {*subclass_names(BlockCause), *CauseCode, *BlockCode, *checks} - ABSTRACT_CAUSES - UNREPORTED_CODES
+
+    assert {name for name in required if causes.SHOWN_BY.get(name, name) not in CASES} == set()
+
+
+def test_stored_screens_are_those_of_the_cases():
+    assert {path.stem for path in SCREENS.iterdir()} == set(CASES)
