@@ -52,11 +52,20 @@ def run(line):
     return result.stdout + (result.stderr if result.exit_code == 2 else "")
 
 
+def paragraphs(lines):
+    return "\n".join(lines).rstrip().split("\n\n")
+
+
 def excerpt(output, shown):
-    """Cut the output lines as the page does, with `...` as its first or last line."""
-    if shown[1:] and shown[0] == TRUNCATED and shown[1] in output:
-        output = [TRUNCATED, *output[output.index(shown[1]) :]]
-    return [*output[: len(shown) - 1], TRUNCATED] if shown[-1:] == [TRUNCATED] else output
+    """Cut the output lines as the page does. A last line of `...` keeps its number of whole paragraphs."""
+    if shown[1:] and shown[0] == TRUNCATED:
+        starts = [index for index, line in enumerate(output) if line.split()[:2] == shown[1].split()[:2]]
+        assert starts, f"the output has no line like {shown[1]!r}"
+        output = [TRUNCATED, *output[starts[0] :]]
+    count = len(paragraphs(shown[:-1]))
+    if shown[-1:] != [TRUNCATED] or count >= len(paragraphs(output)):
+        return output
+    return [*"\n\n".join(paragraphs(output)[:count]).splitlines(), TRUNCATED]
 
 
 def is_runnable(line):
