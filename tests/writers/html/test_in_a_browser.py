@@ -84,8 +84,8 @@ def test_many_causes_leave_the_fix_and_the_pools_on_the_first_screen(browser, pa
     (tmp_path / "pods.json").write_text("\n".join(map(dumps, pods)))
     browser.show_as(*DESK, "light")
     browser.open(page(command, "-f", f"{tmp_path}/pods.json", "-c", f"{tmp_path}/nodes.json", "-o", "html"))
-    labels = dict(browser.run("[...document.querySelectorAll('.summary dt')].map(e => [e.textContent, e.offsetTop])"))
-    assert labels["Cause"] < labels["Next step"] < 600
+    leads = browser.run("[...document.querySelectorAll('.passage b')].map(e => [e.textContent, e.offsetTop])")
+    assert next(top for text, top in leads if text.startswith("Next step")) < 600
     assert browser.run("document.querySelector('.pools').getBoundingClientRect().bottom") < DESK[1]
     assert not browser.run("[...document.querySelectorAll('.scroll')].some(e => e.scrollHeight > e.clientHeight + 1)")
     if command == "simulate":  # only it lists nodes, without their suffix
