@@ -15,8 +15,6 @@ from msgspec import Struct
 from kschedctl.reports.diagnostic.model import Diagnostic
 from kschedctl.reports.node_names import LocatedNode
 from kschedctl.reports.output_media import (
-    DEFAULT_MEDIA,
-    NON_DEFAULT_MEDIA,
     UNLIMITED,
     OutputMedium,
     RowLimits,
@@ -300,16 +298,6 @@ class ReportDocument(Struct, frozen=True):
     max_characters: int | None = None
     diagnostic: Diagnostic | None = None
     screen_blocks: Sequence[Block] | None = None
-
-
-def default_only(block: Block) -> Block:
-    """Show a block only in the default terminal view."""
-    return MediaSpecificBlock(DEFAULT_MEDIA, lambda: block)
-
-
-def wide_only(block: Block) -> Block:
-    """Leave a block out of the default terminal view."""
-    return MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: block)
 
 
 def blocks_for_medium(blocks: Iterable[Block], medium: OutputMedium) -> Iterator[RenderableBlock]:

@@ -8,10 +8,8 @@ from typing import Annotated, Any, Final
 from msgspec.structs import replace
 
 from kschedctl.advice.fix import FixScope, Proof
-from kschedctl.causes.steps.kinds import FixKind, Harm, Trait, has_trait
-from kschedctl.objects.phrases import format_names
+from kschedctl.causes.steps.kinds import Harm
 from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
-from kschedctl.reports.model import Caveat
 
 
 class FixChange(ReportObject, frozen=True, kw_only=True):
@@ -126,31 +124,8 @@ FIXES_DOC: Final = doc(
 )
 
 
-_NOT_VERIFIED: Final = " (not verified)"
 ONE_POD_NOTE: Final = "verified for one pod only"
 OWN_FIXES_DOC: Final = doc("The fixes for this part of the report alone, the preferred one first.")
-
-
-def proof_text(fix: FixReport) -> str:
-    """Say how far a fix is verified."""
-    verified = "verified by simulation"
-    assumes_repair = any(has_trait(kind, Trait.ASSUMED) for kind in fix.kinds)
-    if fix.may_be_refused and not assumes_repair:
-        return "assuming that admission accepts the change"
-    if FixKind.GATE in fix.kinds:
-        return "assuming that the gate is removed"
-    if fix.proof == "assumed" and not assumes_repair and FixKind.NEW_NODE in fix.kinds:
-        return "assuming that the pool creates such nodes"
-    if assumes_repair or fix.proof == "assumed":
-        return "assuming that the repair works"
-    if fix.proof == "one-pod":
-        return ONE_POD_NOTE
-    if fix.remaining and fix.scope != "workload":
-        return f"{verified}, except for {format_names(fix.remaining, 2)}"
-    if fix.proof == "partial":
-        verified += " for this cause" if fix.removes_cause else " for a part of the problem"
-    has_race = fix.depends_on_order or fix.proof == "some-orders"
-    return f"{verified}, but not in every order of events" if has_race else verified
 
 
 def without_kind(workload: str) -> str:
@@ -159,28 +134,6 @@ def without_kind(workload: str) -> str:
     return f"{parts[0]}/{parts[2]}" if len(parts) == 3 else workload
 
 
-def is_fixed(fixes: Sequence[FixReport], workload: str) -> bool:
-    """Return whether the first fix for a question gets a workload its pods, so that it needs no advice of its own."""
-    return bool(fixes) and workload not in fixes[0].remaining
-
-
 def is_complete(fixes: Sequence[FixReport]) -> bool:
     """Return whether the first fix makes the question pass."""
     return bool(fixes) and fixes[0].is_complete
-
-
-def not_verified(advice: str) -> str:
-    """Mark advice that was not simulated."""
-    return advice and f"{advice.removesuffix(_NOT_VERIFIED)}{_NOT_VERIFIED}"
-
-
-def without_spare_advice(caveats: Sequence[Caveat], fixes: Sequence[FixReport]) -> list[Caveat]:
-    """Drop the general advice about blocked pods, if the first fix makes the question pass.
-
-    The advice about a rejected manifest stays. It says how to make the change, which the fix may only undo.
-    """
-    is_spare = is_complete(fixes) and fixes[0].risk != "disruptive"
-    return [
-        replace(caveat, next_step="") if is_spare and caveat.blocks and caveat.stage in ("create", "start") else caveat
-        for caveat in caveats
-    ]

@@ -76,11 +76,6 @@ def render_mark(tone: Tone) -> Markup:
     return element("span", _MARKS[tone], " ", class_=f"mark {tone.value}") if _MARKS[tone] else Markup()
 
 
-def scrollable(content: Markup, label: str) -> Markup:
-    """Wrap content in a frame that can be scrolled, also by keyboard."""
-    return element("div", content, class_="scroll", tabindex=0, role="group", aria_label=label)
-
-
 def render_facts(fact_list: FactList) -> Markup:
     """Render facts as a description list."""
     definition_elements = []
