@@ -444,15 +444,20 @@ class Disruptions(Subject, frozen=True):
     """Those of `drains` that are plain drains, unless one is known to fail."""
     excused: Collection[WorkloadKey] = ()
     """The workloads whose risks in a node failure are accepted."""
+    upgrade: DrainableExpectation | None = None
+    """The one of `drains` that stands for an upgrade."""
+
+    def nodes_of(self, drain: DrainableExpectation) -> list[Node]:
+        """Return the nodes of one of `drains`. An upgrade empties all its nodes, including those that were added."""
+        from kschedctl.whatif.changes.targets import find_nodes_to_drain
+
+        skips_added_nodes = drain.together and drain is not self.upgrade
+        return find_nodes_to_drain(self.result.api_state, drain.nodes, together=skips_added_nodes)
 
     @cached_property
     def drained_nodes(self) -> list[Node]:
         """The nodes of `drains`."""
-        from kschedctl.whatif.changes.targets import find_nodes_to_drain
-
-        api_state = self.result.api_state
-        selections = (find_nodes_to_drain(api_state, drain.nodes, together=drain.together) for drain in self.drains)
-        return list({node.name: node for nodes in selections for node in nodes}.values())
+        return list({node.name: node for drain in self.drains for node in self.nodes_of(drain)}.values())
 
     @cached_property
     def displaced(self) -> list[PodRecord]:
@@ -548,9 +553,8 @@ class CheckedScenario(Subject, frozen=True):
                 yield PlannedNodes(self.cluster, outcome.with_new_nodes)
             if outcome.grown is not None:
                 yield SettledCluster(self.cluster, outcome.grown, further=Effects(changes=True))
-        drains = [expected.drainable] if expected.drainable else []
-        if expected.upgradable:
-            drains.append(DrainableExpectation(expected.upgradable.nodes, together=True))
+        upgrade = DrainableExpectation(expected.upgradable.nodes, together=True) if expected.upgradable else None
+        drains = [drain for drain in (expected.drainable, upgrade) if drain]
         failure_tolerance = FailureTolerance(
             expected.survives_nodes, expected.survives_zones, expected.fail_mode, expected.is_fail_mode_assumed
         )
@@ -558,7 +562,13 @@ class CheckedScenario(Subject, frozen=True):
         is_drainable = all(outcome.passed for outcome in self.outcomes if outcome.rule == "drainable")
         passed_drains = expected.drainable if is_drainable else None
         yield Disruptions(
-            self.cluster, self.result, failure_tolerance, drains, is_survived, passed_drains=passed_drains
+            self.cluster,
+            self.result,
+            failure_tolerance,
+            drains,
+            is_survived,
+            passed_drains=passed_drains,
+            upgrade=upgrade,
         )
 
 

@@ -242,6 +242,12 @@ def test_pdb_on_an_added_node_blocks_the_upgrade(ask, command, option):
         assert ask(f"{command} -f r.json {option} --no-fixes", **files)[0] == exit_code
 
 
+def test_upgrade_can_select_only_added_nodes(ask):
+    gate = scenario({"upgradable": "kubernetes.io/hostname=a1-new-1"})
+    exit_code, _ = ask("gate g.json --add-node like=a1 -c c.json", c=[*pool("gke"), replica("w", "a1")], g=gate)
+    assert exit_code == 0
+
+
 def test_added_node_can_be_drained_by_name(ask):
     assert ask("drain a1-new-1 --add-node like=a1 -c c.json", c=pool("gke"))[1]["nodes"] == ["a1-new-1"]
 

@@ -75,10 +75,9 @@ def disrupted_jobs(disruptions: Disruptions) -> Iterator[Finding]:
             displaced_by_zone.setdefault(zone, []).extend(displaced_by_node.get(node.name, ()))
     worst_losses_by_job = _worst_losses(displaced_by_node.values(), survival.nodes)
     worst_losses_by_job |= _worst_losses(displaced_by_zone.values(), survival.zones)
-    from kschedctl.whatif.changes.targets import find_nodes_to_drain
 
     for drain in disruptions.drains:
-        drained_nodes = find_nodes_to_drain(result.api_state, drain.nodes, together=drain.together)
+        drained_nodes = disruptions.nodes_of(drain)
         pods_per_domain = [displaced_by_node.get(node.name, ()) for node in drained_nodes]
         worst_losses_by_job |= _worst_losses(pods_per_domain, len(pods_per_domain) if drain.together else 1)
     if worst_losses_by_job:
