@@ -118,7 +118,8 @@ def test_fix_for_an_unbound_pvc_changes_its_template_too():
     cluster[1]["metadata"]["ownerReferences"][0]["uid"] = "db"
     remedy = run_with_fix("simulate -o json", cluster).report["remedies"][0]
     assert (remedy["complete"], [change["kind"] for change in remedy["changes"]]) == (True, ["claim"])
-    assert remedy["changes"][0]["commands"] == []  # the PVC alone must not be recreated
+    (command,) = remedy["changes"][0]["commands"]  # one chain, because the PVC alone must not be recreated
+    assert command.index("--cascade=orphan -f - && ") < command.index("delete pvc data-db-0")
 
 
 def gateway(cpu, port=1883, **fields):

@@ -6,7 +6,7 @@ from itertools import dropwhile, takewhile
 from pathlib import Path
 
 _LOCATION = re.compile(r"(?P<file>\S+):(?P<first>\d+)(?:-(?P<last>\d+))?(?:, .*)?")
-_COMMAND_STARTS = ("kubectl ", "kschedctl ", "printf ", "saved=")
+_COMMAND_STARTS = ("kubectl ", "kschedctl ", "printf ", "saved=", "revision=")
 
 
 @dataclass
