@@ -83,7 +83,7 @@ def _rejection(quota: ResourceQuota, new_pods: list[PodRecord], cluster: Cluster
         pods_title += f" and {len(charged_pods) - 1} more"
     hard_limit_text, used_text, requested = shortfall.formatted_amounts
     usage = f"With {used_text} of {hard_limit_text} used"
-    if shortfall.used > shortfall.hard or shortfall.name.endswith("cpu"):  # "3400m of 1" is hard to read
+    if shortfall.used > shortfall.hard:  # "3400m of 1" is hard to read
         usage = f"With a quota of {hard_limit_text} and {used_text} in use"
     return QUOTA_EXCEEDED.finding(
         f"{pods_title} would exceed {shortfall.name} of ResourceQuota {quota.full_name}",
