@@ -122,7 +122,7 @@ def test_recreated_quota_still_applies():
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 def test_lower_default_request_comes_before_a_node(command):
     cluster = [limit_range(defaultRequest={"cpu": "3"}), s.pod("other")]
-    steps = text(command, cluster, [m.deployment("web", 2, NO_REQUESTS)]).partition("Next step:")[2]
+    steps = text(command, cluster, [m.deployment("web", 2, NO_REQUESTS)]).partition("Next step")[2]
     assert steps.index("LimitRange") < steps.index("node")
 
 

@@ -95,7 +95,7 @@ def test_disruptive_fixes_need_the_suggest_flag_and_come_last(fixes, taint):
         (
             [m.node("a")],
             pod("p", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]),
-            "If the cluster has no PVC data, create it and a StorageClass for it",
+            "Create PVC data and a StorageClass that provisions it",
         ),
         (
             [m.node("a"), m.storage_class() | {"volumeBindingMode": "Immediate"}],

@@ -31,7 +31,6 @@ QUOTA_EXCEEDED = register(
     "{} would reject the pod",
     "Raise the ResourceQuota by what the blocked pods need, or lower their requests and limits",
 )
-_SET_FIELDS_STEP = "Set those fields on every container, or add a LimitRange with defaults to the namespace"
 
 
 @runs_on(SinglePod)
@@ -60,7 +59,8 @@ def _rejection(quota: ResourceQuota, new_pods: list[PodRecord], cluster: Cluster
                 f"{min(missing.values())} does not set",
                 [workload_key(quota)],
                 evidence=[f"The API server would reject {pod.full_name}."],
-                next_step=_SET_FIELDS_STEP,
+                next_step=f"Set {', '.join(missing)} on every container, or add a LimitRange with defaults to "
+                f"namespace {quota.namespace}",
                 settings=quota_settings(quota, missing, pod.spec, are_unset=True),
             )
     new_pod_ids = {pod_record.id for pod_record in new_pods}
