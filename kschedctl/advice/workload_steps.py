@@ -32,7 +32,8 @@ def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
         for key in keys if are_few else dict.fromkeys([keys[0], keys[-1]]):
             for fix, confirmation in _candidates(trials, failures, key):
                 kind = fix.steps[0].kind
-                if Trait.CAPACITY in kind.traits or (kind == FixKind.ROLLOUT and len(failures.workloads) > 1):
+                is_for_capacity = Trait.CAPACITY in kind.traits and not fix.steps[0].evidence
+                if is_for_capacity or (kind == FixKind.ROLLOUT and len(failures.workloads) > 1):
                     break
                 if kind == FixKind.ROLLOUT and _has_one_replica_and_a_pool(failures, key):
                     break  # an outage in every rollout is worse than repairing the pool

@@ -120,10 +120,10 @@ def test_recreated_quota_still_applies():
 
 
 @pytest.mark.parametrize("command", ["simulate", "gate"])
-def test_lower_default_request_comes_before_a_node(command):
+def test_request_below_the_default_comes_before_a_node(command):
     cluster = [limit_range(defaultRequest={"cpu": "3"}), s.pod("other")]
     steps = text(command, cluster, [m.deployment("web", 2, NO_REQUESTS)]).partition("Next step")[2]
-    assert steps.index("LimitRange") < steps.index("node")
+    assert steps.index("resources.requests.cpu") < steps.index("node")
 
 
 def test_misplaced_volume_is_traced_to_its_class():

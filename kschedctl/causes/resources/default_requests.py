@@ -13,10 +13,11 @@ from kschedctl.causes.resources.request_parts import sum_requests
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.causes.suspect import SuspectField
 from kschedctl.objects.json_patch import add_with_parents, to_document
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.units import format_resource_amount
-from kschedctl.workloads import replica_count
+from kschedctl.workloads import WorkloadKey, replica_count
 
 _ROUND_REQUESTS: Final = {
     "cpu": (2000, 1000, 500, 250, 100),
@@ -50,7 +51,9 @@ def explicit_request(attempt: FailedAttempt) -> Iterator[Remark]:
     text = (
         f"Set resources.requests.{resource} to {value} on {'containers' if names[1:] else 'container'} {listed(names)}"
     )
-    step = ChangeStep(FixKind.REQUEST, text, (PodPatch(operations),), consequence="Check actual usage first.")
+    default = SuspectField(WorkloadKey("LimitRange", pod.namespace, origin.owner.name), "/spec/limits")
+    # No one chose the default for these pods, so this comes before adding capacity.
+    step = ChangeStep(FixKind.REQUEST, text, (PodPatch(operations),), evidence=(default,), cost_factor=0.4)
     yield Remark("DefaultRequest", "", candidates=(step,))
 
 
