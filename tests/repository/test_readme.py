@@ -62,6 +62,8 @@ def excerpt(output, shown):
         starts = [index for index, line in enumerate(output) if line.split()[:2] == shown[1].split()[:2]]
         assert starts, f"the output has no line like {shown[1]!r}"
         output = [TRUNCATED, *output[starts[0] :]]
+    if shown[-1:] == [TRUNCATED] and "" not in output:  # a plain list has no paragraphs
+        return [*output[: len(shown) - 1], TRUNCATED]
     count = len(paragraphs(shown[:-1]))
     if shown[-1:] != [TRUNCATED] or count >= len(paragraphs(output)):
         return output
