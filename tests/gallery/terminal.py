@@ -50,7 +50,8 @@ class Screen:
 
 
 def _words(text):
-    return re.findall("[a-z]+", re.sub(r"\bip-10\S+", "", text.lower()))
+    """Leave out node names, and the pronouns that a headline about several pods puts in the plural."""
+    return re.findall("[a-z]+", re.sub(r"\bip-10\S+|\bits?\b", "", text.lower()))
 
 
 def _with_real_names(text):
