@@ -26,6 +26,7 @@ from kschedctl.reports.document import (
 )
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.explain import document as explain
+from kschedctl.reports.explain import screen_tables
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pending_overview import PendingOverview
 from kschedctl.reports.explain.plugin_context import BackgroundReport
@@ -142,7 +143,7 @@ def overview_text(overview: PendingOverview, headline: str, form: Format, look: 
 def score_table(report: Explanation, look: DisplayOptions, *, most: int | None = 5) -> Any:
     """Draw the scores of the best nodes."""
     limits = UNLIMITED if most is None else {OutputMedium.TABLE: most}
-    return _one(replace(explain._scores_table(report, look.registry or IN_TREE), limits=limits), look)
+    return _one(replace(screen_tables.scores_table(report, look.registry or IN_TREE), limits=limits), look)
 
 
 def reason_table(report: Explanation, look: DisplayOptions) -> Any:

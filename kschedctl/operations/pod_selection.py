@@ -37,7 +37,7 @@ from kschedctl.reports.explain.pending_overview import (
 )
 from kschedctl.reports.explain.recorded_event import compare_with_recorded
 from kschedctl.reports.kueue.model import KueueDecision
-from kschedctl.reports.model import Caveat, ClusterSummary, PodSummary, WorkloadStatus, WorkloadSummary
+from kschedctl.reports.model import Caveat, ClusterSummary, PodSummary, WorkloadProgress, WorkloadSummary
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats, workload_summary
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -93,7 +93,7 @@ class PodEvaluationRequest(Struct, frozen=True):
     is_update: bool = False
     base_cluster: Cluster | None = None
     origin: Cluster | None = None
-    statuses: Sequence[WorkloadStatus] = ()
+    statuses: Sequence[WorkloadProgress] = ()
 
     @property
     def loaded_cluster(self) -> Cluster:

@@ -24,7 +24,7 @@ from kschedctl.reports.explain.build import ReportHeader, shortfall_explanation
 from kschedctl.reports.explain.model import Explanation, ShortfallReport
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, record_report, shortfall_report
-from kschedctl.reports.model import WorkloadStatus
+from kschedctl.reports.model import WorkloadProgress
 from kschedctl.reports.quota_increases import quota_advice, recorded_increases
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.model import RemedyReport
@@ -396,16 +396,16 @@ class StuckWorkloads:
         pod_reports = (explain_request(request, None, with_node_capacities=False) for request in self.pending)
         return [*(report.outline() for report in pod_reports), *self.reports]
 
-    def status(self, key: WorkloadKey, lacking: int) -> WorkloadStatus:
+    def status(self, key: WorkloadKey, lacking: int) -> WorkloadProgress:
         """Return the counts of a workload, for a report on some of its pods."""
         ready, desired = self.pod_counts(key)
         owners = (pod.metadata.controller for pod in self._records.store.descendant_pods(key))
         has_one_revision = key.kind == "Deployment" and len({owner.name for owner in owners if owner}) == 1
-        return WorkloadStatus(
+        return WorkloadProgress(
             workload=named(key), ready=ready, desired=desired, lacking=lacking, has_one_revision=has_one_revision
         )
 
-    def _statuses(self, request: PodEvaluationRequest) -> list[WorkloadStatus]:
+    def _statuses(self, request: PodEvaluationRequest) -> list[WorkloadProgress]:
         counts = Counter[WorkloadKey]()
         for pod in map(as_unbound_pod, (request.pod, *request.equivalent_pods)):
             key = self._records.store.workload_of(pod)

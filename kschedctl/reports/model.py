@@ -346,7 +346,7 @@ class WorkloadSummary(ReportObject, frozen=True, kw_only=True):
     role: Annotated[str, doc("Which of a custom resource's pod templates it is, such as worker. May be empty.")] = ""
 
 
-class WorkloadStatus(ReportObject, frozen=True, kw_only=True):
+class WorkloadProgress(ReportObject, frozen=True, kw_only=True):
     """How many pods a workload of the cluster has."""
 
     workload: Annotated[NamedObject, doc("The workload, or a pod without a controller.")]
@@ -374,7 +374,8 @@ class PodSummary(ReportObject, frozen=True, kw_only=True):
     ] = []
     exists: Annotated[bool, doc("Whether it is a pod of the cluster. False in reports before 0.9.")] = False
     statuses: Annotated[
-        list[WorkloadStatus], doc("The workloads of these pods, if `explain` was asked about workloads or a cluster.")
+        list[WorkloadProgress],
+        doc("The workloads of these pods, if `explain` was asked about workloads or a cluster."),
     ] = []
 
     @property

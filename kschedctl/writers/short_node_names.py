@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.reports.charts import NodeGrid
-from kschedctl.reports.diagnostic.model import Action
+from kschedctl.reports.diagnostic.model import StepAction
 from kschedctl.reports.document import (
     EVENT_LABEL,
     RECORDED_LABEL,
@@ -74,7 +74,7 @@ class _Shortener:
                 return Section(self.apply(document_part.title), self.apply(blocks), document_part.is_folded)
             case ReasonsTable():
                 return replace(self._shorten_fields(document_part, "title", "groups"), nodes=self._nodes)
-            case Action():
+            case StepAction():
                 return self._shorten_fields(document_part, "instruction", "price")
             case NodeGrid():
                 return document_part  # Links and tooltips use full names.

@@ -6,8 +6,8 @@ import pytest
 
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.diagnostic.model import Action, Diagnostic, NextStep, ShownEdit, Statement
-from kschedctl.reports.diagnostic.subject import Answer, Subject
+from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, ShownEdit, Statement, StepAction
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.document import DocumentContext, Headline, ReportDocument
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat
 from kschedctl.reports.suggest.fixes import FixReport
@@ -18,7 +18,7 @@ from kschedctl.writers.html.article import article
 from kschedctl.writers.markdown import markdown_pieces
 from kschedctl.writers.terminal.document import table_pieces, wide_pieces
 
-SUBJECT = Subject(result="RESULT", question="QUESTION", failure="FAILURE")
+SUBJECT = ScreenSubject(result="RESULT", question="QUESTION", failure="FAILURE")
 
 
 def workload(name):
@@ -116,7 +116,7 @@ def test_step_that_is_too_long_gets_the_command_that_prints_it():
 
 def test_edited_lines_stay_text_in_comments_and_pages():
     edit = ShownEdit("web.yaml:3", ["a: ```"], ["a: <script>"])
-    diagnostic = Diagnostic(steps=[NextStep([Action("Edit it", edits=[edit])])])
+    diagnostic = Diagnostic(steps=[NextStep([StepAction("Edit it", edits=[edit])])])
     page = article(ReportDocument(diagnostic=diagnostic), [], with_node_ids=False)
     assert "````diff\n- a: ```\n+ a: <script>\n````" in rendered(markdown_pieces, diagnostic)
     assert ("<script>" in page, page.count("\n")) == (False, 2)

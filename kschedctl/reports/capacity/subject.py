@@ -12,7 +12,7 @@ from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.diagnostic.model import NextStep
-from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.sentences import join_names
@@ -32,7 +32,7 @@ def capacity_answer(report: Capacity) -> Answer:
     return replace(answer, blocked=[entry])
 
 
-def capacity_subject(report: Capacity) -> Subject:
+def capacity_subject(report: Capacity) -> ScreenSubject:
     """Return the question and the count."""
     result = sentences.verdict(report)
     falls_short = report.simulated_answer() == "no"
@@ -53,7 +53,7 @@ def capacity_subject(report: Capacity) -> Subject:
         is_counted = any(named_workload(pod.source) == entry.workload for pod in report.pods)
         return result if falls_short and is_counted else predicted_state(entry)
 
-    subject = Subject(
+    subject = ScreenSubject(
         result=result,
         question=f"how many more {sentences.counted_unit_text(replace(report, sets=0))} fit",
         failure=result if falls_short else "",

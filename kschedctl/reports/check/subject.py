@@ -13,7 +13,7 @@ from kschedctl.reports.check import sentences
 from kschedctl.reports.check.model import Check, RiskGroup, WorkloadRisk
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.model import Diagnostic, Statement
-from kschedctl.reports.diagnostic.subject import Answer, Subject, short_name
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.document import DocumentContext, ReportDocument
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Blocked, BlockedCause
@@ -46,13 +46,13 @@ def with_risks(document: ReportDocument, report: Check, context: DocumentContext
     return replace(document, diagnostic=replace(document.diagnostic, other_causes=statements))
 
 
-def _subject(report: Check) -> Subject:
+def _subject(report: Check) -> ScreenSubject:
     warnings = []
     if report.untried:
         warnings.append(f"{join_names(list(map(short_name, report.untried)), 2)} could not be tried.")
     if report.failing and (risk := sentences.control_plane_risk(report)):  # a pass shows it as a note
         warnings.append(as_sentence(risk))
-    return Subject(
+    return ScreenSubject(
         result=sentences.verdict(report),
         short_result=sentences.verdict(report) if report.main_risks else "",
         question="whether every workload would come back",
@@ -87,7 +87,7 @@ def _stored_cause(cause: BlockedCause, group: RiskGroup) -> BlockedCause:
 def _diagnosis(report: Check, risks: Sequence[WorkloadRisk]) -> tuple[str, Diagnostic]:
     from kschedctl.reports.diagnostic.failure import failure_diagnostic  # a healthy cluster does not need it
 
-    subject = Subject(result="", question="", state=partial(_state, risks))
+    subject = ScreenSubject(result="", question="", state=partial(_state, risks))
     return failure_diagnostic(subject, _answer_for(report, risks))
 
 

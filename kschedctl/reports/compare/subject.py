@@ -12,7 +12,7 @@ from kschedctl.objects.phrases import as_sentence, count_of_total, format_names,
 from kschedctl.reports.blocked import merged_entries, named_workload, short_title
 from kschedctl.reports.compare.build import ABSENT
 from kschedctl.reports.compare.model import MovedPod, SideBySide
-from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.simulate.stored import stored_entry
 from kschedctl.scheduler.framework.fit_error import without_post_filter
@@ -39,7 +39,7 @@ def compare_answer(report: SideBySide) -> Answer:
     return replace(answer, simulated="no", blocked=entries) if entries else answer
 
 
-def compare_subject(report: SideBySide) -> Subject:
+def compare_subject(report: SideBySide) -> ScreenSubject:
     """Return the count of differences."""
     result = _verdict_text(report)
     regressed = {named_workload(pod.workload) for pod in report.moved if pod.is_regression}
@@ -52,7 +52,7 @@ def compare_subject(report: SideBySide) -> Subject:
     def state(entry: Blocked) -> str:
         return f"{side}, {predicted_state(entry)}" if entry.workload in regressed else predicted_state(entry)
 
-    return Subject(
+    return ScreenSubject(
         result=result,
         question="how the two sides differ",
         state=state,

@@ -11,8 +11,8 @@ from kschedctl.objects.phrases import as_sentence, count_of_total, lower_first, 
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.consolidation.right_sizing_document import right_sizing_step, saving_lines
-from kschedctl.reports.diagnostic.model import Action, NextStep
-from kschedctl.reports.diagnostic.subject import Answer, Subject
+from kschedctl.reports.diagnostic.model import NextStep, StepAction
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.drain.scale_down_summary import autoscaler_removes_nodes, with_scale_down
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.header import already_pending_warnings
@@ -45,9 +45,9 @@ def shrink_answer(report: Consolidation) -> Answer:
     return replace(Answer.of(report, [fix for fix in report.fixes if fix.scope == "question"]), blocked=entries)
 
 
-def shrink_subject(report: Consolidation) -> Subject:
+def shrink_subject(report: Consolidation) -> ScreenSubject:
     """Return the question and the result of a plan that removes nodes."""
-    subject = Subject(
+    subject = ScreenSubject(
         result=_NO_REMOVAL,
         question="which nodes can be removed",
         failure=_NO_REMOVAL,
@@ -72,7 +72,7 @@ def shrink_subject(report: Consolidation) -> Subject:
     return with_scale_down(replace(subject, steps=[_removal_step(report)]), report.scale_down, report.cluster)
 
 
-def _failing_with_all_nodes(subject: Subject, report: Consolidation) -> Subject:
+def _failing_with_all_nodes(subject: ScreenSubject, report: Consolidation) -> ScreenSubject:
     reason = report.blocker
     steps = []
     if report.failed:
@@ -87,7 +87,7 @@ def _failing_with_all_nodes(subject: Subject, report: Consolidation) -> Subject:
     return replace(subject, result=result, steps=[] if shrink_answer(report).fixes else steps)
 
 
-def _without_removals(subject: Subject, report: Consolidation) -> Subject:
+def _without_removals(subject: ScreenSubject, report: Consolidation) -> ScreenSubject:
     """Lead with the reason that keeps the most workers. The table has the others."""
     if not report.stays:
         return subject
@@ -127,7 +127,7 @@ def _removal_step(report: Consolidation) -> NextStep:
         wait = "Apply the changes and wait" if report.changes else "Wait"
         instruction = f"{wait} for the autoscaler, or {lower_first(instruction)}"
     evictions = f" in {report.moves} evictions" if report.moves > report.moved else ""
-    return NextStep([Action(instruction, [f"That moves {plural(report.moved, 'pod')}{evictions}."])])
+    return NextStep([StepAction(instruction, [f"That moves {plural(report.moved, 'pod')}{evictions}."])])
 
 
 def _lost_margins(report: Consolidation) -> Iterator[str]:

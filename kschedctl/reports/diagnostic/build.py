@@ -15,14 +15,14 @@ from kschedctl.reports.diagnostic.findings import (
     ranked_doubts,
 )
 from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
-from kschedctl.reports.diagnostic.subject import Answer, Subject
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.document import DocumentContext, Headline, ReportDocument
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.tone import Tone
 
 
 def with_diagnostic(
-    document: ReportDocument, subject: Subject, answer: Answer, context: DocumentContext
+    document: ReportDocument, subject: ScreenSubject, answer: Answer, context: DocumentContext
 ) -> ReportDocument:
     """Return a command's document with its headline, evidence, next steps and doubts."""
     allowed = context.allowed_caveats or ()
@@ -44,8 +44,16 @@ def with_diagnostic(
     return replace(document, verdict=headline, diagnostic=diagnostic)
 
 
+def without_steps(report_document: ReportDocument) -> ReportDocument:
+    """Leave the next steps to the sections or reports that follow."""
+    diagnostic = report_document.diagnostic
+    assert diagnostic is not None
+    other_causes = [replace(cause, step=None) for cause in diagnostic.other_causes]
+    return replace(report_document, diagnostic=replace(diagnostic, steps=(), other_causes=other_causes))
+
+
 def _no(
-    subject: Subject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
+    subject: ScreenSubject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
 ) -> tuple[Headline, Diagnostic]:
     from kschedctl.reports.diagnostic.failure import failure_diagnostic  # only a failure needs it
 
@@ -61,7 +69,7 @@ def _no(
 
 
 def _unknown(
-    subject: Subject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
+    subject: ScreenSubject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
 ) -> tuple[Headline, Diagnostic]:
     """Say what keeps the question from having an answer, and how to find out."""
     if not doubts:
@@ -80,7 +88,7 @@ def _unknown(
 
 
 def _withheld(
-    subject: Subject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
+    subject: ScreenSubject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
 ) -> tuple[Headline, Diagnostic]:
     """Withhold a yes that strict mode does not accept."""
     headline, diagnostic = _unknown(subject, answer, doubts, notes)
@@ -93,7 +101,7 @@ def _withheld(
 
 
 def _yes(
-    subject: Subject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
+    subject: ScreenSubject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
 ) -> tuple[Headline, Diagnostic]:
     """Give the result, with the first doubt, or else with a note that it would mislead without."""
     limit = next(iter(doubts or [note for note in notes if note.summary and not note.accepted]), None)

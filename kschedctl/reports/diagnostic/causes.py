@@ -13,7 +13,7 @@ from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.cause.settings import setting_location
 from kschedctl.reports.diagnostic.findings import finding_statement, untested_step
 from kschedctl.reports.diagnostic.model import Statement
-from kschedctl.reports.diagnostic.subject import Answer, Subject, short_name
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.grouping import grouped, taking_turns
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat, ChainRoot
 from kschedctl.reports.sentences import join_names
@@ -57,7 +57,7 @@ class StatedCause(Struct, frozen=True):
         return _root_cause(self.entries[0]).asides if self.entries else ()
 
 
-def stated_causes(subject: Subject, answer: Answer) -> list[StatedCause]:
+def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
     """Return all causes of a no, the worst first. Kinds take turns, so that many of one cannot hide another."""
     blockers = {caveat.reason or caveat.message: caveat for caveat in answer.caveats if caveat.blocks}
     stated_reasons = {_reason(cause) for entry in answer.blocked for cause in (entry.cause, _root_cause(entry))}
@@ -134,7 +134,7 @@ def _headline(state: str, reason: str) -> str:
 
 
 def _of_workloads(
-    group: Sequence[Blocked], subject: Subject, answer: Answer, blockers: dict[str, Caveat]
+    group: Sequence[Blocked], subject: ScreenSubject, answer: Answer, blockers: dict[str, Caveat]
 ) -> StatedCause:
     """Word the cause of some workloads. Its figures are those of the first one that waits for no other."""
     group = sorted(group, key=lambda entry: entry.root is not None)
@@ -163,7 +163,7 @@ def _of_workloads(
     )
 
 
-def _through_chain(entry: Blocked, root: ChainRoot, subject: Subject) -> tuple[str, list[str]]:
+def _through_chain(entry: Blocked, root: ChainRoot, subject: ScreenSubject) -> tuple[str, list[str]]:
     """Return the headline and the evidence for a workload whose cause is that of another one."""
     cause = _root_cause(entry)
     links = [as_sentence(link.text) for link in root.links]

@@ -11,14 +11,14 @@ from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause.settings import change_sentences, setting_rows, since_sentences
 from kschedctl.reports.diagnostic.causes import StatedCause, stated_causes
 from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
-from kschedctl.reports.diagnostic.subject import Answer, Subject
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.next_step import step_of_fix
 
 _UNDOING_KINDS: Final = frozenset({"revert", "undo"})
 
 
-def failure_diagnostic(subject: Subject, answer: Answer) -> tuple[str, Diagnostic]:
+def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Diagnostic]:
     """Return the headline of a no, and what follows it."""
     first, *others = stated_causes(subject, answer) or [StatedCause(Statement(subject.result))]
     statement = first.statement
@@ -72,7 +72,9 @@ def _fixes_for(cause: StatedCause, fixes: Sequence[FixReport]) -> list[FixReport
     return [fix for fix in fixes if fix.is_complete or concerns_cause(fix)]
 
 
-def _steps(cause: StatedCause, all_fixes: Sequence[FixReport], subject: Subject, answer: Answer) -> list[NextStep]:
+def _steps(
+    cause: StatedCause, all_fixes: Sequence[FixReport], subject: ScreenSubject, answer: Answer
+) -> list[NextStep]:
     """Return the steps for the cause in the headline. Tested ones come first, unless they only work around it."""
     fixes = _fixes_for(cause, all_fixes)
     tested = [step_of_fix(_starting_at(cause, fix), answer.cluster) for fix in fixes]

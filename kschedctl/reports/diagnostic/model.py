@@ -16,7 +16,7 @@ class ShownEdit(Struct, frozen=True):
     added: Sequence[str] = ()
 
 
-class Action(Struct, frozen=True):
+class StepAction(Struct, frozen=True):
     """One thing to do.
 
     Attributes:
@@ -41,14 +41,14 @@ class NextStep(Struct, frozen=True):
         limits: Whole sentences on what the test leaves open.
     """
 
-    actions: Sequence[Action]
+    actions: Sequence[StepAction]
     proof: str = ""
     limits: Sequence[str] = ()
 
     @classmethod
     def untested(cls, instruction: str, *commands: str) -> NextStep:
         """Return advice that cannot be simulated."""
-        return cls([Action(instruction, commands=commands)])
+        return cls([StepAction(instruction, commands=commands)])
 
 
 class Statement(Struct, frozen=True):

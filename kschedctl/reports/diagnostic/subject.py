@@ -40,7 +40,7 @@ def predicted_state(entry: Blocked) -> str:
     return f"{name} {_PREDICATES[entry.stage]}"
 
 
-class Subject(Struct, frozen=True, kw_only=True):
+class ScreenSubject(Struct, frozen=True, kw_only=True):
     """A command's question and result in its own words. None of the clauses has a full stop.
 
     Attributes:

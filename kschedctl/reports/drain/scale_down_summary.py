@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, plural
-from kschedctl.reports.diagnostic.subject import Subject
+from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport, shared_message
 from kschedctl.reports.drain.scale_down_wording import is_setting, reason_text, scale_down_step
 from kschedctl.reports.grouping import grouped
@@ -18,8 +18,8 @@ from kschedctl.whatif.disruption.scale_down.blockers import NOT_SIMULATED
 
 
 def with_scale_down(
-    subject: Subject, reports: Sequence[ScaleDownReport], cluster: ClusterSummary, *, is_possible: bool = True
-) -> Subject:
+    subject: ScreenSubject, reports: Sequence[ScaleDownReport], cluster: ClusterSummary, *, is_possible: bool = True
+) -> ScreenSubject:
     """Extend the result of removing nodes by hand, which `is_possible` or not, with what the autoscalers do."""
     if not (managed := _managed(reports)):
         return subject

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.blocked import named_workload, short_title
-from kschedctl.reports.diagnostic.model import Action, NextStep
-from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state
+from kschedctl.reports.diagnostic.model import NextStep, StepAction
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.drain.scale_down_summary import with_scale_down
@@ -42,13 +42,13 @@ def drain_answer(report: Drain) -> Answer:
     return replace(Answer.of(report, distinct_fixes), blocked=entries)
 
 
-def drain_subject(report: Drain, answer: Answer) -> Subject:
+def drain_subject(report: Drain, answer: Answer) -> ScreenSubject:
     """Return the question and the result of a drain or an upgrade."""
     nodes = nodes_phrase(report.nodes)
     verb = "drained" if report.blocked or report.has_eviction_blocker else "safely drained"
     lost_count = len(sentences.lost_pods(report))
     loss = f"--force permanently deletes {plural(lost_count, 'pod')} without a controller"
-    subject = Subject(
+    subject = ScreenSubject(
         result=sentences.verdict(report),
         short_result=f"{sentences.verdict(report)}, but {loss}" if lost_count else "",
         question=f"whether {nodes} can be drained",
@@ -114,7 +114,7 @@ def _steps(report: Drain) -> Iterator[NextStep]:
         is_offered = any(FixKind.SPREAD_RELAX in fix.kinds for fix in report.fixes_for_question)
         if not is_offered and all(pod.avoided_by_honor for pod in report.waits_for_removal):
             instruction = "Set nodeTaintsPolicy: Honor in the spread constraint before draining"
-            yield NextStep([Action(instruction, ["That can restart the pods."])], "tested for this cause")
+            yield NextStep([StepAction(instruction, ["That can restart the pods."])], "tested for this cause")
     if report.upgrade or not report.nodes[1:]:
         return
     if report.deadlocks and any(group.cause and group.cause.code == CauseCode.CORDONED for group in report.pending):

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.charts import Chart
-from kschedctl.reports.diagnostic.build import with_diagnostic
+from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
@@ -22,8 +22,7 @@ from kschedctl.reports.document import (
     Section,
     TextLines,
 )
-from kschedctl.reports.explain import sentences
-from kschedctl.reports.explain.model import Explanation, Holder, NodeReport, PreemptionCandidate
+from kschedctl.reports.explain.model import Explanation, Holder, PreemptionCandidate
 from kschedctl.reports.explain.node_details import node_detail_blocks
 from kschedctl.reports.explain.not_started import not_started_rows
 from kschedctl.reports.explain.notes import event_notes, notes
@@ -31,7 +30,7 @@ from kschedctl.reports.explain.plugin_context import BackgroundReport, cell_text
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.rejection_reasons import natural_key
 from kschedctl.reports.explain.resource_consumers import consumer_remarks_text
-from kschedctl.reports.explain.short_reasons import short_reasons
+from kschedctl.reports.explain.screen_tables import scores_table, screen_blocks, short_reasons_table
 from kschedctl.reports.explain.shortfalls import shortfall_rows
 from kschedctl.reports.explain.subject import explain_answer, explain_subject
 from kschedctl.reports.free_capacity.histogram import histogram_blocks
@@ -48,14 +47,12 @@ from kschedctl.reports.output_media import (
     OutputMedium,
 )
 from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
-from kschedctl.reports.sentences import equivalent_pod_rows
 from kschedctl.reports.suggest.sentences import fix_sections
-from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table, TableBuilder
+from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.scheduler.framework.registry import Registry
 from kschedctl.scheduler.plugins.registry import IN_TREE
 
 _WITHOUT_GROUP: Final = ("pod-groups-unknown", "pod-groups-dropped", "pod-groups-not-evaluated")
-_SCORE_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 5, OutputMedium.MARKDOWN: 10})
 _DOMAIN_ROW_LIMITS: Final = MappingProxyType({OutputMedium.WIDE: 40})
 
 
@@ -143,39 +140,6 @@ def document(
     return report_document
 
 
-def without_steps(report_document: ReportDocument) -> ReportDocument:
-    """Leave the next steps to the sections or reports that follow."""
-    diagnostic = report_document.diagnostic
-    assert diagnostic is not None
-    other_causes = [replace(cause, step=None) for cause in diagnostic.other_causes]
-    return replace(report_document, diagnostic=replace(diagnostic, steps=(), other_causes=other_causes))
-
-
-def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
-    """Yield the tables of the default view: the scores of the best nodes, and why the others are filtered out."""
-    yield from kueue_blocks(report.kueue, is_brief=True)
-    if is_held(report.kueue):
-        return
-    if report.group is not None and report.group.members and report.group.outcome != "Gated":
-        from kschedctl.reports.explain.pod_group_document import members_table
-
-        yield members_table(report.group, is_brief=True)
-    if report.scored and report.nodes:
-        yield replace(_scores_table(report, registry), notes=(), min_rows=2)
-    if report.reasons:
-        yield MediaSpecificBlock(DEFAULT_MEDIA, partial(_short_reasons_table, report))
-    if report.verdict != "no":
-        yield FactList.from_pairs(equivalent_pod_rows(report.pod))
-        yield FactList.from_pairs(("" if index else "note", text) for index, text in enumerate(report.surprises))
-
-
-def _short_reasons_table(report: Explanation) -> ReasonsTable:
-    table = ReasonsTable.single_group(
-        "filtered out", short_reasons(report.reasons, has_node=report.feasible > 0), report.cluster.nodes
-    )
-    return replace(table, is_compact=True)
-
-
 def _state_rows(report: Explanation) -> Iterator[tuple[str, str]]:
     if report.not_started is not None:
         yield from not_started_rows(report, report.not_started)
@@ -195,11 +159,11 @@ def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) 
         yield from node_detail_blocks(report.stories, report.cluster)
         return
     if report.scored:
-        yield _scores_table(report, registry)
+        yield scores_table(report, registry)
     if report.reasons:
         title = "filtered out" if report.scheduled else "reason"
         build_reasons_table = partial(ReasonsTable.single_group, title, total_nodes=report.cluster.nodes)
-        yield MediaSpecificBlock(DEFAULT_MEDIA, partial(_short_reasons_table, report))
+        yield MediaSpecificBlock(DEFAULT_MEDIA, partial(short_reasons_table, report))
         yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: build_reasons_table(report.reasons))
     yield MediaSpecificBlock(BRIEF_MEDIA - DEFAULT_MEDIA, lambda: FactList.from_pairs(notes(report)))
     yield MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs(notes(report, show_all=True)))
@@ -219,34 +183,6 @@ def _detail_blocks(report: Explanation) -> Iterator[Block]:
     if (preemption := report.preemption) is not None and preemption.candidates:
         yield MediaSpecificBlock(FULL_MEDIA, partial(_candidates_table, preemption.candidates, preemption.nominated))
     yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: FactList.from_pairs(event_notes(report)))
-
-
-def _scores_table(report: Explanation, registry: Registry) -> Table:
-    """Tabulate the best nodes' weighted scores."""
-    nodes_by_score = sentences.ranked_nodes(report)
-    scores = nodes_by_score[0].scores
-    columns = [
-        Column(
-            registry.score_title(plugin),
-            CellKind.NUMBER,
-            long_title=plugin,
-            suffix="" if score.weight == 1 else f" x{score.weight}",
-            optional=True,
-        )
-        for plugin, score in scores.items()
-    ]
-
-    def score_row(node: NodeReport) -> Row:
-        weighted_scores = [node.scores[plugin].weighted for plugin in scores]
-        return Row([node.name, node.total or 0, *weighted_scores], is_highlighted=node.name == report.selected_node)
-
-    return Table(
-        [Column("node", CellKind.NAME_CUT), Column("total", CellKind.NUMBER), *columns],
-        LazyRows(nodes_by_score, score_row),
-        row_noun="node",
-        limits=_SCORE_ROW_LIMITS,
-        notes=["Weighted scores by plugin (x is the weight); the highest total wins."],
-    )
 
 
 def _failures_table(report: Explanation) -> Table:

@@ -6,17 +6,17 @@ from collections.abc import Hashable, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.reports.diagnostic.subject import Answer, Subject
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.model import Blocked, worst_answer
 
 
-def merged_diagnosis(parts: Sequence[tuple[Subject, Answer]]) -> tuple[Subject, Answer]:
+def merged_diagnosis(parts: Sequence[tuple[ScreenSubject, Answer]]) -> tuple[ScreenSubject, Answer]:
     """Return the first report's subject and fixes, with the causes and findings of all.
 
     A workload has one entry for each type of cause, although the pods of a DaemonSet fail on different nodes.
     """
     entries = dict[Hashable, Blocked]()
-    subjects = dict[Hashable, Subject]()
+    subjects = dict[Hashable, ScreenSubject]()
     for subject, answer in parts:
         for entry in answer.blocked:
             subjects.setdefault(_key(entry), subject)

@@ -10,7 +10,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.diagnostic.findings import untested_step
-from kschedctl.reports.diagnostic.subject import Subject
+from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.explain.model import Explanation, NotStarted, WaitingContainer
 from kschedctl.reports.explain.shortfalls import record_rows
 from kschedctl.reports.explain.start_cause import volume_wording
@@ -55,15 +55,15 @@ def not_started_report(pod_record: PodRecord, cluster: ClusterState, claim_users
     )
 
 
-def not_started_subject(report: Explanation, state: NotStarted) -> Subject:
+def not_started_subject(report: Explanation, state: NotStarted) -> ScreenSubject:
     """Describe a bound pod that does not make the verdict no: one that is new, or that was asked for by name."""
     name = report.pod.full_name
     question = f"whether {name} will start"
     if state.starting:
-        return Subject(result=f"{name} is {starting_activity([state])} on {state.node}", question=question)
+        return ScreenSubject(result=f"{name} is {starting_activity([state])} on {state.node}", question=question)
     words = state.wording or volume_wording(state) or _waiting_wording(report, state)
     step = untested_step(words.advice, words.commands, report.cluster)
-    return Subject(
+    return ScreenSubject(
         result=f"{name} is bound to {state.node} but has not started: {words.reason}",
         question=question,
         evidence=words.evidence,

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.diagnostic.subject import Answer, Subject
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.document import DocumentContext, Headline, ReportDocument
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Caveat, ClusterSummary
@@ -179,7 +179,7 @@ def no_pending_pods_document(
     caveats: Sequence[Caveat], context: DocumentContext, scope: str = "", hint: str = ""
 ) -> ReportDocument:
     """Lay out a List without items."""
-    subject = Subject(
+    subject = ScreenSubject(
         result=f"No pending pods in {scope}" if scope else "No pending pods",
         question="whether any pod is pending",
         warnings=[hint] if hint else [],

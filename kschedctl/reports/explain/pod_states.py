@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.subject import predicted_state, short_name
-from kschedctl.reports.model import Blocked, ClusterSummary, PodSummary, StageName, WorkloadStatus
+from kschedctl.reports.model import Blocked, ClusterSummary, PodSummary, StageName, WorkloadProgress
 
 BATCH_KINDS: Final = ("Job", "CronJob")
 """The kinds whose pods finish, so that a count of ready pods says little."""
@@ -66,7 +66,7 @@ def pod_state(pod: PodSummary, cluster: ClusterSummary, entry: Blocked) -> str:
     return predicted_state(replace(entry, pods=None))  # one replica stands for all
 
 
-def present_state(status: WorkloadStatus, stage: StageName | None) -> str:
+def present_state(status: WorkloadProgress, stage: StageName | None) -> str:
     """Say what a workload lacks now."""
     name = short_name(status.workload)
     kind = status.workload.kind
@@ -90,14 +90,14 @@ def stuck_rollout_state(name: str) -> str:
     return f"the rollout of {name} is stuck"
 
 
-def ready_text(status: WorkloadStatus) -> str:
+def ready_text(status: WorkloadProgress) -> str:
     """Say how many pods a workload has ready. Empty if that says nothing about its health."""
     if not status.desired or status.workload.kind in BATCH_KINDS:
         return ""
     return f"{short_name(status.workload)} has {_ready_count(status)} ready"
 
 
-def _additional_pod_state(status: WorkloadStatus, entry: Blocked) -> str:
+def _additional_pod_state(status: WorkloadProgress, entry: Blocked) -> str:
     predicate = {"schedule": "would not fit", "create": "would be rejected", "hold": "would wait"}.get(
         entry.stage or "", "would not start"
     )
@@ -106,5 +106,5 @@ def _additional_pod_state(status: WorkloadStatus, entry: Blocked) -> str:
     return f"a new pod of {status.workload.kind} {short_name(status.workload)} {predicate}"
 
 
-def _ready_count(status: WorkloadStatus) -> str:
+def _ready_count(status: WorkloadProgress) -> str:
     return f"{status.ready:,} of {status.desired:,} pods"

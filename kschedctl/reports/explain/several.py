@@ -10,20 +10,20 @@ from msgspec.structs import replace
 from kschedctl.causes.base import named
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.blocked_by import workload_of_pod
-from kschedctl.reports.diagnostic.build import with_diagnostic
+from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
 from kschedctl.reports.diagnostic.causes import cause_key
-from kschedctl.reports.diagnostic.subject import Answer, Subject, short_name
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.document import Block, DocumentContext, Headline, ReportDocument
-from kschedctl.reports.explain.document import screen_blocks, without_steps
 from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import not_started_table, starting_activity
 from kschedctl.reports.explain.pod_states import pod_label, pod_title
+from kschedctl.reports.explain.screen_tables import screen_blocks
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, shortfall_status
 from kschedctl.reports.explain.subject import explain_answer, explain_subject
 from kschedctl.reports.header import header_line
 from kschedctl.reports.kueue.document import with_kueue_subject
-from kschedctl.reports.model import WorkloadStatus
+from kschedctl.reports.model import WorkloadProgress
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.sentences import schedulable_count_text, together_block
 from kschedctl.reports.suggest.fixes import FixReport
@@ -103,7 +103,9 @@ def summary_document(
     fitting = list(filter(_fits, reports))
     if first.not_started and first.not_started.starting:
         activity = starting_activity([report.not_started for report in reports if report.not_started])
-        subject = Subject(result=f"{len(reports):,} bound pods are {activity}", question="whether the pods will start")
+        subject = ScreenSubject(
+            result=f"{len(reports):,} bound pods are {activity}", question="whether the pods will start"
+        )
         tables = list[Block]()
     elif _fits(first) and fitting[1:]:
         subject = _fitting_subject(fitting)
@@ -139,7 +141,7 @@ def _fits(report: Explanation) -> bool:
     return report.scheduled and report.verdict != "no" and not (report.not_started or report.shortfall)
 
 
-def _statuses(report: Explanation) -> Sequence[WorkloadStatus]:
+def _statuses(report: Explanation) -> Sequence[WorkloadProgress]:
     return [shortfall_status(report.shortfall)] if report.shortfall else report.pod.statuses
 
 
@@ -172,14 +174,14 @@ def _worst_first(reports: Sequence[Explanation]) -> list[Explanation]:
     return sorted(reports, key=rank)
 
 
-def _fitting_subject(reports: Sequence[Explanation]) -> Subject:
+def _fitting_subject(reports: Sequence[Explanation]) -> ScreenSubject:
     result = _total_text(reports)
     if any(
         scale_up and scale_up.counted and scale_up.count
         for scale_up in (report.cluster.scale_up for report in reports)
     ):
         result += " with autoscaling"
-    subject = Subject(result=result, question="whether the pods can be scheduled")
+    subject = ScreenSubject(result=result, question="whether the pods can be scheduled")
     decisions = (report.kueue for report in reports if report.kueue and report.kueue.victims)
     return with_kueue_subject(subject, next(decisions, None))
 
@@ -219,7 +221,7 @@ def _failure_tables(reports: Sequence[Explanation], answer: Answer, context: Doc
 
 
 def _workload_tables(reports: Sequence[Explanation]) -> list[Block]:
-    lacking = Counter[WorkloadStatus]()
+    lacking = Counter[WorkloadProgress]()
     for status in (status for report in reports for status in _statuses(report)):
         lacking[replace(status, lacking=0)] += status.lacking
     table = TableBuilder(list(lacking))

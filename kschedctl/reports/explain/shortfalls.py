@@ -10,13 +10,13 @@ from msgspec.structs import replace
 from kschedctl.causes.base import named
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.blocked_by import blocked_by
-from kschedctl.reports.diagnostic.subject import Subject, predicted_state, short_name
+from kschedctl.reports.diagnostic.subject import ScreenSubject, predicted_state, short_name
 from kschedctl.reports.document import (
     RECORDED_LABEL,
 )
 from kschedctl.reports.explain.model import RecordReport, ShortfallReport
 from kschedctl.reports.explain.pod_states import present_state
-from kschedctl.reports.model import Blocked, WorkloadStatus
+from kschedctl.reports.model import Blocked, WorkloadProgress
 
 if TYPE_CHECKING:
     from kschedctl.simulation.records import Record
@@ -61,14 +61,14 @@ def _record_text(record: RecordReport) -> str:
     return f"{record.reason}{subject}: {record.message}" if record.message else f"{record.reason}{subject}"
 
 
-def shortfall_status(shortfall: ShortfallReport) -> WorkloadStatus:
+def shortfall_status(shortfall: ShortfallReport) -> WorkloadProgress:
     """Return the counts of the workload."""
-    return WorkloadStatus(
+    return WorkloadProgress(
         workload=shortfall.workload, ready=shortfall.ready, desired=shortfall.desired, lacking=shortfall.count
     )
 
 
-def shortfall_subject(shortfall: ShortfallReport) -> Subject:
+def shortfall_subject(shortfall: ShortfallReport) -> ScreenSubject:
     """Say what one workload lacks."""
     workload = shortfall.workload
     name = short_name(workload)
@@ -80,7 +80,7 @@ def shortfall_subject(shortfall: ShortfallReport) -> Subject:
     def state_of(entry: Blocked) -> str:
         return state if entry.workload == workload else predicted_state(entry)
 
-    return Subject(result=state, question="whether anything is stuck", state=state_of)
+    return ScreenSubject(result=state, question="whether anything is stuck", state=state_of)
 
 
 def shortfall_rows(shortfall: ShortfallReport) -> list[tuple[str, str]]:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.phrases import as_sentence, lower_first
-from kschedctl.reports.diagnostic.subject import Answer, Subject, short_name
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import not_started_subject
@@ -28,14 +28,14 @@ _EVICTING_FIX_KINDS: Final = (FixKind.MOVE, FixKind.EVICT, FixKind.SCALE_DOWN, F
 """Kinds of fix that do not avoid an eviction. kube-scheduler preempts without waiting for an autoscaler."""
 
 
-def explain_subject(report: Explanation) -> Subject:
+def explain_subject(report: Explanation) -> ScreenSubject:
     """Return the question and the result of a report."""
     if report.shortfall is not None:
         subject = shortfall_subject(report.shortfall)
     elif report.not_started is not None:
         subject = not_started_subject(report, report.not_started)
     else:
-        subject = Subject(
+        subject = ScreenSubject(
             result=sentences.verdict(report),
             question=f"whether {pod_title(report.pod)} can be scheduled",
             state=partial(_state, report),

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.diagnostic.model import Action, NextStep, Statement
-from kschedctl.reports.diagnostic.subject import Answer, Subject
+from kschedctl.reports.diagnostic.model import NextStep, Statement, StepAction
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.document import DocumentContext, ReportDocument
 from kschedctl.reports.gate import sentences
 from kschedctl.reports.gate.failures import (
@@ -54,7 +54,7 @@ def with_gate_diagnostic(
     return with_notes(with_diagnostic(document, subject, answer, context), notes, deletions)
 
 
-def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository: bool) -> Subject:
+def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository: bool) -> ScreenSubject:
     """Word the result. The `scenarios` that fail come first."""
     first = scenarios[0]
     is_release = len(scenarios) == 1 and first.is_default
@@ -69,7 +69,7 @@ def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository
     errors = report.errors if report.failed else []
     warnings += (as_sentence(error.text) for error in _failures(errors, in_repository=in_repository))
     stated = [scenario for scenario in scenarios if scenario not in errors]
-    return Subject(
+    return ScreenSubject(
         result=result,
         question="whether the release fits" if is_release else "whether the gate passes",
         failure="The release fails" if is_release else "The gate fails",
@@ -125,7 +125,7 @@ def _surge_steps(scenario: ScenarioResult) -> Iterator[NextStep]:
     for expectation in scenario.expectations:
         if expectation.smallest_surge is not None:
             is_setting = expectation.next_steps == [sentences.surge_step(expectation.smallest_surge, "")]
-            yield NextStep([Action(expectation.next_steps[-1])], "tested" if is_setting else "")
+            yield NextStep([StepAction(expectation.next_steps[-1])], "tested" if is_setting else "")
 
 
 def _warnings(scenario: ScenarioResult) -> Iterator[str]:

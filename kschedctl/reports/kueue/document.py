@@ -10,14 +10,14 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.units import format_sum
-from kschedctl.reports.diagnostic.subject import Subject
+from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.document import RECORDED_LABEL, Block, FactList
 from kschedctl.reports.kueue.model import KueueDecision, PreemptedWorkload, QuotaUser
 from kschedctl.reports.output_media import SHORT_ROW_LIMITS
 from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
 
 
-def with_kueue_subject(subject: Subject, decision: KueueDecision | None) -> Subject:
+def with_kueue_subject(subject: ScreenSubject, decision: KueueDecision | None) -> ScreenSubject:
     """Say that Kueue admits the workload, and at whose expense. If it does not, that is the workload's cause."""
     if decision is None or not decision.admitted:
         return subject

@@ -10,7 +10,7 @@ from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.objects.phrases import as_sentence, lower_first, plural
 from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.model import NextStep
-from kschedctl.reports.diagnostic.subject import Subject, predicted_state, short_name
+from kschedctl.reports.diagnostic.subject import ScreenSubject, predicted_state, short_name
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.overview.model import CapacityOverview, CapacityTrend
@@ -20,7 +20,7 @@ from kschedctl.whatif.growth.pools import ATTACHMENTS
 MAIN_RESOURCES: Final = ("cpu", "memory")
 
 
-def overview_subject(report: CapacityOverview) -> Subject:
+def overview_subject(report: CapacityOverview) -> ScreenSubject:
     """Return the growth that fits, with its limit."""
     result = _result(report)
     warnings = list(_node_loss_warnings(report))
@@ -34,7 +34,7 @@ def overview_subject(report: CapacityOverview) -> Subject:
             return f"No growth fits for {short_name(entry.workload)}"
         return f"After the changes, {predicted_state(entry)}"
 
-    return Subject(
+    return ScreenSubject(
         result=result,
         question="how much growth fits",
         failure=result if report.simulated_answer() == "no" else "",

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, format_names, plural
-from kschedctl.reports.diagnostic.model import Action, NextStep
-from kschedctl.reports.diagnostic.subject import Subject
+from kschedctl.reports.diagnostic.model import NextStep, StepAction
+from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.document import KeyFigure
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.plan.model import NodePlan, PoolOption, PoolReplacement
@@ -28,12 +28,12 @@ def action_text(pool: PoolReplacement) -> str:
     return f"{'Resize' if keeps_type else 'Move'} pool {pool.pool} to {target}"
 
 
-def pool_subject(report: NodePlan, pool: PoolReplacement) -> Subject:
+def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
     """State the best option, its cost and how to get there, or that there is none."""
     best = pool.options[0]
     target = _nodes_text(best.count, best.node_type)
     failure = _failure_text(pool)
-    subject = Subject(
+    subject = ScreenSubject(
         result=f"{failure}: {report.blocker}" if report.blocker else failure,
         question=f"whether pool {pool.pool} fits on {target}",
         failure=failure,
@@ -85,7 +85,7 @@ def _move_step(report: NodePlan, pool: PoolReplacement) -> NextStep:
     elsewhere = f", {pool.moved_elsewhere} of them to other pools" if pool.moved_elsewhere else ""
     instruction = f"{first} {nodes}, {rollouts}then drain and delete one node at a time"
     price = f"The drains move {plural(pool.moved, 'pod')}{elsewhere}."
-    return NextStep([Action(instruction, [price])], "tested" if report.verdict == "yes" else "")
+    return NextStep([StepAction(instruction, [price])], "tested" if report.verdict == "yes" else "")
 
 
 def _today_text(pool: PoolReplacement) -> str:

@@ -10,7 +10,7 @@ from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.diagnostic.model import NextStep
-from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state, short_name
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.header import already_pending_warnings
 from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
 from kschedctl.reports.model import Blocked
@@ -38,9 +38,9 @@ def plan_answer(report: NodePlan) -> Answer:
     return replace(Answer.of(report, report.fixes_for_question), blocked=entries)
 
 
-def plan_subject(report: NodePlan) -> Subject:
+def plan_subject(report: NodePlan) -> ScreenSubject:
     """Return the question and the result of a plan that adds nodes."""
-    subject = Subject(
+    subject = ScreenSubject(
         result=_result(report),
         question="which nodes to add",
         failure="No plan found",

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from msgspec.structs import replace
 
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.diagnostic.subject import Subject
+from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.document import Block, DocumentContext, ReportDocument
 from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.pod_states import pod_label
@@ -38,7 +38,7 @@ def preemption_summary(
     preempting = [report for report in reports if report.outcome == "Preempts"]
     blocks = list[Block]([_preemptions_table(preempting)] if preempting else [])
     if worst_first[0].verdict != "no" and answer.simulated == "yes":
-        subject = Subject(
+        subject = ScreenSubject(
             result=_total_text(reports), question="whether the pods can be scheduled", is_qualified=bool(preempting)
         )
         decisions = (report.kueue for report in reports if report.kueue and report.kueue.victims)

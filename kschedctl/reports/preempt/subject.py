@@ -8,7 +8,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence
-from kschedctl.reports.diagnostic.subject import Answer, Subject
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.explain.pod_states import pod_state, pod_title
 from kschedctl.reports.explain.sentences import unevaluated_replicas
 from kschedctl.reports.kueue.document import with_kueue_subject
@@ -20,9 +20,9 @@ from kschedctl.reports.sentences import never_preempts_text, unevaluated_failure
 from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
 
-def preempt_subject(report: Preemption) -> Subject:
+def preempt_subject(report: Preemption) -> ScreenSubject:
     """Return the question and the result of a report."""
-    subject = Subject(
+    subject = ScreenSubject(
         result=sentences.verdict(report),
         question=f"whether {pod_title(report.pod)} can be scheduled",
         state=partial(_state, report),

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.reports.diagnostic.subject import Subject
+from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.document import Block, FactList, KeyFigure
 from kschedctl.reports.model import ClusterSummary
 
 
-def with_new_nodes_subject(subject: Subject, cluster: ClusterSummary) -> Subject:
+def with_new_nodes_subject(subject: ScreenSubject, cluster: ClusterSummary) -> ScreenSubject:
     """Say which nodes the autoscalers add. If they add none, the cause of a blocked workload says why."""
     if (report := cluster.scale_up) is None or not report.count:
         return subject

@@ -13,7 +13,7 @@ from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import ZONE
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.diagnostic.model import Statement
-from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state, short_name
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.document import ReportDocument
 from kschedctl.reports.header import already_pending_warnings
 from kschedctl.reports.model import Blocked
@@ -36,7 +36,7 @@ _CONDITIONS: Final = {
 _MAX_CONDITION: Final = 45
 
 
-def simulation_subject(report: Simulation) -> Subject:
+def simulation_subject(report: Simulation) -> ScreenSubject:
     """Word the question and the result of `simulate`."""
     warnings = [*lost_pod_warnings(report), *_preemption_warnings(report)]
     is_blocked = any(caveat.blocks for caveat in report.cluster.caveats)
@@ -45,7 +45,7 @@ def simulation_subject(report: Simulation) -> Subject:
     elif report.fits:
         warnings += already_pending_warnings(report.cluster)
     rollouts = [*sentences.completed_rollouts(report, is_brief=True), *sentences.partial_rollouts(report)]
-    subject = Subject(
+    subject = ScreenSubject(
         result=sentences.verdict(report),
         question="whether all pods can run",
         state=partial(blocked_state, report),

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.steps.kinds import FixKind, Trait, has_trait
 from kschedctl.objects.phrases import as_sentence, format_names
-from kschedctl.reports.diagnostic.model import Action, NextStep, ShownEdit
+from kschedctl.reports.diagnostic.model import NextStep, ShownEdit, StepAction
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.follow_up import with_context
 from kschedctl.reports.model import ClusterSummary
@@ -31,7 +31,7 @@ _ASSUMPTIONS: Final = {
 def step_of_fix(fix: FixReport, cluster: ClusterSummary | None) -> NextStep:
     """Return the instructions of a fix with the commands and edits that were tested."""
     actions = [_action(step, cluster) for step in fix.steps]
-    return NextStep(actions or [Action(fix.text)], proof_label(fix), list(proof_limits(fix)))
+    return NextStep(actions or [StepAction(fix.text)], proof_label(fix), list(proof_limits(fix)))
 
 
 def proof_label(fix: FixReport) -> str:
@@ -68,9 +68,9 @@ def _assumes_repair(fix: FixReport) -> bool:
     return any(has_trait(kind, Trait.ASSUMED) for kind in fix.kinds)
 
 
-def _action(step: RemedyChange, cluster: ClusterSummary | None) -> Action:
+def _action(step: RemedyChange, cluster: ClusterSummary | None) -> StepAction:
     commands = [with_context(command, cluster) for command in (step.further_commands if step.edits else step.commands)]
-    return Action(step.text, list(_price(step)), commands, list(map(_shown_edit, _joined_edits(step.edits))))
+    return StepAction(step.text, list(_price(step)), commands, list(map(_shown_edit, _joined_edits(step.edits))))
 
 
 def _price(step: RemedyChange) -> Iterator[str]:

@@ -6,7 +6,7 @@ from typing import Final
 
 from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.diagnostic.model import NextStep
-from kschedctl.reports.diagnostic.subject import Subject, predicted_state
+from kschedctl.reports.diagnostic.subject import ScreenSubject, predicted_state
 from kschedctl.reports.header import already_pending_warnings
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.sweep.model import SweepReport, SweepTrial
@@ -14,7 +14,7 @@ from kschedctl.reports.sweep.model import SweepReport, SweepTrial
 _QUESTION: Final = "whether all scenarios pass"
 
 
-def sweep_subject(report: SweepReport) -> Subject:
+def sweep_subject(report: SweepReport) -> ScreenSubject:
     """Return the count of scenarios. Only the worst ones have a diagnosis."""
     failed = worst_first(report)
     count = _count_text(report)
@@ -24,7 +24,9 @@ def sweep_subject(report: SweepReport) -> Subject:
     if not failed:
         warnings += already_pending_warnings(report.cluster)
         evidence = [as_sentence(report.description)] if report.description else []
-        return Subject(result=f"{report.name}: {count}", question=_QUESTION, evidence=evidence, warnings=warnings)
+        return ScreenSubject(
+            result=f"{report.name}: {count}", question=_QUESTION, evidence=evidence, warnings=warnings
+        )
 
     def state(entry: Blocked) -> str:
         is_first = entry == report.blocked_workloads[0]
@@ -36,7 +38,7 @@ def sweep_subject(report: SweepReport) -> Subject:
         warnings.append("Only pods that were already pending fail. --ignore-pending leaves them out.")
     elif not (report.fixes or failed[0].error):
         steps.append(NextStep.untested("Repeat the worst scenario with kschedctl simulate to get a fix"))
-    return Subject(
+    return ScreenSubject(
         result=f"{count}: {failure_text(failed[0])}",
         short_result=f"{report.name}: {count}",
         question=_QUESTION,

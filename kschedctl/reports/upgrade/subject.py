@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.products.node_upgrades import UPGRADE_STRATEGIES
-from kschedctl.reports.diagnostic.model import Action, NextStep, Statement
-from kschedctl.reports.diagnostic.subject import Subject, predicted_state
+from kschedctl.reports.diagnostic.model import NextStep, Statement, StepAction
+from kschedctl.reports.diagnostic.subject import ScreenSubject, predicted_state
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.drain.sentences import leading_nodes, workload_outcome
 from kschedctl.reports.model import Blocked
@@ -22,7 +22,7 @@ from kschedctl.reports.upgrade.model import UpgradeNode, UpgradeReport
 _WITHOUT_SURGE: Final = [strategy.name for strategy in UPGRADE_STRATEGIES if not strategy.can_surge]
 
 
-def with_upgrade_subject(subject: Subject, report: Drain, upgrade: UpgradeReport) -> Subject:
+def with_upgrade_subject(subject: ScreenSubject, report: Drain, upgrade: UpgradeReport) -> ScreenSubject:
     """Make the subject of a drain that of the upgrade."""
     nodes = nodes_phrase(report.nodes)
     subject = replace(
@@ -91,10 +91,10 @@ def _surge_steps(upgrade: UpgradeReport) -> Iterator[NextStep]:
     pool = next(pool for pool in upgrade.pools if pool.name == upgrade.steps[-1].pool)
     if surge and (platform := WITHOUT_SURGE_SETTING.get(pool.strategy)):
         instruction = f"Add {plural(surge, 'temporary node')} before the upgrade, and test that with --add-node"
-        yield NextStep([Action(instruction, [f"--max-surge {surge} works, but {platform} has no such setting."])])
+        yield NextStep([StepAction(instruction, [f"--max-surge {surge} works, but {platform} has no such setting."])])
     elif _can_surge(upgrade):
         instruction = f"Upgrade {f'pool {pool.name}' if pool.name else 'the nodes'} with --max-surge {surge}"
-        yield NextStep([Action(instruction, ["That is the smallest surge that works."])], "tested")
+        yield NextStep([StepAction(instruction, ["That is the smallest surge that works."])], "tested")
 
 
 def _in_zones_text(nodes: Sequence[UpgradeNode]) -> str:

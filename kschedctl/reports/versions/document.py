@@ -12,7 +12,7 @@ from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.blocked import merged_entries
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.model import NextStep
-from kschedctl.reports.diagnostic.subject import Answer, Subject, predicted_state
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state
 from kschedctl.reports.document import Block, DocumentContext, FactList, ReportDocument, Section
 from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.model import Explanation
@@ -70,7 +70,9 @@ def summary_document(reports: Sequence[ExplanationVersions], context: DocumentCo
         )
         if differing := sum(report.pod.count for report in reports if not report.same):
             result += f", with different nodes or scores for {differing:,}"
-        subject = Subject(result=result, question="whether the pods can be scheduled", is_qualified=bool(differing))
+        subject = ScreenSubject(
+            result=result, question="whether the pods can be scheduled", is_qualified=bool(differing)
+        )
     columns = [Column("pod", CellKind.NAME), *(Column(version, CellKind.NAME_CUT) for version in first.versions)]
     rows = [
         Row([pod_label(report.pod), *map(_node_or_outcome, report.outcomes, report.selected_nodes)])
@@ -192,7 +194,7 @@ def _answer_by_version(report: Report) -> dict[str, Explanation | Simulation]:
     return {version: report.answers[index] for index, version in enumerate(report.versions)}
 
 
-def _subject(report: Report) -> Subject:
+def _subject(report: Report) -> ScreenSubject:
     def state(entry: Blocked) -> str:
         versions = [
             version
@@ -203,13 +205,13 @@ def _subject(report: Report) -> Subject:
         return f"{outcome} in {'both ' if versions[1:] else ''}{' and '.join(versions)}"
 
     if isinstance(report, ExplanationVersions):
-        subject = Subject(
+        subject = ScreenSubject(
             result=_explanation_headline(report),
             question=f"whether {pod_title(report.pod)} can be scheduled",
             warnings=[as_sentence(known_bug_text(answer.fault)) for answer in report.answers if answer.fault],
         )
     else:
-        subject = Subject(result=_simulation_headline(report), question="whether all pods can be scheduled")
+        subject = ScreenSubject(result=_simulation_headline(report), question="whether all pods can be scheduled")
     subject = replace(subject, state=state, is_qualified=not report.same)
     if report.verdict == "no":
         # The headline gives the cause, so the comparison follows it.

@@ -7,7 +7,7 @@ import pytest
 
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.explain.pod_states import present_state
-from kschedctl.reports.model import WorkloadStatus
+from kschedctl.reports.model import WorkloadProgress
 from tests.support.builders import node, pod
 
 FIXTURES = Path(__file__).parents[3] / "fixtures"
@@ -33,7 +33,7 @@ def write(name, *objects):
 def test_state_of_an_existing_workload(kind, ready, desired, stage, state):
     workload = NamedObject(kind=kind, namespace="shop", name="web")
 
-    assert present_state(WorkloadStatus(workload=workload, ready=ready, desired=desired, lacking=1), stage) == state
+    assert present_state(WorkloadProgress(workload=workload, ready=ready, desired=desired, lacking=1), stage) == state
 
 
 @pytest.mark.parametrize(

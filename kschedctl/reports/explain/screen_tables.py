@@ -1,0 +1,83 @@
+"""The tables of the default view of `explain`: scores and filter reasons."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from types import MappingProxyType
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.reports.document import (
+    Block,
+    FactList,
+    MediaSpecificBlock,
+    ReasonsTable,
+)
+from kschedctl.reports.explain import sentences
+from kschedctl.reports.explain.model import Explanation, NodeReport
+from kschedctl.reports.explain.short_reasons import short_reasons
+from kschedctl.reports.kueue.document import is_held, kueue_blocks
+from kschedctl.reports.output_media import (
+    DEFAULT_MEDIA,
+    OutputMedium,
+)
+from kschedctl.reports.sentences import equivalent_pod_rows
+from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
+from kschedctl.scheduler.framework.registry import Registry
+
+_SCORE_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 5, OutputMedium.MARKDOWN: 10})
+
+
+def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
+    """Yield the tables of the default view: the scores of the best nodes, and why the others are filtered out."""
+    yield from kueue_blocks(report.kueue, is_brief=True)
+    if is_held(report.kueue):
+        return
+    if report.group is not None and report.group.members and report.group.outcome != "Gated":
+        from kschedctl.reports.explain.pod_group_document import members_table
+
+        yield members_table(report.group, is_brief=True)
+    if report.scored and report.nodes:
+        yield replace(scores_table(report, registry), notes=(), min_rows=2)
+    if report.reasons:
+        yield MediaSpecificBlock(DEFAULT_MEDIA, partial(short_reasons_table, report))
+    if report.verdict != "no":
+        yield FactList.from_pairs(equivalent_pod_rows(report.pod))
+        yield FactList.from_pairs(("" if index else "note", text) for index, text in enumerate(report.surprises))
+
+
+def short_reasons_table(report: Explanation) -> ReasonsTable:
+    table = ReasonsTable.single_group(
+        "filtered out", short_reasons(report.reasons, has_node=report.feasible > 0), report.cluster.nodes
+    )
+    return replace(table, is_compact=True)
+
+
+def scores_table(report: Explanation, registry: Registry) -> Table:
+    """Tabulate the best nodes' weighted scores."""
+    nodes_by_score = sentences.ranked_nodes(report)
+    scores = nodes_by_score[0].scores
+    columns = [
+        Column(
+            registry.score_title(plugin),
+            CellKind.NUMBER,
+            long_title=plugin,
+            suffix="" if score.weight == 1 else f" x{score.weight}",
+            optional=True,
+        )
+        for plugin, score in scores.items()
+    ]
+
+    def score_row(node: NodeReport) -> Row:
+        weighted_scores = [node.scores[plugin].weighted for plugin in scores]
+        return Row([node.name, node.total or 0, *weighted_scores], is_highlighted=node.name == report.selected_node)
+
+    return Table(
+        [Column("node", CellKind.NAME_CUT), Column("total", CellKind.NUMBER), *columns],
+        LazyRows(nodes_by_score, score_row),
+        row_noun="node",
+        limits=_SCORE_ROW_LIMITS,
+        notes=["Weighted scores by plugin (x is the weight); the highest total wins."],
+    )
