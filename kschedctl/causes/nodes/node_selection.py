@@ -323,7 +323,8 @@ def _mislabeled(
         elif "/" not in key:
             found = label
         else:  # the keys are long, and the values equal
-            demand, found = demand.removesuffix(f"={value}"), other_key
+            demand = demand.removesuffix(f"={value}")
+            found = other_key
         yield Remark(
             "MislabeledNodes",
             f"only that label keeps it off {_empty_nodes_text(nodes)}" if set(idle).issuperset(nodes) else "",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol, Self
 
 from msgspec.structs import replace
 
@@ -17,7 +17,29 @@ from kschedctl.simulation.stages import BlockReason
 from kschedctl.workloads import WorkloadKey
 
 if TYPE_CHECKING:
-    from kschedctl.causes.blocked_cluster import BlockedCluster
+    from kschedctl.simulation.records import Records
+    from kschedctl.simulation.session import Session
+    from kschedctl.whatif.simulate import SimulationResult
+
+
+class SettledState(Protocol):
+    """What a cause may read of the cluster in which its workload is blocked."""
+
+    @property
+    def session(self) -> Session:
+        """The cluster after the simulation."""
+
+    @property
+    def records(self) -> Records:
+        """What its components recorded."""
+
+    @property
+    def result(self) -> SimulationResult | None:
+        """The simulation, if the command ran one."""
+
+    @property
+    def cache(self) -> dict[str, Any]:
+        """Results that several causes share."""
 
 
 class StageCause(BlockCause, frozen=True, kw_only=True):
@@ -46,7 +68,7 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
     further_facts: tuple[str, ...] = ()
     pod: Pod | None = None
 
-    def in_cluster(self, entry: BlockedWorkload, cluster: BlockedCluster) -> Self:
+    def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
         """Return it with the facts that only the cluster has."""
         return replace(self, pod=entry.pod)
 

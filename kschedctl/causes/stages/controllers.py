@@ -15,7 +15,7 @@ from kschedctl.whatif.shortfall_wording import start_wording, terminating_wordin
 from kschedctl.workloads.readiness import is_ready
 
 if TYPE_CHECKING:
-    from kschedctl.causes.blocked_cluster import BlockedCluster
+    from kschedctl.causes.stages.base import SettledState
 
 
 class WaitsForPod(StageCause, frozen=True, kw_only=True):
@@ -23,7 +23,7 @@ class WaitsForPod(StageCause, frozen=True, kw_only=True):
 
     awaited: Wording = Wording("")
 
-    def in_cluster(self, entry: BlockedWorkload, cluster: BlockedCluster) -> Self:
+    def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
         """Look up the pod in the cluster as loaded."""
         blocker = self.reason.blocker
         store = cluster.records.store

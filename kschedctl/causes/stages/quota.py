@@ -29,7 +29,7 @@ from kschedctl.workloads.deployment import resolve_fenceposts
 from kschedctl.workloads.readiness import is_ready
 
 if TYPE_CHECKING:
-    from kschedctl.causes.blocked_cluster import BlockedCluster
+    from kschedctl.causes.stages.base import SettledState
 
 _TOTAL_OPENING: Final = "Together, the rejected pods need"
 
@@ -50,7 +50,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     background: tuple[str, ...] = ()
     too_large: str = ""
 
-    def in_cluster(self, entry: BlockedWorkload, cluster: BlockedCluster) -> Self:
+    def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
         """Add how much the pods need together, and why."""
         if self.reason.unset_fields:
             return super().in_cluster(entry, cluster)
@@ -76,7 +76,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     def _shortages(self) -> tuple[QuotaShortage, ...]:
         return self.reason.shortages or recorded_shortages(self.reason.server_message or self.reason.text)
 
-    def _totals(self, entry: BlockedWorkload, cluster: BlockedCluster) -> tuple[QuotaShortage, ...]:
+    def _totals(self, entry: BlockedWorkload, cluster: SettledState) -> tuple[QuotaShortage, ...]:
         """Workloads compete for a quota, so count the pods of all of them if the simulation has those."""
         if cluster.result is not None and not entry.during and self.reason.blocker:
             if "quota" not in cluster.cache:
@@ -199,7 +199,7 @@ def _current_shortages(entry: BlockedWorkload, session: Session) -> tuple[QuotaS
     return reason.shortages if reason else tuple(limit for _, limit in session.quotas.exceeded_limits([(admitted, 1)]))
 
 
-def _demand(entry: BlockedWorkload, cluster: BlockedCluster) -> Iterator[str]:
+def _demand(entry: BlockedWorkload, cluster: SettledState) -> Iterator[str]:
     """Say why the workload needs a further pod: as a replacement, for more replicas, or for a rollout."""
     result = cluster.result
     key = entry.workload

@@ -173,17 +173,20 @@ def _missing_node_pools(session: Session, gaps: Gaps) -> Iterator[Finding]:
     if gap is not None and (gap.text or gap.reason == "OtherVersion"):
         cause = "its NodePools were not read"
         detail = gap.text or gap.detail or "only karpenter.sh/v1 is supported"
-        step, commands = "Write the NodePools as karpenter.sh/v1, and add that file with another -c", list[str]()
+        step = "Write the NodePools as karpenter.sh/v1, and add that file with another -c"
+        commands = list[str]()
     elif cluster.objects.all(NodePool) or not any(NODE_POOL in node.metadata.labels for node in cluster.nodes.objects):
         return
     elif gap is not None:
         cause = f"its NodePools could not be read ({gap.reason})"
         detail = "kschedctl snapshot rbac prints the role that reads them"
-        step, commands = "Read the cluster again with that role", []
+        step = "Read the cluster again with that role"
+        commands = []
     else:
         cause = "the input has no NodePool"
         detail = "kubectl get nodepools lists them"
-        step, commands = EXPORT_STEP, [export_command("nodepools")]
+        step = EXPORT_STEP
+        commands = [export_command("nodepools")]
     yield SCALE_UP_UNKNOWN.finding(
         f"Karpenter may add nodes, but {cause}",
         evidence=[as_sentence(detail)],
