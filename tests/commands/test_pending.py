@@ -298,7 +298,7 @@ def test_caveat_shared_by_several_pods_is_printed_once(asked, verb):
     cluster = [*NODES, *(pod(f"low-{n}", n, cpu="2") for n in ("n1", "n2")), *EAGER, *LARGE]
     text = " ".join(asked(cluster, verb, "-o", "wide").out.split())
 
-    assert text.count("the input has no PodDisruptionBudget") == 1
+    assert text.count("input has no PodDisruptionBudget") == 1
 
 
 def test_pods_from_manifests_are_reported_individually(asked, tmp_path):

@@ -109,7 +109,7 @@ def absent_kinds(created: CreatedPods) -> Iterator[Finding]:
     for kind in KINDS:
         if kind.type in affects_verdict:
             yield KIND_ABSENT.finding(
-                f"the input has no {kind.kind}, so {kind.if_missing.replace('assuming', 'this result assumes')}",
+                f"the cluster input has no {kind.kind}, so {kind.if_missing.replace('assuming', 'this assumes')}",
                 evidence=["The cluster may have some."],
                 weight=unknown_if(affects_verdict[kind.type]),
                 commands=[export_command(kind.plural)],
@@ -196,7 +196,8 @@ def unevaluated_findings(cause_by_pod: Mapping[str, str], gaps: Gaps | None = No
     pods_by_cause = group_pairs((cause, pod_name) for pod_name, cause in cause_by_pod.items())
     for cause, pod_names in pods_by_cause.items():
         if cause == NO_NODES:
-            step, commands = EXPORT_STEP, [export_command("nodes")]
+            step = EXPORT_STEP
+            commands = [export_command("nodes")]
         else:
             step, commands = _step_for_gaps((gaps or {}).values())
         evidence = f"So {format_names(pod_names, _MAX_NAMES)} cannot be evaluated."

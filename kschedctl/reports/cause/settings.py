@@ -222,7 +222,8 @@ def _change_sentence(setting: Setting) -> str:
         return as_sentence(_change_text(label, setting))
     is_release = setting.source in _BEFORE_RELEASE
     if setting.source == WITNESSES:
-        return f"When the running pods were scheduled, {label} was {setting.before or 'not set'}."
+        earlier = f'had the value "{setting.before}"' if setting.before else "was not set"
+        return f"When the running pods were scheduled, {label} {earlier}."
     if is_release and not setting.before:
         return f"This change adds {label}."
     if is_release and setting.value == "":

@@ -169,8 +169,8 @@ def _through_chain(entry: Blocked, root: ChainRoot, subject: ScreenSubject) -> t
     links = [as_sentence(link.text) for link in root.links]
     if cause.names_workload or root.workload == entry.workload:
         return f"{subject.state(entry)}: {_reason(cause)}", [*links, *cause.evidence]
-    root_state = f"{short_name(root.workload)} {_ROOT_STATES.get(root.stage or '', 'is not running')}"
-    return f"{subject.state(entry)} while {root_state}: {_reason(cause)}", [*links, *cause.evidence]
+    root_state = f"{short_name(root.workload)}, which {_ROOT_STATES.get(root.stage or '', 'is not running')}"
+    return f"{subject.state(entry)}: it waits for {root_state} because {_reason(cause)}", [*links, *cause.evidence]
 
 
 def _other_workloads(group: Sequence[Blocked]) -> Iterator[str]:
@@ -195,4 +195,6 @@ def _location(entry: Blocked) -> str:
     settings = entry.cause.settings[:2]
     if any(setting.source and not setting.file for setting in settings):
         return ""  # what has changed is in the cluster
+    if any(setting.object and setting.object.kind != "Node" and not setting.file for setting in settings):
+        return ""  # the advice may be about that object, such as a volume or a quota
     return next((setting_location(setting) for setting in settings if setting.file and setting.line), "")

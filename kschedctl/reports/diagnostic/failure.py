@@ -7,11 +7,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.suspect import WITNESSES
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause.settings import change_sentences, setting_rows, since_sentences
 from kschedctl.reports.diagnostic.causes import StatedCause, stated_causes
 from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
+from kschedctl.reports.grouping import grouped
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.next_step import step_of_fix
 
@@ -26,7 +28,7 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
     fixes = answer.shown_fixes
     since = since_sentences(answer.caveats)  # the user has asked for these, so no screen leaves them out
     changes = [sentence for sentence in change_sentences(first.entries) if sentence not in since]
-    if any(_shows_change(fix, first) for fix in _fixes_for(first, fixes)[:1]):
+    if any(_shows_change(fix, first) or _corrects_new_key(fix, first) for fix in _fixes_for(first, fixes)[:1]):
         changes = []
     repeats = [sentence for sentence in statement.evidence if _quotes_again(sentence, headline)]
     evidence = [sentence for sentence in statement.evidence if sentence not in (*repeats, *first.asides)]
@@ -40,6 +42,15 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
             *(("context", sentence) for sentence in first.asides),
             *setting_rows(answer.blocked),
         ],
+    )
+
+
+def _corrects_new_key(fix: FixReport, cause: StatedCause) -> bool:
+    """Return whether a fix corrects a key that the running pods never had. That it was not set is then no news."""
+    changed = [setting for entry in cause.entries[:1] for setting in entry.cause.settings if setting.source]
+    corrected = {change.object for change in fix.changes}
+    return any(
+        setting.source == WITNESSES and not setting.before and setting.object in corrected for setting in changed[:1]
     )
 
 
@@ -77,7 +88,7 @@ def _steps(
 ) -> list[NextStep]:
     """Return the steps for the cause in the headline. Tested ones come first, unless they only work around it."""
     fixes = _fixes_for(cause, all_fixes)
-    tested = [step_of_fix(_starting_at(cause, fix), answer.cluster) for fix in fixes]
+    tested = _without_repeats([step_of_fix(_starting_at(cause, fix), answer.cluster) for fix in fixes])
     own = cause.statement.located_step
     if own is None:
         return [*tested, *subject.steps]
@@ -95,12 +106,24 @@ def _avoids_doubtful_nodes(advice: NextStep, fix: FixReport) -> bool:
     return fix.kinds == ["new-node"] and fix.risk != "safe" and not advice.actions[0].instruction.startswith("Add ")
 
 
+def _without_repeats(steps: Sequence[NextStep]) -> list[NextStep]:
+    """Drop the alternatives that make the same edits or run the same commands as an earlier step."""
+
+    def effect(step: NextStep) -> str:
+        return repr([[*action.edits, *action.commands] or action.instruction for action in step.actions])
+
+    return [equal_steps[0] for equal_steps in grouped(steps, effect)]
+
+
 def _starting_at(cause: StatedCause, fix: FixReport) -> FixReport:
-    """Put the edit for the headline's cause first. Unlike commands, edits of different objects have no order."""
-    if not all(step.edits and not step.further_commands for step in fix.steps):
-        return fix
-    workloads = cause.workloads
-    return replace(fix, steps=sorted(fix.steps, key=lambda step: step.edits[0].object not in workloads))
+    """Put the step for the headline's cause first, if all are edits or each changes one of the blocked workloads."""
+    changed = [change.object for change in fix.changes]
+    if all(step.edits and not step.further_commands for step in fix.steps):
+        changed = [step.edits[0].object for step in fix.steps]
+    elif len(changed) != len(fix.steps) or not set(changed) <= set(fix.helps):
+        return fix  # a command may depend on an earlier one
+    pairs = sorted(zip(changed, fix.steps, strict=True), key=lambda pair: pair[0] not in cause.workloads)
+    return replace(fix, steps=[step for _, step in pairs])
 
 
 def _beside(fix: FixReport, advice: NextStep) -> list[NextStep]:

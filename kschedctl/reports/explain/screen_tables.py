@@ -49,6 +49,7 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
 
 
 def short_reasons_table(report: Explanation) -> ReasonsTable:
+    """Tabulate the filter reasons with one short row each."""
     table = ReasonsTable.single_group(
         "filtered out", short_reasons(report.reasons, has_node=report.feasible > 0), report.cluster.nodes
     )

@@ -39,7 +39,7 @@ class ScreenLimits(NamedTuple):
 
     entries: int
     causes: int = _MAX_STATEMENTS
-    step_rows: int = 13
+    step_rows: int = 17
 
 
 def screen_passages(

@@ -52,6 +52,8 @@ SCREEN_LINES: Final = 24
 _LIMITS: Final = (
     *map(ScreenLimits, (12, 8, 5, 4, 3, 2, 1)),
     ScreenLimits(1, causes=0),
+    ScreenLimits(3, step_rows=8),
+    ScreenLimits(1, step_rows=8),
     ScreenLimits(1, causes=0, step_rows=8),
 )
 """From the longest screen to the shortest."""
