@@ -126,7 +126,9 @@ def describe_failure(result: SimulationResult) -> str:
 def describe_unscheduled(tracked_pods: Sequence[TrackedPod]) -> str:
     """Name the workloads that are short of pods, with the first pod's reason."""
     workloads = format_names(list(dict.fromkeys(tracked_pod.workload.full_name for tracked_pod in tracked_pods)), 2)
-    return f"{plural(pod_count(tracked_pods), 'pod')} of {workloads} cannot start: {tracked_pods[0].cause}"
+    reason = tracked_pods[0].reason
+    cause = f"the controller waits for {reason.text}" if reason and reason.is_waiting else tracked_pods[0].cause
+    return f"{plural(pod_count(tracked_pods), 'pod')} of {workloads} cannot start: {cause}"
 
 
 def is_worth_repeating(result: SimulationResult, *, passes: bool) -> bool:
