@@ -1,10 +1,11 @@
 """Objects that the API server rejects: applied manifests, generated PVCs and replacement pods."""
 
+import re
+
 import pytest
 
 from tests.e2e.cluster import Pods, expect_event
 from tests.e2e.convergence import POD_PATH
-from tests.support import cli
 from tests.support import manifests as m
 from tests.support import server_cases as r
 from tests.support.node_agents import condition
@@ -93,8 +94,9 @@ def test_max_limit_request_ratio_error_matches_api_server(cluster):
     message = r"cpu max limit to request ratio per Container is 1500m, but provided ratio is 2\.000000"
     with pytest.raises(RuntimeError, match=message):
         cluster.kubectl("apply", "-f", path)
-    with pytest.raises(cli.NoAnswerError, match=message):
-        cli.run("simulate", "-f", path, "-c", str(cluster.snapshot().path), "-o", "json")
+    prediction = cluster.snapshot().predict("simulate", "-f", path)
+    prediction.check(passed=False)
+    assert re.search(message, prediction.result.stdout)
 
 
 @pytest.mark.parametrize("hard", [{"hugepages-2Mi": "2Mi"}, {"limits.cpu": "2"}], ids=["huge-pages", "overhead"])

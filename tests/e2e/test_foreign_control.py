@@ -173,7 +173,7 @@ def test_controller_does_not_replace_its_evicted_pod(cluster, ledger):
     snapshot = cluster.snapshot()
     assert cluster.drain("a1") == "drained"
     cluster.expect()
-    check(drains(snapshot), ["unknown"], "Ledger/books")
+    check(drains(snapshot), ["unknown"], f"Ledger {cluster.namespace}/books")
 
 
 def test_controller_owns_the_blocking_pdb(cluster, ledger):

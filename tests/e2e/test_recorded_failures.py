@@ -28,7 +28,7 @@ def test_refused_pods_are_listed_until_the_cause_is_gone(cluster):
     assert counts == {"web": 2, "db": 1, "agent": 1, "once": 1}
     assert len({shortfall["blockedBy"]["message"] for shortfall in shortfalls}) == 1
     simulation = run("simulate", "--scale", "deployment/web=3")
-    assert "recorded-create-failure" in [finding["code"] for finding in simulation["findings"]]
+    assert "service-account-missing" in [finding["code"] for finding in simulation["findings"]]
 
     cluster.kubectl("create", "serviceaccount", "later")
     cluster.expect(web=Pods(running=2), db=Pods(running=1), agent=Pods(running=1), once=Pods(running=1))

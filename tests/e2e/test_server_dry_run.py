@@ -150,7 +150,7 @@ def test_validating_webhook_blocks_a_create_and_an_update(cluster, install):
     for name in ("web", "api"):
         finding = findings(ask(cluster, m.deployment(name, 3, r.SPEC)))["dry-run-rejected"]
         assert finding["weight"] == "blocker"
-        assert finding["message"].endswith('admission webhook "test.example.com" denied the request: at most 2')
+        assert finding["message"].endswith('admission webhook "test.example.com" denied the request: at most 2.')
         assert ask(cluster, m.deployment(name, 2, r.SPEC)).passed
 
 
@@ -184,7 +184,7 @@ def test_suggested_fix_counts_the_sidecar(cluster, install):
 
 def test_unknown_field_in_a_kind_that_is_not_read(cluster):
     settings = m.manifest("v1", "ConfigMap", "settings", m.NAMESPACE, date={"mode": "fast"})
-    assert findings(ask(cluster, settings, r.SERVICE), "unknown")["unknown-fields"]["message"].endswith(": date")
+    assert findings(ask(cluster, settings, r.SERVICE), "unknown")["unknown-fields"]["message"].endswith(": date.")
 
 
 def test_healthy_updates_are_accepted(cluster):

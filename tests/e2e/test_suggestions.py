@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from kschedctl.advice.kubectl import patch_file
 from tests.e2e.cluster import Pods
 from tests.support import cli, karpenter
 from tests.support import manifests as m
@@ -399,7 +400,11 @@ def test_min_count_and_topology_fixes_schedule_pod_group(cluster, fix, scheduled
     gates = "--feature-gates=GenericWorkload=true,TopologyAwareWorkloadScheduling=true"
     arguments = ("-f", str(path), "-f", pods, "--kubernetes-version=1.37", gates)
     fixes = snapshot.predict("explain", *arguments).report["items"][0]["suggestions"]
-    (command,) = next(f["commands"] for f in fixes if f["changes"][0]["kind"] == fix)
+    suggestion = next(f for f in fixes if f["changes"][0]["kind"] == fix)
+    if fix == "topology-key":  # a manual fix has only its patch
+        command = patch_file(str(path), suggestion["changes"][0]["edits"][0]["patch"])
+    else:
+        (command,) = suggestion["commands"]
     path.write_text(cluster.shell(command))
     assert sum(bool(pod["node"]) for pod in snapshot.predict("simulate", *arguments).report["pods"]) == scheduled
 

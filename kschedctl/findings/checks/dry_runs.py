@@ -76,7 +76,7 @@ def manifest_answers(manifests: AppliedObjects) -> Iterator[Finding]:
             yield UNKNOWN_FIELDS.finding(
                 f"the API server reports unknown fields in {title_of(key)}",
                 [key],
-                evidence=quotation("It answered", answer.message),
+                evidence=quotation("It does not know", answer.message),
                 place=answer.place,
             )
 
