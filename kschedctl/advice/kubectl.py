@@ -10,6 +10,7 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.volumes.static_binding import retain_command
 from kschedctl.objects.json_patch import Operation
 
 _NODE_COMMAND: Final = re.compile(
@@ -20,6 +21,11 @@ _SHORT_NAMES: Final = {
     "PersistentVolume": "pv",
     "PersistentVolumeClaim": "pvc",
     "PodDisruptionBudget": "pdb",
+}
+_REPLACE_FLAGS: Final = {
+    "StatefulSet": ("--cascade=orphan",),
+    # kubectl waits until the name is free, which it never sees if a StatefulSet recreates the PVC first.
+    "PersistentVolumeClaim": ("--timeout=30s",),
 }
 
 
@@ -101,8 +107,9 @@ def recreate(target: Reference, operations: Sequence[Operation]) -> str:
     """Delete an immutable object and create a patched copy. The pods and PVCs of a StatefulSet stay."""
     flags = shlex.join(["-o", "yaml", "--type=json", "-p", compact_json(operations)])
     manifest_command = f'kubectl patch --local -f "$saved" {flags}' if operations else 'cat "$saved"'
-    cascade = " --cascade=orphan" if target.kind == "StatefulSet" else ""
-    return after_backup(target, f"{manifest_command} | kubectl replace --force{cascade} -f -")
+    replacement = kubectl("replace", "--force", *_REPLACE_FLAGS.get(target.kind, ()), "-f", "-")
+    command = after_backup(target, f"{manifest_command} | {replacement}")
+    return f"{retain_command(target.name)} && {command}" if target.kind == "PersistentVolume" else command
 
 
 def delete_pending(pod: Reference) -> str:

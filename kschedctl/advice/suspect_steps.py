@@ -181,7 +181,7 @@ def suspect_step(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) ->
 def _note(step: ChangeStep) -> str:
     field = step.evidence[0]
     if field.owner.kind == "PersistentVolume" and any(map(is_recreated_by, step.changes)):
-        return "an existing PV must be recreated, so first set its reclaim policy to Retain"
+        return "an existing PV must be set to Retain and recreated"
     if step.kind is FixKind.RESERVATION:
         return step.kind.consequence
     is_typo = step.kind is FixKind.TYPO or is_similar(field.now, field.before)

@@ -18,6 +18,7 @@ from kschedctl.causes.omissions import InputOmission, input_omission
 from kschedctl.causes.reasons import Narrowing, narrow
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import MAX_OBSTACLES, filter_rejection, led_by_node
+from kschedctl.causes.volumes.published_capacity import with_capacity_advice
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.scheduler.cache.object_store import ObjectStore
@@ -36,7 +37,8 @@ def diagnose(facts: PodFacts) -> BlockCause:
     cause = cause or led_by_node(facts.symptom, comparison.node)
     for refine in registry.REFINERS:
         cause = refine(cause, facts)
-    return with_compared_values(replace(cause, mismatches=comparison.mismatches), facts)
+    cause = with_compared_values(replace(cause, mismatches=comparison.mismatches), facts)
+    return with_capacity_advice(cause, facts, comparison.node)
 
 
 def compared_symptom(facts: PodFacts) -> BlockCause:

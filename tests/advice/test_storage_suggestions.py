@@ -338,3 +338,35 @@ def test_missing_replica_pvc_suggests_waiting_or_creating_it(set_is_there, expec
 
     assert result[0].text == expected
     assert not any("free" in fix.text or "emptyDir" in fix.text for fix in result)
+
+
+def _fixes_for_selected_volume(**spec):
+    claim = _claim()
+    claim["spec"]["selector"] = {"matchLabels": {"use": "data"}}
+    volume = _volume(**spec)
+    volume["metadata"]["labels"] = {"use": "data"}
+    static_class = _class(provisioner="kubernetes.io/no-provisioner")
+    return _suggested([node("n1"), static_class, claim, volume], _mounting("data"))
+
+
+@pytest.mark.parametrize(
+    ("spec", "expected"),
+    [
+        ({"size": "8Mi"}, '"8Gi"'),
+        ({"size": "1Gi"}, '"5Gi"'),
+        ({"accessModes": ["ReadWriteOncePod"]}, '["ReadWriteOnce"]'),
+        ({"claimRef": {"namespace": "old", "name": "gone"}}, "claimRef"),
+        ({"volumeMode": "Block"}, '"Retain"}}\' && saved='),
+        ({"nodeAffinity": _in_zone("n1")}, "kubernetes.io/hostname"),
+    ],
+)
+def test_pv_that_differs_in_one_field_is_corrected_on_a_condition(spec, expected):
+    first = _fixes_for_selected_volume(**spec)[0]
+    (command,) = fix_commands(first, PatchTarget(Reference("Pod", "default", "new")))
+    assert first.text.startswith("If ")
+    assert command.startswith("kubectl patch pv pv ")
+    assert expected in command
+
+
+def test_decimal_capacity_is_not_taken_for_a_wrong_unit():
+    assert _fixes_for_selected_volume(size="5G")[0].text == "Lower the size of PVC data to 5G"

@@ -58,7 +58,7 @@ def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
         return cause
     main = cause.main.cause
     covers_symptom = main.code not in SHORTAGES or main.key == mismatch.key
-    hint = _Sides(mismatch, facts).hint() if main.code in (CauseCode.DEVICES, CauseCode.STORAGE_CAPACITY) else ""
+    hint = _Sides(mismatch, facts).hint() if main.code == CauseCode.DEVICES else ""
     effect = "Karpenter cannot add a node for it from that NodePool" if _holder_kind(mismatch) == "NodePool" else ""
     return cause.with_remarks(Remark("Comparison", effect, hint, reason=reason, covers_symptom=covers_symptom))
 
@@ -136,13 +136,11 @@ class _Sides:
         """Return how to make two objects agree, or an empty string if a side is not known."""
         needs = self._mismatch.needs
         has = self._mismatch.has
-        if not (needs and needs.object and has and has.object) or needs.path.endswith(
-            ("/storage", "/storageCapacity")
-        ):
+        if not (needs and needs.object and has and has.object):
             return ""
         name = _field_name(needs)
         holder = title(has.object)
-        if "/labels/" in has.path and needs.object.kind in ("CSIStorageCapacity", "ResourceSlice"):
+        if "/labels/" in has.path and needs.object.kind == "ResourceSlice":
             return (
                 f"Correct the topology in the driver that publishes {title(needs.object)}, since it would undo an "
                 f"edit. If the label of {holder} is the wrong one, correct that"

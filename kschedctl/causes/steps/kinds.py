@@ -176,7 +176,7 @@ class FixKind(StrEnum):
     )
     STORAGE_CLASS = ("storage-class", 4, Risk.TRADE_OFF, "Performance and price may differ.")
     NEW_VOLUME = ("new-volume", 4, Risk.TRADE_OFF, "The volume starts empty, and needs a disk on that node.")
-    NEW_CLASS = ("new-class", 4, Risk.SAFE, "It needs a provisioner.", Trait.ASSUMED | Trait.MANUAL)
+    NEW_CLASS = ("new-class", 4, Risk.SAFE, "It needs a provisioner.", Trait.ASSUMED)
     DEVICES = ("devices", 4, Risk.DISRUPTIVE, "The pod gets fewer or different devices.")
     UNDO = ("undo", 4.5, Risk.TRADE_OFF, "That undoes a change that may be intended.")
     SCALE_DOWN = (

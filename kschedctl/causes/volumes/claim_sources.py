@@ -65,7 +65,7 @@ def volume_claim_source(context: FixContext, claim_use: ClaimUse, claim: Persist
                 break
             note = "an existing StatefulSet must be recreated"
             if claim_exists:
-                note = f"unbound PVC {claim.name} and the StatefulSet must be recreated, with --cascade=orphan"
+                note = "the StatefulSet and its unbound PVC must be recreated, with --cascade=orphan"
             return ClaimSource(
                 claim_reference,
                 f"volumeClaimTemplate {template.name}",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from typing import Final
 
@@ -15,6 +16,7 @@ from kschedctl.causes.nodes.node_selection import terms_text
 from kschedctl.causes.volumes.static_binding import (
     missing_default_texts,
     named_volume_origin,
+    retain_command,
     unbound_claim_origin,
 )
 from kschedctl.objects.apps import StatefulSet
@@ -46,14 +48,19 @@ def unmatched_claim_origin(cause: Cause, _: AdmittedPod, objects: ObjectStore) -
             f"Create a PV for PVC {cause.name} on a node that the pod can use, "
             f"unless it needs the data of {volume.name}"
         )
+        commands: tuple[str, ...] = (kubectl_command("describe", "pv", volume.name),)
         if _has_only_empty_terms(volume):
+            file = f"pv-{volume.name}.yaml"
             hint = (
-                f"Set the reclaim policy of PV {volume.name} to Retain, and recreate it with a nodeAffinity for the "
-                f"node that has its disk. If that disk is gone, create a new PV for PVC {cause.name}"
+                f"Set the reclaim policy of PV {volume.name} to Retain and export it, as below. In that file, make "
+                f"the nodeAffinity select the {HOSTNAME} of the node with the disk, then recreate the PV with "
+                f"kubectl replace --force -f {file}"
             )
+            export = kubectl_command("get", "pv", volume.name, "-o", "yaml")
+            commands = (retain_command(volume.name), f"{export} > {shlex.quote(file)}")
         location = _location(volume)
         remarks = (Remark("UnmatchedVolume", f"the nodeAffinity of the free PV {volume.name} asks for {location}"),)
-        yield Origin("", named(volume), "spec.nodeAffinity", hint, remarks if location else ())
+        yield Origin("", named(volume), "spec.nodeAffinity", hint, remarks if location else (), commands=commands)
 
 
 def _has_only_empty_terms(volume: PersistentVolume) -> bool:
@@ -115,6 +122,7 @@ def _missing_claim(cause: Cause) -> Iterator[Origin]:
         yield Origin(
             clause=f"it mounts PVC {cause.namespace}/{cause.name}, which was not found",
             hint=f"Create PVC {cause.name}, or correct claimName. If it exists, add it to the input",
+            commands=(kubectl_command("get", "pvc", namespace=cause.namespace),),
         )
 
 
@@ -126,6 +134,7 @@ def _deleted_claim(claim: PersistentVolumeClaim) -> Iterator[Origin]:
     yield Origin(
         clause=f"its PVC {claim.name} is being deleted",
         hint=keep if claim.spec.volume_name else f"Recreate PVC {claim.name} once it is gone",
+        commands=(retain_command(claim.spec.volume_name),) if claim.spec.volume_name else (),
     )
 
 
@@ -158,7 +167,15 @@ def _unprovisioned_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> 
             problem = f"sets no storageClassName, and {default[0]}"
             hint = default[1]
         clause = f"{name} {problem}"
-        yield Origin("", named(claim), "spec.storageClassName", hint, clause=clause, recurs=default is not None)
+        yield Origin(
+            "",
+            named(claim),
+            "spec.storageClassName",
+            hint,
+            clause=clause,
+            recurs=default is not None,
+            commands=(kubectl_command("get", "storageclass"),),
+        )
     elif storage_class.volume_binding_mode != "WaitForFirstConsumer":
         text = f"StorageClass {class_name} has volumeBindingMode: Immediate, so the pod waits until the PVC is bound"
         origin = Origin("", named(storage_class), "volumeBindingMode", remarks=(Remark("ImmediateBinding", text),))

@@ -134,6 +134,10 @@ class ClaimTooLarge(ComparisonCause, frozen=True, kw_only=True):
         name = claim_class_name(self.claim)
         return f"Add storage capacity for StorageClass {name}, or recreate the PVC with at most {self.size}"
 
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`."""
+        return [kubectl_command("get", "csistoragecapacities", "-A")]
+
 
 class NoCapacityPublished(ComparisonCause, frozen=True, kw_only=True):
     """A driver publishes no capacity for the eligible nodes, or zero. The scheduler takes both for a full disk."""

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kschedctl.admission.defaults import DEFAULT_CLASS_ANNOTATION
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, PodPatch, Reference
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.meta import ObjectMeta
@@ -85,8 +85,11 @@ def claim_name_patch(context: FixContext, claim_use: ClaimUse, claim: str) -> Po
 
 
 def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> ChangeStep:
-    """Create a StorageClass. Only the user knows its provisioner, so there is no command."""
-    provisioner = next(
+    """Create a StorageClass. There is a command only if the PVs of that class show its provisioner."""
+    volumes = (volume.spec for volume in catalog.volumes.values() if volume.spec.storage_class_name == class_name)
+    drivers = {spec.csi.driver for spec in volumes if spec.csi}
+    known_driver = drivers.pop() if len(drivers) == 1 else ""
+    provisioner = known_driver or next(
         (storage_class.provisioner for storage_class in provisioning_classes(catalog)), "csi.example.com"
     )
     storage_class = StorageClass(
@@ -96,6 +99,15 @@ def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> Chang
         provisioner=provisioner,
         volume_binding_mode=WAIT_FOR_FIRST_CONSUMER,
     )
+    if known_driver:
+        return ChangeStep(
+            FixKind.NEW_CLASS,
+            f"Create StorageClass {class_name} with provisioner {known_driver}, which its PVs use",
+            (ObjectCreation((storage_class,)),),
+            risk=Risk.TRADE_OFF,
+            cost_factor=0.5,
+            consequence="First add the reclaimPolicy and parameters that it had, such as encryption.",
+        )
     provisioner_step = "Install a CSI driver as its provisioner if the cluster has none"
     if working_classes := provisioning_classes(catalog):
         provisioner_step = f"Copy the provisioner and parameters of StorageClass {working_classes[0].name}"
@@ -103,6 +115,7 @@ def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> Chang
         FixKind.NEW_CLASS,
         f"Create StorageClass {class_name}",
         (ObjectCreation((storage_class,)),),
+        is_manual=True,
         cost_factor=1.1 if working_classes else 0.5,  # a class that exists is known to work
         consequence=f"{provisioner_step}, and set volumeBindingMode: {WAIT_FOR_FIRST_CONSUMER}.",
     )

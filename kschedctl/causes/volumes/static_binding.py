@@ -53,7 +53,20 @@ def unbound_claim_origin(claim: PersistentVolumeClaim, objects: ObjectStore) -> 
         clause=f"PVC {claim.name} needs {_sides(misses[0], claim)[0]}, but {clauses[0]}",
         remarks=(*(Remark("UnmatchedVolume", clause) for clause in clauses[1:]), aside),
         hint=hint,
+        commands=() if default else (_command(misses[0]),),
     )
+
+
+def retain_command(volume_name: str) -> str:
+    """Return the command after which a PV's disk outlives the PV and its PVC."""
+    return kubectl_command("patch", "pv", volume_name, "-p", '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}')
+
+
+def _command(closest: NearMiss) -> str:
+    """Return the command that frees a released PV, or else one that shows the PV."""
+    if closest.kind == "released":
+        return kubectl_command("patch", "pv", closest.volume.name, "-p", '{"spec":{"claimRef":null}}')
+    return kubectl_command("describe", "pv", closest.volume.name)
 
 
 def _sides(miss: NearMiss, claim: PersistentVolumeClaim) -> tuple[str, str]:
@@ -137,8 +150,7 @@ def named_volume_origin(claim: PersistentVolumeClaim, volume: PersistentVolume) 
     step = f"Remove {field} from PV {volume.name}, which keeps its data"
     if has_failed := volume.status.phase == "Failed":  # reclaiming it failed, and is retried
         step = f"Set the PV's persistentVolumeReclaimPolicy to Retain first. {step}"
-        retain = '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'
-        commands.insert(0, kubectl_command("patch", "pv", volume.name, "-p", retain))
+        commands.insert(0, retain_command(volume.name))
     state = f"the PV is {volume.status.phase}, and its" if is_released else "the PV's"
     return replace(
         origin,

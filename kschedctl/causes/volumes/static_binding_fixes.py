@@ -13,6 +13,7 @@ from kschedctl.causes.steps.kinds import FixKind, Risk, risk_of_reduction
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.suspect import value_text
 from kschedctl.causes.volumes.claim_sources import ClaimSource
+from kschedctl.causes.volumes.pv_corrections import pv_corrections
 from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op, replace_op, to_document
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, ResourceList
 from kschedctl.objects.quantity import parse_quantity
@@ -58,11 +59,12 @@ def volume_match_fixes(
             yield _clear_claim_ref(volume, claim)
         missing_labels = {k: v for k, v in labels.items() if volume.metadata.labels.get(k) != v}
         if missing_labels and volume.spec.claim_ref is None:
-            if _is_made_for(context, volume, claim) and not _differs_by_typo(volume, missing_labels):
+            if is_made_for(context, volume, claim) and not _differs_by_typo(volume, missing_labels):
                 is_mislabeled = True
                 yield _match_labels(volume, missing_labels, claim, claim_source)
             else:
                 yield _label_volume(volume, missing_labels)
+    yield from pv_corrections(context, claim)
     yield from _match_volume(context, claim, claim_source)
     yield from _shrink_claim(context, claim, claim_source, class_volumes)
     storage_class = context.cluster.objects.find(StorageClass, class_name, "")
@@ -146,7 +148,7 @@ def _label_volume(volume: PersistentVolume, missing_labels: Mapping[str, str]) -
     return ChangeStep(FixKind.CLAIM, fix_text, (edit,), cost_factor=0.9, risk=Risk.DISRUPTIVE, consequence=note)
 
 
-def _is_made_for(context: FixContext, volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+def is_made_for(context: FixContext, volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     """Return whether a PV alone is named after a PVC, and no other PVC has a claim to it."""
     objects = context.cluster.objects
     namesakes = [other for other in objects.all(PersistentVolume).values() if _has_word(other.name, claim.name)]

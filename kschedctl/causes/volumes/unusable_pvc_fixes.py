@@ -19,9 +19,11 @@ from kschedctl.causes.volumes.pvc_helpers import (
     provisioning_effects,
     volume_index,
 )
+from kschedctl.causes.volumes.static_binding_fixes import is_made_for
 from kschedctl.errors import InputError
 from kschedctl.objects.json_patch import add_op
-from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.meta import LabelSelector
+from kschedctl.objects.storage import PersistentVolumeClaim, PersistentVolumeClaimSpec, VolumeResourceRequirements
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
 from kschedctl.scheduler.volumes.claims import ClaimUse, claim_class_name
 from kschedctl.workloads.generated_claims import ephemeral_claim
@@ -32,6 +34,8 @@ def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: Stora
     is_from_stateful_set = is_stateful_set_claim(context, claim_use.key.name)
     if is_from_stateful_set and (template_claim := claim_from_stateful_set(context, claim_use.key.name)) is not None:
         yield _wait_for_claim(template_claim, "StatefulSet")
+    if not is_from_stateful_set:
+        yield from _claim_free_volume(context, claim_use, catalog)
     for storage_class in provisioning_classes(catalog):
         claim = new_claim(claim_use.key.namespace, claim_use.key.name, storage_class.name, None)
         yield ChangeStep(
@@ -53,6 +57,32 @@ def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: Stora
         yield replace(step, text=fix_text, edits=edits, consequence=note, risk=Risk.TRADE_OFF)
     if not is_from_stateful_set:
         yield from context.typo_steps(f"volumes/{volume_index(context, claim_use)}/")
+
+
+def _claim_free_volume(context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog) -> Iterator[ChangeStep]:
+    """Create a missing PVC for the free PV that is named after it, and that labels can select."""
+    claim = new_claim(claim_use.key.namespace, claim_use.key.name, "", None)
+    namesakes = (volume for volume in catalog.volumes.values() if claim.name in volume.name)
+    volume = next((volume for volume in namesakes if volume.spec.claim_ref is None), None)
+    if volume is None or volume.spec.volume_mode == "Block" or not is_made_for(context, volume, claim):
+        return
+    labels = volume.metadata.labels
+    if not labels or sum(labels.items() <= other.metadata.labels.items() for other in catalog.volumes.values()) > 1:
+        return
+    spec = PersistentVolumeClaimSpec(
+        access_modes=volume.spec.access_modes,
+        selector=LabelSelector(match_labels=labels),
+        resources=VolumeResourceRequirements(requests=volume.spec.capacity),
+        storage_class_name=volume.spec.storage_class_name,
+    )
+    yield ChangeStep(
+        FixKind.CLAIM,
+        f"Create PVC {claim.name} for the free PV {volume.name}",
+        (ObjectCreation((replace(claim, spec=spec),)),),
+        consequence="First check that the data on that PV is meant for this workload.",
+        cost_factor=0.9,
+        dedup_key=f"claim {claim.name}",
+    )
 
 
 def missing_ephemeral_fixes(context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog) -> Iterator[ChangeStep]:

@@ -267,7 +267,7 @@ def _recreation_sentence(step: ChangeStep, definitions: Definitions) -> str:
         if not (isinstance(change, JsonPatch) and with_recreation(change).recreate):
             continue
         if (target := change_target(change)) and definitions.file_of(target) is None and definitions.commands(change):
-            return f"The command saves and recreates the {target.kind}, which is immutable."
+            return f"The command saves and recreates the {target.kind}."
     return ""
 
 

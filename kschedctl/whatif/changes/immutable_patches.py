@@ -20,7 +20,7 @@ def is_recreated_by(change: Change) -> bool:
     kind = reference_key(change.reference).kind
     paths = [operation["path"] for operation in change.operations]
     if kind == "PersistentVolume":
-        return any(path.startswith("/spec/nodeAffinity") for path in paths)
+        return any(path.startswith(("/spec/nodeAffinity", "/spec/volumeMode")) for path in paths)
     return kind in _IMMUTABLE_KINDS and not all(path.startswith("/metadata/") for path in paths)
 
 

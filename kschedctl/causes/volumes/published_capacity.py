@@ -1,0 +1,48 @@
+"""Advice for a CSIStorageCapacity that rules out a PVC. Its driver owns it, and would undo a patch."""
+
+from __future__ import annotations
+
+from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.naming import kubectl_command
+from kschedctl.causes.rejection import FilterRejection
+from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.volumes.claims import claim_class_name, requested_storage
+
+
+def with_capacity_advice(cause: BlockCause, facts: PodFacts, node: str) -> BlockCause:
+    """Fit the advice to the field that differs on the closest `node`."""
+    if not isinstance(cause, FilterRejection) or cause.code != CauseCode.STORAGE_CAPACITY or not cause.mismatches:
+        return cause
+    objects = facts.session.cluster.objects
+    rejections = (reason.cause for reason in facts.reasons if reason.cause.code == cause.code)
+    claims = (objects.find(PersistentVolumeClaim, rejection.name, rejection.namespace) for rejection in rejections)
+    claim = next(claims, None)
+    if claim is None or (storage_class := objects.find(StorageClass, claim_class_name(claim))) is None:
+        return cause
+    driver = f"CSI driver {storage_class.provisioner}"
+    restart = f"Restart the provisioner of {driver}, so that it publishes"
+    hint = f"{restart} the capacity of StorageClass {storage_class.name}. It needs the flag --enable-capacity"
+    command = kubectl_command("get", "csistoragecapacities", "-A")
+    for side in (cause.mismatches[0].needs, cause.mismatches[0].has):
+        if side is None or (capacity := side.object) is None or capacity.kind != "CSIStorageCapacity":
+            continue
+        name = f"CSIStorageCapacity {capacity.namespace}/{capacity.name}"
+        command = kubectl_command("describe", "csistoragecapacity", capacity.name, namespace=capacity.namespace)
+        if side.path == "/storageClassName":
+            hint = (
+                f"{restart} the capacity of StorageClass {storage_class.name}. If {name} was written by hand, "
+                f"recreate it with storageClassName: {storage_class.name}"
+            )
+        elif side.path.startswith("/nodeTopology"):
+            hint = (
+                f"If {driver} has storage for node {node}, restart its provisioner, so that it publishes that. "
+                f"If {name} was written by hand, recreate it with that node's labels in nodeTopology"
+            )
+        else:
+            hint = (
+                f"Free or add storage until {driver} can create a volume of {requested_storage(claim)} for node "
+                f"{node}. If it already can, restart its provisioner to refresh {name}"
+            )
+    return cause.with_remarks(Remark("PublishedCapacity", "", hint, commands=(command,)))
