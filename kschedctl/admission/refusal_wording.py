@@ -7,12 +7,20 @@ from collections.abc import Callable
 from typing import Final
 
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.units import format_quantity
 from kschedctl.objects.wording import Wording, describe_command, quotation
 
 _NAME: Final = r"[\w.-]{1,253}"
 _AMOUNT: Final = r"\d+(?:\.\d+)?\w*"
 _MAX_INLINE: Final = 60
 _MAX_VIOLATIONS: Final = 180
+_EXCESS: Final = re.compile(
+    rf"(?P<rule>(?:(?P<bound>min|max)imum )?(?P<resource>[\w./-]{{1,253}}) (?:usage|max limit to request ratio) "
+    rf"per \w+ is {_AMOUNT}), but (?:request|limit|provided ratio) is "
+    r"(?P<amount>\d{1,18}(?:\.\d{1,9})?(?:[KMGT]i|[mkMGT])?)\b"
+)
 _REQUEST_PREFIX: Final = re.compile(r'^(?:FailedCreate: )?(?:Error creating: )?(?:pods "[^"]*" is )?(?:forbidden: )?')
 
 
@@ -24,6 +32,29 @@ def refusal_wording(message: str, namespace: str) -> Wording:
     return Wording("the API server rejects its pods", quotation("It says", _REQUEST_PREFIX.sub("", message)))
 
 
+def overhead_evidence(quota_entry: str, spec: PodSpec) -> list[str]:
+    """Name the overhead of an admitted pod that counts toward a quota, since its template does not show it."""
+    resource = quota_entry.removeprefix("requests.").removeprefix("limits.")
+    if not (spec.runtime_class_name and spec.overhead and resource in spec.overhead):
+        return []
+    amount = format_quantity(resource, spec.overhead[resource])
+    return [f"RuntimeClass {spec.runtime_class_name} adds an overhead of {amount} {resource} to each pod."]
+
+
+def _worst_container(match: re.Match[str]) -> re.Match[str]:
+    """Narrow a message to the container that is furthest from the matched bound, since a fix must cover that one."""
+    if (first := _EXCESS.match(match[0])) is None:
+        return match
+    errors = [error for error in _EXCESS.finditer(match.string) if error["rule"] == first["rule"]]
+    setting = f" violates {first['bound'] or 'maxLimitRequestRatio'}.{first['resource']} of "
+    origins = [clause for clause in match.string.split("; ") if setting in clause]
+    if len(errors) < 2 or len(origins) not in (0, len(errors)):
+        return match
+    amounts = [parse_quantity(error["amount"]).nano for error in errors]
+    index = amounts.index(min(amounts) if first["bound"] == "min" else max(amounts))
+    return match.re.search("; ".join([errors[index][0], *origins[index : index + 1]])) or match
+
+
 def _limit_range(match: re.Match[str], namespace: str) -> tuple[str, str]:
     """Name the LimitRange and what breaks its rule. The API server's own message names neither."""
     origin = re.search(r"; (container \S+|the pod) .*? of (LimitRange [\w./-]+)", match.string)
@@ -31,6 +62,7 @@ def _limit_range(match: re.Match[str], namespace: str) -> tuple[str, str]:
 
 
 def _broken_bound(match: re.Match[str], namespace: str) -> Wording:
+    match = _worst_container(match)
     rule, subject = _limit_range(match, namespace)
     resource = match["resource"]
     is_maximum = match["bound"] == "maximum"
@@ -47,6 +79,7 @@ def _broken_bound(match: re.Match[str], namespace: str) -> Wording:
 
 
 def _broken_ratio(match: re.Match[str], namespace: str) -> Wording:
+    match = _worst_container(match)
     rule, subject = _limit_range(match, namespace)
     resource, allowed, ratio = match.groups()
     actual = (
@@ -99,6 +132,7 @@ def _missing(kind: str, field: str) -> Callable[[re.Match[str], str], Wording]:
         return Wording(
             f"it uses {kind} {match[1]}, which does not exist",
             advice=f"Create {kind} {match[1]}, or correct {field} in the pod template",
+            commands=(f"kubectl get {kind.lower()}",) if kind.endswith("Class") else (),
         )
 
     return word
@@ -144,6 +178,7 @@ def _webhook_denial(match: re.Match[str], _namespace: str) -> Wording:
     return Wording(
         *_denial(f"admission webhook {match[1]}", match[2].strip()),
         advice="Change the pod template as that message asks, or ask the webhook's owner for an exemption",
+        commands=("kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations",),
     )
 
 

@@ -48,6 +48,10 @@ class RuleViolation(FieldProblem, frozen=True, kw_only=True):
     """The value that the rule demands, if it is a single one."""
     expression: str = ""
     """The expression of a policy that is false for the request."""
+    read_values: tuple[str, ...] = ()
+    """The fields that it reads with their values, such as `image: nginx`."""
+    parameters: tuple[str, str, str] | None = None
+    """The kind, namespace and name of the object that it reads as `params`."""
     required_values: RequiredValues = ()
     """The fields of the pod that it demands, with their values. They are tried as a fix."""
     is_certain: bool = True

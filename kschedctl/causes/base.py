@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, Self
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.causes.naming import kubectl_command
 from kschedctl.objects.json_patch import pointer, split_pointer
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.mismatch import Mismatch, mismatch_settings
@@ -169,13 +170,16 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         """Return the hint, or that of the last remark that has one. No hint changes what running pods prove right."""
         hint = next((remark.hint for remark in reversed(self.remarks) if remark.hint), "") or self.hint()
         if restoration := self._restoration():
-            return restoration
+            return f"{restoration}. Then check the result"
         return f"{hint}. {DELETE_POD_STEP}" if hint and self.needs_pod_deletion else hint
 
     def advice_commands(self) -> list[str]:
         """Return the shell commands that go with `advice`."""
-        if self._restoration():
-            return []
+        if self._restoration() and (has := self.mismatches[0].has) and has.object:
+            is_label = has.path.startswith("/metadata/labels/")
+            output = ["--show-labels"] if is_label else ["-o", "jsonpath={.status.allocatable}"]
+            holder = has.object
+            return [kubectl_command("get", holder.kind.lower(), holder.name, *output, namespace=holder.namespace)]
         remark = next((remark for remark in reversed(self.remarks) if remark.hint), None)
         return list(remark.commands) if remark else self.hint_commands()
 

@@ -168,6 +168,22 @@ class MismatchEdits(Struct, frozen=True):
             elif mismatch.required is not UNSET and (rule := _adaptation(owner, mismatch.has)):
                 edits = self._edit(mismatch, owner)
                 yield from (replace(edit, looks_meant=True, kind=rule[0], note=rule[1]) for edit in edits)
+        yield from self._lower_parallelism(mismatches, workload)
+
+    def _lower_parallelism(self, mismatches: Sequence[Mismatch], workload: WorkloadKey) -> Iterator[Suspect]:
+        """Run only as many pods of a Job at once as its queue can ever admit."""
+        path = "/spec/parallelism"
+        now = value_at(self.document(workload), path) if workload.kind == "Job" else None
+        counts = {mismatch.fitting_pods for mismatch in mismatches if mismatch.fitting_pods}
+        for count in sorted(counts, reverse=True) if now else ():
+            yield Suspect(
+                f"Lower parallelism from {now} to {count}",
+                (SuspectField(workload, path, "parallelism", str(now)),),
+                (replace_op(count, *pointer_tokens(path)),),
+                looks_meant=True,
+                kind=FixKind.SETTING,
+                note="First check that the Job works with fewer pods at once. If not, it needs a higher nominalQuota.",
+            )
 
     def _number_in_label(self, mismatch: Mismatch, workload: WorkloadKey) -> str:
         """Return a label without its unit, if pods that compare it as an integer show that it had none."""

@@ -405,7 +405,13 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
     def _fails_alone(self) -> bool:
         """Whether no node at all has the selected label, so that the other requirements are beside the point."""
         is_everywhere = len(self.main.nodes) == len(self.narrowing.all_nodes)
-        return is_everywhere and self._is_observed(self.main) and self.main.cause.key not in (ZONE, HOSTNAME)
+        key = self.main.cause.key
+        # If a volume or another rule also names a zone, a node in the missing zone would not help.
+        has_rival = key == ZONE and any(
+            limit.cause.code == CauseCode.VOLUME_TOPOLOGY or limit.cause.key in (ZONE, HOSTNAME)
+            for limit in self.narrowing.limits
+        )
+        return is_everywhere and self._is_observed(self.main) and key != HOSTNAME and not has_rival
 
     def symptom_text(self) -> str:
         """See `FilterRejection.symptom_text`."""

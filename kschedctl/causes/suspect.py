@@ -25,6 +25,8 @@ WITNESSES: Final = "the running pods"
 """The source of a value that a node must have had, since pods that need it run there."""
 REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 _AMBIGUOUS_NAMES: Final = ("key", "value", "values", "operator", "effect")
+_LABEL_MAPS: Final = ("nodeSelector", "nodeLabels", "matchLabels")
+_SELECTOR_FIELDS: Final = ("nodeSelectorTerms", "matchLabels", "matchExpressions")
 _MAX_VALUE_LENGTH: Final = 120
 
 
@@ -100,6 +102,8 @@ def naming_owner(suspect: Suspect) -> Suspect:
 
 def field_label(path: Tokens) -> str:
     """Name a field by the end of its path, such as `resources.requests.cpu`."""
+    if len(path) > 1 and path[-2] in _LABEL_MAPS and path[-1] not in _SELECTOR_FIELDS:
+        return f"{path[-2]} {path[-1]}"  # a label's key has dots of its own
     names = list(takewhile(lambda token: isinstance(token, str) and token != "spec", reversed(path)))
     if len(names) == 1 and names[0] in _AMBIGUOUS_NAMES and len(path) > 1 and isinstance(path[-2], int):
         return f"{field_label(path[:-2])}[{path[-2]}].{names[0]}"

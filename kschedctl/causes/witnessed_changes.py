@@ -113,9 +113,15 @@ def _shape(node: Node, key: str) -> object:
 def _label_suspect(key: str, value: str, hosts: Sequence[Node], others: Sequence[Node]) -> Suspect:
     names = sorted(node.name for node in hosts)
     text = f"Restore label {key}={value} on {nodes_text(names)}"
+    note = ""
     if others:
         other_names = format_names([node.name for node in others], 2)
-        text += f", and set it on {plural(len(others), 'similar node')} ({other_names})"
+        text += f", and also set it on {other_names}"
+        note = (
+            "The pods need more nodes than are known to have had the label, so the choice of "
+            f"{plural(len(others), 'similar node')} is a guess. First find out why the label changed, and also set "
+            "it where the nodes are configured."
+        )
     nodes = [*sorted(hosts, key=lambda node: node.name), *others]
     path = add_op(value, "metadata", "labels", key)["path"]
     evidence = (
@@ -123,7 +129,9 @@ def _label_suspect(key: str, value: str, hosts: Sequence[Node], others: Sequence
         for node in nodes
         for now in [node.metadata.labels.get(key, "")]
     )
-    return Suspect(text, tuple(evidence), changes=tuple(LabelNodes(node.name, key, value) for node in nodes))
+    return Suspect(
+        text, tuple(evidence), changes=tuple(LabelNodes(node.name, key, value) for node in nodes), note=note
+    )
 
 
 def _restore_taint(taint: Taint, field: str, value: str, nodes: Iterable[Node]) -> Suspect:

@@ -146,7 +146,8 @@ def _pod_security(refusal: Refusal) -> Wording:
 def _limit_range(refusal: Refusal) -> Wording:
     from kschedctl.admission.refusal_wording import refusal_wording  # only a refusal needs it
 
-    detail = refusal_wording(AdmissionRejection((refusal.first,)).explained, refusal.culprit.namespace)
+    same_bound = tuple(other for other in refusal.violations if other.settings[:1] == refusal.first.settings[:1])
+    detail = refusal_wording(AdmissionRejection(same_bound).explained, refusal.culprit.namespace)
     origins = list(dict.fromkeys(violation.origin for violation in refusal.violations if violation.origin))
     if not origins:
         return Wording(
@@ -185,10 +186,18 @@ def _policy(refusal: Refusal) -> Wording:
     advice = f"Change the {place} so that `{expression}` is true, or ask the policy's owner for an exemption"
     if demand := _DEMANDS_KEY.fullmatch(expression):
         advice = f"Add the {demand['noun']} {demand['key']} to the {place}, or ask the policy's owner for an exemption"
+    values = " and ".join(refusal.first.read_values) if len(refusal.subjects) == 1 else ""
+    if not is_quotable:
+        is_editable = values and refusal.part in ("", "Pod")
+        advice = f"Change the {place} to meet the policy, or ask its owner for an exemption" if is_editable else ""
+    if advice and values:
+        advice += f". The {place} now has {values}"
+    if advice and (parameters := refusal.first.parameters):
+        advice += f". The policy's params are in {WorkloadKey(*parameters).in_words}"
     return Wording(
         with_reason if reason and len(with_reason) <= MAX_CLAUSE else message,
         (as_sentence(refusal.errors),),
-        advice if is_quotable else "",
+        advice,
     )
 
 

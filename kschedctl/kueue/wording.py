@@ -68,7 +68,12 @@ _REASON_AND_ADVICE: Final = {
         "Change the priorities, or the preemption policies of the ClusterQueues",
     ),
 }
-_NEEDS_INSPECTION: Final = (WaitCode.DEACTIVATED, WaitCode.NAMESPACE_MISMATCH)
+_NEEDS_INSPECTION: Final = (
+    WaitCode.DEACTIVATED,
+    WaitCode.NAMESPACE_MISMATCH,
+    WaitCode.CLUSTER_QUEUE_INACTIVE,
+    WaitCode.QUOTA_IN_USE,
+)
 
 
 def wait_wording(manager: QueueManager, workload: WorkloadInfo) -> Wording:
@@ -83,6 +88,7 @@ def wait_wording(manager: QueueManager, workload: WorkloadInfo) -> Wording:
     ]
     rival = workload.preemptions[-1].by if workload.preemptions else None
     evidence = list(map(as_sentence, problems[1:]))
+    evidence[:0] = _request_per_pod(workload)
     if rival is not None and workload not in manager.endless:
         evidence.insert(0, f"It is preempted by {owner_key(rival.source).in_words}.")
     if waiting.code is WaitCode.BEHIND_HEAD and (node := manager.queues.get(workload.cluster_queue)):
@@ -99,6 +105,21 @@ def wait_wording(manager: QueueManager, workload: WorkloadInfo) -> Wording:
     reason, advice = (text.format_map(slots) for text in _REASON_AND_ADVICE.get(waiting.code, _INVALID))
     commands = (describe_command(*blocking_object(workload)),) if waiting.code in _NEEDS_INSPECTION else ()
     return Wording(reason, tuple(evidence), advice, commands)
+
+
+def _request_per_pod(workload: WorkloadInfo) -> list[str]:
+    """Break down the total in the headline, which no manifest shows."""
+    waiting = workload.waiting
+    problem = min(waiting.problems, key=lambda problem: _rank(problem, waiting.code), default=None)
+    if not isinstance(problem, Shortage) or len(workload.pod_sets) != 1:
+        return []
+    (pod_set,) = workload.pod_sets
+    resource = problem.resource
+    request = pod_set.requests.get(resource, 0)
+    if pod_set.count < 2 or resource == "pods" or request * pod_set.count != problem.requested:
+        return []
+    amount, _ = format_distinct_amounts(resource, (request, problem.requested))
+    return [f"Kueue admits its {pod_set.count} pods together, and each requests {amount} {resource}."]
 
 
 def _ceiling(problems: Sequence[FlavorProblem]) -> str:

@@ -54,6 +54,7 @@ class Mismatch(Struct, frozen=True):
         via: Further fields that take part.
         amount: How much `has` offers, if that is too little. Of equal candidates, the largest is the closest.
         demand: The quantity that all pods need together, if `has` offers none.
+        fitting_pods: How many pods `has` is enough for, if it can never be enough for all.
     """
 
     needs: Setting | None
@@ -64,6 +65,7 @@ class Mismatch(Struct, frozen=True):
     via: tuple[Setting, ...] = ()
     amount: int = 0
     demand: str = ""
+    fitting_pods: int = 0
 
     def sides(self) -> list[Setting]:
         """Return both sides. One that is known to have changed is first."""

@@ -141,7 +141,7 @@ def test_fix_suggests_karpenter_node_pool_instead_of_adding_a_node(report):
 
     out = " ".join(report("simulate", objects=[large], cpu="10", replicas=2).stdout.split())
 
-    assert "NodePool batch let Karpenter add 1 node" in out
+    assert "NodePool batch if it was deleted, with limits that let Karpenter add 1 node" in out
     assert "Add 1 node" not in out
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Hashable, Iterator
 from functools import cache, cached_property, partial
@@ -22,7 +23,7 @@ from kschedctl.apiserver.request import AdmissionRequest, Verb
 from kschedctl.apiserver.state import AdmissionState
 from kschedctl.objects import admission_policies as api
 from kschedctl.objects.extensions import MutatingWebhookConfiguration
-from kschedctl.objects.json_patch import pointer, split_pointer
+from kschedctl.objects.json_patch import pointer, split_pointer, value_at
 from kschedctl.objects.manifest_spec import pod_spec_of
 from kschedctl.objects.report_object import Setting
 from kschedctl.sources.embedded_template import embedded_template_path
@@ -34,6 +35,10 @@ _READS_IDENTITY: Final = re.compile(
     f"{READS_NAME.pattern}|resourceNames|hostname|claimName|matchFields|pod-name|-index|topology[.]"
 )
 _MAX_READ_FIELDS: Final = 3
+_QUOTABLE_FIELDS: Final = frozenset(
+    {"image", "labels", "nodeSelector", "priorityClassName", "replicas", "resources", "securityContext"}
+)
+"""The fields whose values a report may show. Others, such as `env`, can hold credentials."""
 _MAX_CACHED: Final = 4096
 
 
@@ -111,6 +116,28 @@ def _failed_expression(bound: BoundPolicy, refusal: PolicyRefusal) -> str:
     return ""
 
 
+def _read_values(bound: BoundPolicy, refusal: PolicyRefusal, views: RequestViews) -> Iterator[str]:
+    """Yield the plain values that a failed validation reads."""
+    if not _failed_expression(bound, refusal):
+        return
+    view = views.alternatives[0]
+    reads = bound.validation_reads[int(split_pointer(refusal.path)[-1])]
+    container_count = len(spec.containers) if (spec := pod_spec_of(views.request.submitted)) else 0
+    for path in reads.object_fields(container_count)[:_MAX_READ_FIELDS]:
+        is_quotable = path[0] in ("metadata", "spec") and not _QUOTABLE_FIELDS.isdisjoint(path)
+        value = value_at(view.document, pointer(*path))
+        if is_quotable and view.hidden_fields.isdisjoint(path) and isinstance(value, str | int):
+            yield f"{path[-1]}: {json.dumps(value)}"
+
+
+def _parameter_key(bound: BoundPolicy, namespace: str) -> tuple[str, str, str] | None:
+    kind = bound.policy.spec.param_kind
+    reference = bound.binding.spec.param_ref
+    if kind is None or reference is None or not reference.name:
+        return None
+    return kind.kind, reference.namespace or namespace, reference.name
+
+
 def _denial_settings(bound: BoundPolicy, refusal: PolicyRefusal, request: AdmissionRequest) -> Iterator[Setting]:
     """Yield the validation, the field that it reads, and what makes it apply."""
     yield replace(setting_of(key_of(bound.policy)), path=refusal.path)
@@ -160,6 +187,8 @@ class ValidatingPolicies(PolicyEvaluator):
             culprit=key_of(bound.policy),
             settings=tuple(_denial_settings(bound, refusal, views.request)),
             expression=_failed_expression(bound, refusal),
+            read_values=tuple(_read_values(bound, refusal, views)),
+            parameters=_parameter_key(bound, views.request.key.namespace),
             is_certain=refusal.is_certain,
             next_step="" if refusal.is_certain else _ASK_SERVER if has_dry_run else _ASK_KUBECTL,
         )

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts
-from kschedctl.causes.naming import found_label, requirement_text, title
+from kschedctl.causes.naming import found_label, kubectl_command, requirement_text, title
 from kschedctl.causes.owners import SettingOwners
 from kschedctl.causes.reasons import SHORTAGES, STATUS_TAINTS
 from kschedctl.causes.rejection import FilterRejection
@@ -60,7 +60,18 @@ def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
     covers_symptom = main.code not in SHORTAGES or main.key == mismatch.key
     hint = _Sides(mismatch, facts).hint() if main.code == CauseCode.DEVICES else ""
     effect = "Karpenter cannot add a node for it from that NodePool" if _holder_kind(mismatch) == "NodePool" else ""
-    return cause.with_remarks(Remark("Comparison", effect, hint, reason=reason, covers_symptom=covers_symptom))
+    commands = _device_commands(mismatch) if hint and main.code == CauseCode.DEVICES else ()
+    return cause.with_remarks(
+        Remark("Comparison", effect, hint, commands=commands, reason=reason, covers_symptom=covers_symptom)
+    )
+
+
+def _device_commands(mismatch: Mismatch) -> tuple[str, ...]:
+    """Return the commands that show both sides, leaving out an object that does not exist."""
+    objects = (side.object for side in (mismatch.needs, mismatch.has) if side and side.object and side.path)
+    return tuple(
+        kubectl_command("get", obj.kind.lower(), obj.name, "-o", "yaml", namespace=obj.namespace) for obj in objects
+    )
 
 
 def _says_more(mismatch: Mismatch, cause: FilterRejection) -> bool:

@@ -226,7 +226,7 @@ def _selector_fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Nod
         if similar := closest_name(value, {node.metadata.labels.get(key, "") for node in nodes}):
             # Other pods select the value that the nodes have.
             hint = f"Change the nodeSelector of DaemonSet {agent.full_name} from {key}={value} to {key}={similar}"
-            text = f"{rule} asks for {key}={value}, but the nodes have {similar}"
+            text = f"{rule} asks for {key}={value}, but the nodes have {key}={similar}"
             commands = (_patch_command(agent, similar, "nodeSelector", key),)
             return _Fault((text,), hint, agent, "spec.template.spec.nodeSelector", is_certain=True, commands=commands)
     facts = (text, *islice(_possible_labelers(cluster, agent, nodes), int(follow and bool(labels))))

@@ -119,8 +119,13 @@ def _spreads_over_zones(context: FixContext) -> bool:
     return ZONE in topology_keys or bool(owner and owner.kind == "StatefulSet" and _volume_topology(context))
 
 
-def add_nodes_text(source_node: Node, new_node_count: int, *, continues: bool = False) -> str:
-    """Word the instruction to add copies of a node. It `continues` a sentence that adds others."""
+def add_nodes_text(
+    source_node: Node, new_node_count: int, *, continues: bool = False, lacks_pool: bool = False
+) -> str:
+    """Word the instruction to add copies of a node.
+
+    It `continues` a sentence that adds others. `lacks_pool` says that the input has no NodePool for the node.
+    """
     add, check = ("", "check") if continues else ("Add ", "Check")
     pool = node_pool(source_node)
     instance_type = source_node.metadata.labels.get(INSTANCE_TYPE)
@@ -129,8 +134,16 @@ def add_nodes_text(source_node: Node, new_node_count: int, *, continues: bool = 
     if pool is None:
         return f"{add}{nodes_text} like {source_node.name}{size}"
     if karpenter_pool := source_node.metadata.labels.get(NODE_POOL):  # a NodePool has no size to raise by hand
+        if lacks_pool:
+            create = "recreate" if continues else "Recreate"
+            recreation = f"{create} NodePool {karpenter_pool} if it was deleted"
+            return f"{recreation}, with limits that let Karpenter add {nodes_text}"
         return f"{check} that the limits and requirements of NodePool {karpenter_pool} let Karpenter add {nodes_text}"
     return f"{add}{nodes_text} to pool {pool}{size}"
+
+
+def _lacks_pool(context: FixContext, node: Node) -> bool:
+    return context.cluster.objects.find(NodePool, node.metadata.labels.get(NODE_POOL, "")) is None
 
 
 def zone_phrase(zone: str) -> str:
@@ -164,7 +177,7 @@ def _add_nodes_step(
         if location:
             location = zone_phrase(location) if location == labels.get(ZONE) else location
             locations.append(location if node_count == new_node_count else f"{location} ({node_count})")
-    fix_text = add_nodes_text(templates[0][1], new_node_count)
+    fix_text = add_nodes_text(templates[0][1], new_node_count, lacks_pool=_lacks_pool(context, templates[0][1]))
     if is_zonal and locations:
         fix_text += f" in {', '.join(locations)}"
     step = ChangeStep(
@@ -211,7 +224,7 @@ def add_nodes_like(context: FixContext, node_rows: Ints, new_node_count: int, te
     node_creation = ObjectCreation(_new_node_objects(context, source_node, source_node, new_node_count))
     return ChangeStep(
         FixKind.NEW_NODE,
-        add_nodes_text(source_node, new_node_count) + text_suffix,
+        add_nodes_text(source_node, new_node_count, lacks_pool=_lacks_pool(context, source_node)) + text_suffix,
         (node_creation,),
         cost_factor=new_node_count,
         changes=(AddNode(new_node_count, source_node.name, first=True),),

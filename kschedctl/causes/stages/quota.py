@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final, Self
 from msgspec.structs import replace
 
 from kschedctl.admission.quota import QuotaShortage
+from kschedctl.admission.refusal_wording import overhead_evidence
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.causes.base import BlockedWorkload
 from kschedctl.causes.refusals import recorded_shortages
@@ -70,6 +71,10 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
                     "The pod is also too large for every node.",
                     f"The largest has {allocatable} {too_large}.",
                 ]
+            if totals and entry.pod.spec.runtime_class_name:
+                admitted = cluster.session.admit(entry.pod)
+                spec = entry.pod.spec if isinstance(admitted, AdmissionRejection) else admitted.spec
+                background += overhead_evidence(totals[0].name, spec)
         return replace(cause, totals=totals, background=tuple(background), too_large=too_large)
 
     @property

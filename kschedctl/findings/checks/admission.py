@@ -274,6 +274,9 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
     refusal = Refusal(subjects, first.violations, first.part, first.is_sent)
     words = refusal.words()
     step, commands = _step_at_culprit(violation) or (_next_step(objections, subjects, check, is_proven=is_proven), [])
+    if violation.rule == ADMISSION_POLICY.id and violation.is_certain:
+        rules = filter(None, (violation.culprit, violation.parameters))
+        commands = [kubectl_on("describe", WorkloadKey(*key)) for key in rules]
     finding = replace(check, stage=first.stage or check.stage).finding(
         words,
         [WorkloadKey(*violation.culprit)] if violation.culprit and check.id in _ABOUT_CULPRITS else subjects,

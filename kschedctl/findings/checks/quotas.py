@@ -78,6 +78,8 @@ def _rejection(quota: ResourceQuota, new_pods: list[PodRecord], cluster: Cluster
     shortfall = first_exceeded_entry(quota, used, total_usage(quota, charged_pods))
     if shortfall is None:
         return None
+    from kschedctl.admission.refusal_wording import overhead_evidence  # only a refusal needs it
+
     pods_title = charged_pods[0].full_name
     if len(charged_pods) > 1:
         pods_title += f" and {len(charged_pods) - 1} more"
@@ -88,6 +90,9 @@ def _rejection(quota: ResourceQuota, new_pods: list[PodRecord], cluster: Cluster
     return QUOTA_EXCEEDED.finding(
         f"{pods_title} would exceed {shortfall.name} of ResourceQuota {quota.full_name}",
         [workload_key(quota)],
-        evidence=[f"{usage}, the API server would reject another {requested}."],
+        evidence=[
+            f"{usage}, the API server would reject another {requested}.",
+            *overhead_evidence(shortfall.name, charged_pods[0].spec),
+        ],
         settings=quota_settings(quota, [shortfall.name], charged_pods[0].spec),
     )

@@ -148,6 +148,8 @@ def setting_location(setting: Setting) -> str:
     location = f"{setting.file}:{setting.line}"
     if setting.line == 1 and setting.object and setting.path:
         field = _field_name(setting.path).partition(".")[0]
+        if field.startswith("nodeSelector "):
+            field = "nodeSelector"
         return f"{location}, {setting.object.kind} {setting.object.name}, at {field}"
     return location
 
@@ -157,6 +159,8 @@ def _field_name(path: str) -> str:
     tokens = split_pointer(path)
     if tokens[-3:-1] == ["metadata", "labels"]:
         return f"label {tokens[-1]}"
+    if tokens[-2:-1] == ["nodeSelector"]:
+        return f"nodeSelector {tokens[-1]}"
     start = max((index + 1 for index, token in enumerate(tokens[:-1]) if token == "spec"), default=0)
     indexes = [index for index, token in enumerate(tokens) if token.isdecimal()]
     start = max([start, *(index - 1 for index in indexes[-1:])])

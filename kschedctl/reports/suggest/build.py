@@ -18,6 +18,7 @@ from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, Trait
 from kschedctl.causes.steps.step import ChangeStep, highest_risk
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
@@ -318,7 +319,9 @@ def _new_nodes(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterato
         zone_text = f" in {zone_phrase(zones[0])}" if len(zones) == 1 else ""
         if zones[1:]:
             zone_text = f": {', '.join(f'{count_by_zone[zone]} in {zone_phrase(zone)}' for zone in zones)}"
-        phrases.append(add_nodes_text(nodes[name], count_by_zone.total(), continues=bool(phrases)) + zone_text)
+        lacks_pool = definitions.cluster.find(NodePool, nodes[name].metadata.labels.get(NODE_POOL, "")) is None
+        text = add_nodes_text(nodes[name], count_by_zone.total(), continues=bool(phrases), lacks_pool=lacks_pool)
+        phrases.append(text + zone_text)
     if phrases:
         riskiest = max(steps, key=lambda step: highest_risk([step]))
         yield RemedyChange(
