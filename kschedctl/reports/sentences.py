@@ -118,9 +118,13 @@ def _other_replicas_hint(pod: PodSummary, workload: WorkloadSummary, cluster: Cl
         return f"One additional replica was evaluated. To see how many fit: {command}"
     if workload.pods is not None and workload.pods <= 1:
         return None
+    return f"Only one replica was evaluated. To schedule all of them: {all_replicas_command(pod, cluster)}"
+
+
+def all_replicas_command(pod: PodSummary, cluster: ClusterSummary) -> str:
+    """Return the command that schedules every pod of the manifest that a pod comes from."""
     manifest_file = pod.source.file if pod.source and pod.source.file else "FILE"
-    command = follow_up_command(["simulate"], cluster, manifests=[manifest_file])
-    return f"Only one replica was evaluated. To schedule all of them: {command}"
+    return follow_up_command(["simulate"], cluster, manifests=[manifest_file])
 
 
 def together_block(pods: Sequence[PodSummary], cluster: ClusterSummary, *, has_groups: bool = False) -> TextLines:

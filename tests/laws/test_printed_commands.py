@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from commands.program import COMMAND_SUMMARIES
+from kschedctl.writers.terminal.shell_lines import shell_lines
 from tests.laws.answers import ONE_ORDER, run
 from tests.laws.changes import KINDS, Change
 from tests.laws.clusters import WEB
@@ -20,7 +21,8 @@ PRINTED_COMMAND = re.compile(rf"kschedctl ((?:{'|'.join(COMMAND_SUMMARIES)})\b.*
 
 def printed_commands(text):
     """Return the commands that name an input. Others are prose, as in "run kschedctl plan with the same inputs"."""
-    return [command for command in PRINTED_COMMAND.findall(text) if re.search(r" (-c|-f|--cluster) ", command)]
+    commands = PRINTED_COMMAND.findall(re.sub(r" \\\n +", " ", text))
+    return [command for command in commands if re.search(r" (-c|-f|--cluster) ", command)]
 
 
 def repeat(command):
@@ -84,3 +86,10 @@ def test_printed_command_reads_stdin_again(trial, run, monkeypatch, piped_file):
     (command,) = printed_commands(screen)
     assert "-c" in shlex.split(command)
     assert run(*shlex.split(command), "--no-fixes", stdin=content).code == 1
+
+
+def test_continued_command_is_found_whole():
+    command = "simulate -f 'my release.json' -n shop -c cluster.json"
+    lines = shell_lines(f"kschedctl {command}", 30)
+    assert len(lines) > 1
+    assert printed_commands("\n".join(lines)) == [command]

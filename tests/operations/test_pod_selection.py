@@ -77,7 +77,7 @@ def test_report_says_only_one_replica_was_evaluated(asked, verb, candidate, pods
     result = asked(verb, [candidate])
     assert "✓ A pod of shop/api " in text_of(result)
     assert f"Only one of its {pods} pods was evaluated" in text_of(result)
-    assert "kschedctl simulate -f pod.yaml -c cluster.yaml" in text_of(asked(verb, [candidate], (), "-o", "wide"))
+    assert "kschedctl simulate -f pod.yaml -c cluster.yaml" in text_of(result)
     assert "A pod of shop/api" in asked(verb, [candidate], (), "-q").out
     report = json.loads(asked(verb, [candidate], (), "-o", "json").out)
     assert report["pod"]["workload"] == {

@@ -17,6 +17,7 @@ from kschedctl.reports.document import (
 )
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation, NodeReport
+from kschedctl.reports.explain.sentences import all_replicas_blocks
 from kschedctl.reports.explain.short_reasons import short_reasons
 from kschedctl.reports.kueue.document import is_held, kueue_blocks
 from kschedctl.reports.output_media import (
@@ -32,6 +33,8 @@ _SCORE_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 5, OutputMedium
 
 def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
     """Yield the tables of the default view: the scores of the best nodes, and why the others are filtered out."""
+    if report.scheduled and report.verdict != "no" and report.group is None:
+        yield from all_replicas_blocks(report.pod, report.cluster)
     yield from kueue_blocks(report.kueue, is_brief=True)
     if is_held(report.kueue):
         return

@@ -8,14 +8,16 @@ from typing import Final
 from kschedctl.findings.subjects import NO_NODES
 from kschedctl.objects.phrases import as_sentence, nodes_phrase, plural
 from kschedctl.reports.cause.model import RootCause
+from kschedctl.reports.document import TextLines
 from kschedctl.reports.explain.model import Explanation, FaultReport, NodeReport, PreemptionReport, Victim
 from kschedctl.reports.explain.pod_group_sentences import member_verdict
 from kschedctl.reports.explain.pod_states import pod_title
 from kschedctl.reports.explain.rejection_reasons import count_rejecting_plugins, group_by_failures, natural_key
-from kschedctl.reports.model import PodSummary
+from kschedctl.reports.model import ClusterSummary, PodSummary
 from kschedctl.reports.sentences import (
     UNEVALUATED_VERDICTS,
     UNREADABLE_DEPENDENCIES_TEXT,
+    all_replicas_command,
     join_names,
     never_preempts_text,
 )
@@ -74,7 +76,13 @@ def unevaluated_replicas(pod: PodSummary) -> Iterator[str]:
     """Warn that a pass is about one pod of a manifest that has several."""
     workload = pod.workload
     if workload and not workload.from_cluster and (workload.pods or 0) > 1:
-        yield f"Only one of its {workload.pods:,} pods was evaluated; kschedctl simulate schedules them all"
+        yield f"Only one of its {workload.pods:,} pods was evaluated"
+
+
+def all_replicas_blocks(pod: PodSummary, cluster: ClusterSummary) -> Iterator[TextLines]:
+    """Give the command that goes with that warning. It is no next step, which would displace that of a doubt."""
+    if any(unevaluated_replicas(pod)):
+        yield TextLines([all_replicas_command(pod, cluster)], heading="To schedule all replicas:", no_wrap=True)
 
 
 def preemption_obstacles(preemption: PreemptionReport, cause: RootCause | None) -> Iterator[str]:

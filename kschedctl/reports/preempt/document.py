@@ -22,6 +22,7 @@ from kschedctl.reports.document import (
 )
 from kschedctl.reports.explain.pod_group_document import group_block, members_table
 from kschedctl.reports.explain.pod_group_report import GroupReport
+from kschedctl.reports.explain.sentences import all_replicas_blocks
 from kschedctl.reports.header import header_line
 from kschedctl.reports.key_figures import preempt_key_figures
 from kschedctl.reports.kueue.document import is_held, kueue_blocks
@@ -75,6 +76,8 @@ def document(
 
 def screen_blocks(report: Preemption) -> Iterator[Block]:
     """Yield the tables of the default view: the victims and the choice of node, or else why no node is a candidate."""
+    if report.verdict != "no" and report.group is None:
+        yield from all_replicas_blocks(report.pod, report.cluster)
     yield from kueue_blocks(report.kueue, is_brief=True)
     if report.aftermath is not None and report.aftermath.victims:
         yield _outcomes_table(report.aftermath)
