@@ -170,7 +170,7 @@ def test_message_does_not_repeat_the_manifest(prepare):
     message = f"spec.template: Invalid value: {json.dumps({'env': 'hunter2' * 30})}: field is immutable"
     (report,) = explain(*prepare(Pool(lambda _: (422, {"message": message})), m.deployment("web", 1, m.pod_spec(1))))
     (finding,) = (finding for finding in report.findings if finding.code == "dry-run-rejected")
-    assert finding.message.endswith("spec.template: Invalid value: ...: field is immutable")
+    assert finding.message.endswith("spec.template: Invalid value: ...: field is immutable.")
 
 
 @pytest.mark.parametrize(

@@ -220,7 +220,7 @@ def test_cpu_of_already_allocated_claims_counts_since_1_37() -> None:
         pytest.param(
             old("9"),
             True,
-            "ResourceClaim a uses cpu 9000m in addition to the container requests",
+            "ResourceClaim a uses cpu 9 in addition to the container requests",
             id="too much",
         ),
         pytest.param(

@@ -143,8 +143,8 @@ def test_new_replicas_get_sidecars_and_requests_seen_on_running_pods(ask, object
 def test_every_command_names_the_pod_a_sidecar_was_learned_from(ask, command):
     _, report = ask(f"{command} -c c.json", c=[*nodes(), *running(containers=CUSTOM)], m=[deployment()])
     assert messages(report.get("items", [report])[0], "pods-mutated") == [
-        "Deployment/web: added logger (cpu 100m), learned from pod web-abc-1. The template lacks this, "
-        "so a webhook probably injects it. The requests in this report include it"
+        "for Deployment default/web, admission added logger (cpu 100m), learned from pod web-abc-1. "
+        "The template lacks this, so a webhook probably injects it. The requests in this report include it."
     ]
 
 

@@ -27,7 +27,7 @@ def test_explain_and_preempt_report_caveats_of_scaled_workloads(ask, command, ar
     assert caveats(report.get("items", [report])[0]) == expected
 
 
-def test_headline_mentions_uncounted_custom_resources(ask, command):
+def test_screen_mentions_uncounted_custom_resources(ask, command):
     ask(f"{command} m.json -c c.json", c=nodes(), m=[pod("p"), manifest("example.com/v1", "Fleet")])
     output = cli.run(command, "m.json", "-c", "c.json").stdout
-    assert "some custom resources not counted" in " ".join(output.split())
+    assert "pods that an operator creates for Fleet objects are not counted" in " ".join(output.split())
