@@ -10,6 +10,19 @@ _MAX_NAMES: Final = 5
 _MAX_LIST_WIDTH: Final = 20
 _MAX_NAMES_WIDTH: Final = 120
 
+_PROPER_NOUNS: Final = (
+    "Argo ",
+    "Cluster Autoscaler",
+    "Deployment ",
+    "Helm ",
+    "Job ",
+    "Karpenter",
+    "Kubernetes",
+    "Kueue",
+    "Secret ",
+    "Service ",
+)
+
 
 def plural(count: int, noun: str) -> str:
     """Format a count with its noun: `1 pod`, `2 pods`, `1,000,000 pods`."""
@@ -96,6 +109,12 @@ def as_sentence(text: str) -> str:
     is_plain_word = first_word.isalpha() and first_word.islower() and first_word not in ("kubectl", "kschedctl", "cpu")
     text = text[0].upper() + text[1:] if is_plain_word else text
     return text if text.endswith((".", "?")) else f"{text}."
+
+
+def as_clause(sentence: str) -> str:
+    """Undo `as_sentence`. A kind or a product, such as Deployment or Karpenter, keeps its capital."""
+    clause = sentence if ": " in sentence else sentence.removesuffix(".")  # a quoted message stays whole
+    return clause if clause.startswith(_PROPER_NOUNS) else lower_first(clause)
 
 
 def join_sentences(*texts: str) -> str:

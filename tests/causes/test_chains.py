@@ -146,6 +146,13 @@ def test_terminal_states_the_outage_of_an_autoscaler_once(command):
     assert text.count(outage) == 1
 
 
+def test_terminal_says_why_a_workload_needs_the_autoscaler():
+    objects = c.CHAINS["autoscaler"][1]
+    shortage = blocked("simulate", objects)["cause"]["evidence"][0]
+
+    assert shortage.lower() in " ".join(run("simulate", objects, output=None).stdout.lower().split())
+
+
 def test_recorded_refusal_at_the_root_has_a_step():
     assert blocked("simulate", c.CHAINS["refused"][1])["root"]["nextStep"]
 

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from kschedctl.objects.phrases import as_clause
 from kschedctl.operations.cluster import Cluster
 from kschedctl.sources.load import load
 from kschedctl.sources.snapshot_conversion import to_snapshot
@@ -21,7 +22,7 @@ def namespace_caveats(path):
     """Return the `namespace-only` messages, asserting that the caveats and the snapshot notes agree."""
     caveats = [c for c in Cluster.load(path).summary.caveats if c.code == "namespace-only"]
     notes = [note.text for note in to_snapshot(load([path]), [path]).header.notes]
-    assert [caveat.message for caveat in caveats] == notes
+    assert ["; ".join([caveat.reason, *map(as_clause, caveat.evidence)]) for caveat in caveats] == notes
     assert all(caveat.may_change_answer for caveat in caveats)
     return notes
 

@@ -207,7 +207,7 @@ class WholeJob(BlockCause, frozen=True, kw_only=True):
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         needs, available, missing, *_ = self._amounts()
-        return f"Add nodes with {missing} more {self.resource}, or lower the job's total from {needs} to {available}"
+        return f"Add nodes with {missing} more {self.resource}. Or lower the job's total from {needs} to {available}"
 
 
 def whole_job(facts: PodFacts) -> WholeJob | None:

@@ -301,18 +301,20 @@ def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
     """Add what the autoscalers decide, and a recorded refusal that the simulation cannot explain."""
     cause = _with_group_label(with_pool_reasons(cause, facts.pool_reasons), facts)
     cause = _too_small_for_new_nodes(cause, facts) or cause
-    if cause.is_decisive or all(record.reason != "NotTriggerScaleUp" for record in facts.records):
+    refusal = next((record for record in facts.records if record.reason == "NotTriggerScaleUp"), None)
+    if cause.is_decisive or refusal is None:
         return cause
     remark = Remark("ScaleUpDeclined", "Cluster Autoscaler declined to add a node")
     if any(other.code == "NoScaleUp" and other.reason for other in cause.remarks):
         return cause.with_remarks(replace(remark, is_detail=True))
+    quote = f"Cluster Autoscaler reports {refusal.text}" if refusal.message else ""
     if not (groups := _unknown_pools(facts.pool_reasons)):
-        return cause.with_remarks(remark)
+        return cause.with_remarks(replace(remark, text=quote or remark.text))
     hint = (
         f"Check that the cloud tags or template of node group {format_names(groups, 2)} declare every label and "
         "resource that the pod needs. Cluster Autoscaler knows an empty group only from those"
     )
     cause = replace(cause, code="NodePool", is_decisive=True, rules_out=NODE_CHANGES, needs_pod_deletion=False)
     return cause.with_remarks(
-        replace(remark, text="", hint=hint, reason=remark.text + ", although a node group is empty")
+        replace(remark, text=quote, hint=hint, reason=remark.text + ", although a node group is empty")
     )

@@ -9,6 +9,7 @@ from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads
 from kschedctl.findings.wording import title_of
+from kschedctl.objects.phrases import format_names
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
@@ -30,14 +31,15 @@ def roles_together(applied: AppliedWorkloads) -> Iterator[Finding]:
     if applied.manifests.candidates is None:
         return
     for key in map(user_facing_key, applied.workloads):
-        placed, unschedulable = applied.manifests.cached(_pod_counts).get(key, (0, 0))
+        placed, unschedulable = applied.manifests.cached(_pod_outcomes).get(key, (0, []))
         if placed and unschedulable:
-            message = f"only {placed} of the {placed + unschedulable} pods of {title_of(key)} fit together"
-            yield ROLES_DO_NOT_FIT.finding(message, [key], blocks=[key], command=["simulate"])
+            message = f"only {placed} of the {placed + len(unschedulable)} pods of {title_of(key)} fit together"
+            evidence = [f"No node is left for {format_names(unschedulable, 2)}."]
+            yield ROLES_DO_NOT_FIT.finding(message, [key], blocks=[key], evidence=evidence, command=["simulate"])
 
 
-def _pod_counts(manifests: AppliedObjects) -> dict[WorkloadKey, tuple[int, int]]:
-    """Return the scheduled and the unschedulable pods of each resource that has several roles."""
+def _pod_outcomes(manifests: AppliedObjects) -> dict[WorkloadKey, tuple[int, list[str]]]:
+    """Count the scheduled pods, and name the unschedulable ones, of each resource that has several roles."""
     candidates = manifests.candidates.candidates if manifests.candidates else ()
     owned = (
         candidate.workload for candidate in candidates if candidate.workload and candidate.workload.metadata.controller
@@ -51,5 +53,5 @@ def _pod_counts(manifests: AppliedObjects) -> dict[WorkloadKey, tuple[int, int]]
     spec = SimulationSpec(manifests=manifests.release.objects, release=manifests.release, count_excess_pods=True)
     tasks = simulate(cluster.session, cluster.options, spec).tasks
     placed = Counter(task.workload for task in tasks if task.placed)
-    unschedulable = Counter(task.workload for task in tasks if task.outcome is Outcome.UNSCHEDULABLE)
-    return {key: (placed[key], unschedulable[key]) for key in keys}
+    unschedulable = [task for task in tasks if task.outcome is Outcome.UNSCHEDULABLE]
+    return {key: (placed[key], [task.name for task in unschedulable if task.workload == key]) for key in keys}

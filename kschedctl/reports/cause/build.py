@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockCause, BlockedWorkload, WaitChain, named
 from kschedctl.causes.naming import title
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.objects.phrases import as_clause
 from kschedctl.reports.cause.model import CauseFact, RootCause
 from kschedctl.reports.model import Blocked, BlockedCause, ChainLink, ChainRoot
 
@@ -74,7 +75,8 @@ def blocked_report(entry: BlockedWorkload) -> Blocked:
 
 
 def _joined(reason: str, evidence: Sequence[str]) -> str:
-    return " ".join([f"{reason}.", *evidence]) if evidence else reason
+    """Return a cause's `text`. Scripts split it into facts at the semicolons."""
+    return "; ".join([reason, *map(as_clause, evidence)])
 
 
 def _cause_in_words(cause: BlockCause) -> BlockedCause:

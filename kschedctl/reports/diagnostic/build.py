@@ -60,11 +60,14 @@ def _no(
     text, diagnostic = failure_diagnostic(subject, answer)
     # What --since has found is evidence already. That it has found nothing is an answer too.
     asked_for = [note for note in notes if note.code.startswith("since-") and not note.settings]
+    # A step that edits an operator's pods or workloads would be undone.
+    on_owners = [note for note in notes if note.code == "operator-owned"]
+    owner_notes = [replace(note, evidence=(), scope=note.evidence) for note in _statements(on_owners, answer)]
     return Headline(Tone.NO, as_sentence(text).removesuffix(".")), replace(
         diagnostic,
         doubts=_statements(doubts, answer),
-        notes=_statements(asked_for, answer),
-        details=[*diagnostic.details, *_note_rows([note for note in notes if note not in asked_for])],
+        notes=[*_statements(asked_for, answer), *owner_notes],
+        details=[*diagnostic.details, *_note_rows([note for note in notes if note not in (*asked_for, *on_owners)])],
     )
 
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.objects.phrases import as_clause, as_sentence, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.cause.settings import setting_location
 from kschedctl.reports.diagnostic.findings import finding_statement, untested_step
@@ -167,10 +167,11 @@ def _through_chain(entry: Blocked, root: ChainRoot, subject: ScreenSubject) -> t
     """Return the headline and the evidence for a workload whose cause is that of another one."""
     cause = _root_cause(entry)
     links = [as_sentence(link.text) for link in root.links]
+    evidence = [*links, *cause.evidence, *_need_for_node(entry, root)]
     if cause.names_workload or root.workload == entry.workload:
-        return f"{subject.state(entry)}: {_reason(cause)}", [*links, *cause.evidence]
+        return f"{subject.state(entry)}: {_reason(cause)}", evidence
     root_state = f"{short_name(root.workload)}, which {_ROOT_STATES.get(root.stage or '', 'is not running')}"
-    return f"{subject.state(entry)}: it waits for {root_state} because {_reason(cause)}", [*links, *cause.evidence]
+    return f"{subject.state(entry)}: it waits for {root_state} because {_reason(cause)}", evidence
 
 
 def _other_workloads(group: Sequence[Blocked]) -> Iterator[str]:
@@ -180,6 +181,7 @@ def _other_workloads(group: Sequence[Blocked]) -> Iterator[str]:
     waiting = [entry for entry in others if entry.root and not first.root]
     if len(waiting) == 1 and (root := waiting[0].root):
         yield as_sentence(root.links[0].text)
+        yield from _need_for_node(waiting[0], root)
         others.remove(waiting[0])
     if not (names := list(dict.fromkeys(short_name(entry.workload) for entry in others))):
         return
@@ -188,6 +190,12 @@ def _other_workloads(group: Sequence[Blocked]) -> Iterator[str]:
     if names[1:] and all(entry.pods and not entry.during for entry in group):
         sentence += f" ({plural(sum(entry.pods or 0 for entry in group), 'pod')} in total)"
     yield f"{sentence}."
+
+
+def _need_for_node(entry: Blocked, root: ChainRoot) -> Iterator[str]:
+    """Say why a workload that waits for an autoscaler fits no present node, which is a fault of its own."""
+    if root.links[0].code == "Autoscaler" and entry.cause.evidence:
+        yield as_sentence(f"For {short_name(entry.workload)}, {as_clause(entry.cause.evidence[0])}")
 
 
 def _location(entry: Blocked) -> str:

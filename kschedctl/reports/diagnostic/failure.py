@@ -96,14 +96,14 @@ def _steps(
         return [own, *tested, *subject.steps]
     if cause.step_outlasts_fix:
         return [tested[0], *_beside(fixes[0], own), *tested[1:], *subject.steps]
-    if _avoids_doubtful_nodes(own, fixes[0]):
-        return [*tested, own, *subject.steps]
-    return [*tested, *subject.steps]
+    return [*tested, *_around_doubtful_nodes(own, fixes[0]), *subject.steps]
 
 
-def _avoids_doubtful_nodes(advice: NextStep, fix: FixReport) -> bool:
-    """Return whether advice is a way around new nodes that are expensive, or whose zone may be down."""
-    return fix.kinds == ["new-node"] and fix.risk != "safe" and not advice.actions[0].instruction.startswith("Add ")
+def _around_doubtful_nodes(advice: NextStep, fix: FixReport) -> list[NextStep]:
+    """Return the part of the advice that avoids new nodes that are expensive, or whose zone may be down."""
+    if fix.kinds != ["new-node"] or fix.risk == "safe":
+        return []
+    return _alternative_in(advice) if advice.actions[0].instruction.startswith("Add ") else [advice]
 
 
 def _without_repeats(steps: Sequence[NextStep]) -> list[NextStep]:
@@ -131,7 +131,11 @@ def _beside(fix: FixReport, advice: NextStep) -> list[NextStep]:
     (action,) = advice.actions
     if _UNDOING_KINDS.isdisjoint(fix.kinds) or not action.instruction.startswith(("Restore ", "Undo ")):
         return [advice]
-    alternative = action.instruction.partition(". Or ")[2]
+    return _alternative_in(advice)
+
+
+def _alternative_in(advice: NextStep) -> list[NextStep]:
+    alternative = advice.actions[0].instruction.partition(". Or ")[2]
     return [NextStep.untested(alternative)] if alternative else []
 
 

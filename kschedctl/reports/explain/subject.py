@@ -50,6 +50,9 @@ def explain_subject(report: Explanation) -> ScreenSubject:
             is_refused = any(entry.stage in ("apply", "create") for entry in report.blocked_workloads)
             placement = f"Once that is resolved, the pod would go to {report.selected_node}."
             return replace(subject, evidence=[placement] if is_refused else [])
+    if (state := report.not_started) is not None and state.node_cordoned and not state.starting:
+        # A node is often cordoned because it is broken.
+        subject = replace(subject, evidence=[*subject.evidence, f"Node {state.node} is cordoned."])
     return with_new_nodes_subject(with_kueue_subject(subject, report.kueue), report.cluster)
 
 

@@ -12,7 +12,9 @@ from kschedctl.reports.simulate.model import EvictedVictim
 
 def preemption_warnings(victims: Sequence[EvictedVictim]) -> Iterator[str]:
     """Name the running pods that are preempted, and those of them that do not come back."""
-    if victims:
+    if len(victims) == 1:
+        yield f"The running pod {victims[0].pod} would be preempted."
+    elif victims:
         workloads = join_names(list(dict.fromkeys(short_title(victim.workload) for victim in victims)), 2)
         yield f"{plural(len(victims), 'running pod')} of {workloads} would be preempted."
     if lost := [victim.pod for victim in victims if not (victim.recreated or victim.rolled)]:

@@ -62,3 +62,8 @@ def test_bound_pending_pods_are_listed_after_unschedulable_pods(run):
 
     assert result.code == 1
     assert result.out.rindex("✗ default/d is pending") < result.out.rindex("NOT STARTED")
+
+
+@pytest.mark.parametrize("target", [[], ["pod/web"]])
+def test_cordon_of_the_node_is_on_the_screen(run, target):
+    assert "Node n1 is cordoned" in " ".join(run("explain", *target, "-c", cluster(stuck())).out.split())
