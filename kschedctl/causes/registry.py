@@ -61,6 +61,7 @@ TRACERS: Final[Mapping[str, Callable[[Cause, AdmittedPod, ObjectStore], Iterator
 
 ORIGIN_REFINERS: Final[list[Callable[[Origin, FailedAttempt], Origin]]] = [
     claims.with_lost_location,
+    claims.with_unknown_host,
     node_selection.with_open_zones,
     cordons.with_cordon_purpose,
 ]

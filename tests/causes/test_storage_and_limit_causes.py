@@ -99,3 +99,12 @@ def test_host_port_conflict_names_host_network(host_network):
     spec["containers"][0]["ports"] = [{"containerPort": 80, "hostPort": 0 if host_network else 80}]
     cluster = [m.node("a1"), m.pod("holder", spec | {"nodeName": "a1"})]
     assert ("hostNetwork" in result("explain", cluster, m.pod("app", spec))["cause"]["text"]) == host_network
+
+
+@pytest.mark.parametrize("rules", [[], [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["retired"]}]])
+def test_free_pv_on_no_node_is_exported_for_correction(rules):
+    volume = static_volume(nodeAffinity={"required": {"nodeSelectorTerms": [{"matchExpressions": rules}]}})
+    settings = {"provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer"}
+    storage_class = m.manifest("storage.k8s.io/v1", "StorageClass", "disks") | settings
+    report = result("explain", [*NODE, storage_class, CLAIM, volume], m.pod("app", m.pod_spec(100, volumes=DATA)))
+    assert "kubectl get pv disk -o yaml > pv-disk.yaml" in json.dumps(report)

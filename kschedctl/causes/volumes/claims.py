@@ -48,19 +48,33 @@ def unmatched_claim_origin(cause: Cause, _: AdmittedPod, objects: ObjectStore) -
             f"Create a PV for PVC {cause.name} on a node that the pod can use, "
             f"unless it needs the data of {volume.name}"
         )
-        commands: tuple[str, ...] = (kubectl_command("describe", "pv", volume.name),)
-        if _has_only_empty_terms(volume):
-            file = f"pv-{volume.name}.yaml"
-            hint = (
-                f"Set the reclaim policy of PV {volume.name} to Retain and export it, as below. In that file, make "
-                f"the nodeAffinity select the {HOSTNAME} of the node with the disk, then recreate the PV with "
-                f"kubectl replace --force -f {file}"
-            )
-            export = kubectl_command("get", "pv", volume.name, "-o", "yaml")
-            commands = (retain_command(volume.name), f"{export} > {shlex.quote(file)}")
         location = _location(volume)
         remarks = (Remark("UnmatchedVolume", f"the nodeAffinity of the free PV {volume.name} asks for {location}"),)
-        yield Origin("", named(volume), "spec.nodeAffinity", hint, remarks if location else (), commands=commands)
+        commands = (kubectl_command("describe", "pv", volume.name),)
+        origin = Origin("", named(volume), "spec.nodeAffinity", hint, remarks if location else (), commands=commands)
+        yield _with_new_affinity(origin, volume) if _has_only_empty_terms(volume) else origin
+
+
+def with_unknown_host(origin: Origin, attempt: FailedAttempt) -> Origin:
+    """Say how to correct a free PV whose nodeAffinity names only nodes that do not exist."""
+    if origin.bound_claim or origin.owner is None or origin.field != "spec.nodeAffinity":
+        return origin
+    volume = attempt.cluster.objects.find(PersistentVolume, origin.owner.name)
+    hosts = _domains(_required(volume), HOSTNAME)
+    exists = any(node.metadata.labels.get(HOSTNAME) in hosts for node in attempt.cluster.nodes.objects)
+    return _with_new_affinity(origin, volume) if volume and hosts and not exists else origin
+
+
+def _with_new_affinity(origin: Origin, volume: PersistentVolume) -> Origin:
+    """Only the user knows where the disk is, so the commands do just the safe part."""
+    file = f"pv-{volume.name}.yaml"
+    hint = (
+        f"If a node has the disk of PV {volume.name}, retain and export the PV as below, put that node's "
+        f"{HOSTNAME} in its nodeAffinity, and run kubectl replace --force -f {file}. If the disk is gone, "
+        "create a new PV"
+    )
+    export = kubectl_command("get", "pv", volume.name, "-o", "yaml")
+    return replace(origin, hint=hint, commands=(retain_command(volume.name), f"{export} > {shlex.quote(file)}"))
 
 
 def _has_only_empty_terms(volume: PersistentVolume) -> bool:
