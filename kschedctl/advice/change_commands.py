@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Any
 
@@ -32,7 +32,7 @@ from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.storage import PersistentVolume
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.simulation.store import Store
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Delete, EvictPod, LabelNodes, Scale, TaintNodes
@@ -145,19 +145,34 @@ class Definitions(Struct, frozen=True, dict=True):
         ]
 
     def _claim_renewal(self, change: Change, earlier: Sequence[Change]) -> list[str]:
-        """Let a StatefulSet recreate an unbound PVC from the template that an `earlier` change has corrected.
+        """Let a StatefulSet recreate an unbound PVC from a template that is right, or that was corrected `earlier`.
 
         `kubectl replace --force` would hang, because the controller creates the PVC before kubectl sees it gone.
         """
         claim = change_target(change)
         if claim is None or claim.kind != "PersistentVolumeClaim" or not is_recreated_by(change):
             return []
-        for stateful_set in filter(None, map(change_target, filter(edits_claim_templates, earlier))):
+        corrected = filter(None, map(change_target, filter(edits_claim_templates, earlier)))
+        for stateful_set in (*corrected, *self._sets_that_create(claim, self.as_patch(change))):
             for pod in self.pending_pods(stateful_set):
                 if claim.name.endswith(f"-{pod.name}"):
                     deletion = kubectl.after_backup(claim, kubectl.kubectl("delete", claim, "--wait=false"))
                     return [deletion, kubectl.delete_pending(Reference("Pod", pod.namespace, pod.name))]
         return []
+
+    def _sets_that_create(self, claim: Reference, operations: Sequence[Operation]) -> Iterator[Reference]:
+        """Yield the StatefulSet whose template for an unbound PVC already has all that a patch sets."""
+        live = self.live_object(claim)
+        if not isinstance(live, PersistentVolumeClaim) or live.status.phase == "Bound":
+            return
+        for stateful_set in self.cluster.all(StatefulSet):
+            for template in stateful_set.spec.volume_claim_templates:
+                prefix = f"{template.name}-{stateful_set.name}"
+                if (stateful_set.namespace, prefix) != (claim.namespace, claim.name.rpartition("-")[0]):
+                    continue
+                document = to_document(template)
+                if all(value_at(document, operation["path"]) == operation.get("value") for operation in operations):
+                    yield Reference("StatefulSet", claim.namespace, stateful_set.name)
 
     def commands(self, change: Change, later: Sequence[Change] = ()) -> list[str]:
         """Return the commands that make a change before the `later` ones.

@@ -248,7 +248,7 @@ class Confirmation:
             waits_for=unplaced[0].waits_for if unplaced else "",
             restarts=self._running_count if is_restarted and pod_patches(fix.steps) else 0,
         )
-        risk = Risk.DISRUPTIVE if verification.stranded_victims > 1 else fix.trial_risk
+        risk = Risk.DISRUPTIVE if verification.stranded_victims else fix.trial_risk
         return replace(fix, verification=verification, trial_risk=risk)
 
 

@@ -31,6 +31,7 @@ from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patc
 from kschedctl.objects.phrases import join_sentences
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.similar_names import is_similar
+from kschedctl.simulation.stages import BlockCode
 from kschedctl.whatif.changes.changes import Change, Cordon
 from kschedctl.whatif.changes.immutable_patches import is_recreated_by
 from kschedctl.whatif.changes.object_changes import JsonPatch
@@ -64,7 +65,7 @@ def culprits(
         return None
 
     suspects = question.what_changed.suspects(key)
-    if trials.has_run(part, earlier) and _is_refused_at_any_count(trials.failures([part], earlier), key):
+    if trials.has_run(part, earlier) and _is_blocked_at_any_count(trials.failures([part], earlier), key):
         suspects = [suspect for suspect in suspects if suspect.evidence[0].path != "/spec/replicas"]
     slips = [suspect for suspect in suspects if meant and suspect.is_difference and not suspect.looks_meant]
     suspects = [suspect for suspect in suspects if suspect.looks_meant == meant]
@@ -73,10 +74,12 @@ def culprits(
             yield suspect_step(culprit, key, question), result
 
 
-def _is_refused_at_any_count(failures: Failures, key: WorkloadKey) -> bool:
-    """Return whether fewer replicas would only avoid the pod or PVC that a rule refuses."""
-    reasons = (pod.blocked for pod in failures.pods if pod.workload == key and pod.blocked)
-    return any(cause_of_reason(reason, key).is_lasting for reason in reasons)
+def _is_blocked_at_any_count(failures: Failures, key: WorkloadKey) -> bool:
+    """Return whether fewer replicas would only avoid the pod or PVC that a rule refuses, or hide an unready pod."""
+    reasons = [pod.blocked for pod in failures.pods if pod.workload == key]
+    if reasons and all(reason and reason.code == BlockCode.EARLIER_REPLICA for reason in reasons):
+        return True
+    return any(cause_of_reason(reason, key).is_lasting for reason in reasons if reason)
 
 
 def passing_suspects(

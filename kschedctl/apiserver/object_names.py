@@ -28,7 +28,7 @@ from kschedctl.workloads.manifest_set import names_of
 from kschedctl.workloads.release import Release, ignored_hooks
 from kschedctl.workloads.workload import is_status_outdated, pod_template
 
-ABSENT: Final = "{} does not exist, and the release does not create it"
+ABSENT: Final = "{} does not exist"
 PRUNED: Final = "this change deletes {}, which pods still need"
 _EXPIRED: Final = "Helm deletes {} before pods need it, as its delete policy is hook-succeeded"
 _AFTER_WAIT: Final = "a post hook creates {}, but helm --wait first waits for pods that need it"

@@ -20,6 +20,7 @@ STEP_BY_OUTCOME: Final[Mapping[str, str]] = {
     "If it is based on kube-scheduler, pass its configuration with --scheduler-config FILE",
     "Gated": "Check the controller that should remove the scheduling gate, or create the pod group and all its pods",
     "Invalid": "Correct that field in the manifest, or create the object that it names",
+    "Error": "Correct the value, or check the plugin or extender, that the error names",
 }
 
 SEVERAL_BUDGETS: Final = "the Eviction API rejects pods that more than one PDB selects"

@@ -102,9 +102,10 @@ def evaluate_preemption(
         report = replace(report, cause=explanation.cause, fixes=explanation.fixes, blocked_workloads=entries)
     if report.verdict == "no" and not report.blocked_workloads:
         from kschedctl.operations import blocked
+        from kschedctl.operations.refused_resize import resize_cause
 
         settled = blocked.blocked_cluster(evaluation_request.cluster, release=evaluation_request.release)
-        report = blocked.with_blocked_pod(report, settled, evaluation_request.pod)
+        report = blocked.with_blocked_pod(report, settled, evaluation_request.pod, resize_cause(report))
     return report
 
 

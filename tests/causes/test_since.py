@@ -93,7 +93,7 @@ def test_terminal_says_that_the_earlier_state_fails_too(command):
     assert "in old.json too" in " ".join(text.split())
 
 
-@pytest.mark.parametrize(("old_node", "words"), [(B1, "disk was ssd"), (node("b1"), "in old.json too")])
+@pytest.mark.parametrize(("old_node", "words"), [(B1, "disk of Node b1 was ssd"), (node("b1"), "in old.json too")])
 def test_overview_of_stuck_workloads_shows_the_result(old_node, words):
     stuck = [obj for index in range(5) for obj in app(f"app{index}", 100 + index, "", **ON_SSD)]
     write([old_node, *stuck], [node("b1"), *stuck])

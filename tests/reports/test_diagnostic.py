@@ -3,8 +3,9 @@
 import re
 
 import pytest
+from msgspec.structs import replace
 
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, ShownEdit, Statement, StepAction
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
@@ -120,3 +121,23 @@ def test_edited_lines_stay_text_in_comments_and_pages():
     page = article(ReportDocument(diagnostic=diagnostic), [], with_node_ids=False)
     assert "````diff\n- a: ```\n+ a: <script>\n````" in rendered(markdown_pieces, diagnostic)
     assert ("<script>" in page, page.count("\n")) == (False, 2)
+
+
+def with_cause(entry, **fields):
+    return replace(entry, cause=replace(entry.cause, **fields))
+
+
+@pytest.mark.parametrize(("other_kind", "locations"), [("ResourceQuota", []), ("Node", ["web.yaml:22"])])
+def test_advice_about_another_object_gets_no_line_of_the_workload(other_kind, locations):
+    settings = [
+        Setting(object=workload("web"), path="/spec/replicas", file="web.yaml", line=22),
+        Setting(object=NamedObject(kind=other_kind, name="team"), path="/spec"),
+    ]
+    (step,) = diagnosed(blocked=[with_cause(blocked("web"), settings=settings)]).diagnostic.steps
+    assert [edit.location for edit in step.actions[0].edits] == locations
+
+
+def test_change_of_another_object_names_it():
+    setting = Setting(object=workload("cache"), path="/spec/replicas", value="3", before="1", source="old.yaml")
+    (sentence,) = diagnosed(blocked=[with_cause(blocked("web"), settings=[setting])]).diagnostic.evidence
+    assert "shop/cache" in sentence

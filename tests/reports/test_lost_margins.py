@@ -7,7 +7,10 @@ import msgspec
 import pytest
 
 from kschedctl.writers.report_kinds import REPORT_KINDS
-from tests.support.cases import Case
+from tests.gallery.clusters import ask
+from tests.gallery.terminal import COLUMNS, ROWS, screen_of
+from tests.support import manifests as m
+from tests.support.cases import Case, patched
 from tests.support.check_clusters import NODES, app
 from tests.support.node_pools import POOL, RECREATE, move
 
@@ -41,3 +44,27 @@ def test_lost_margins_do_not_hide_the_first_node_to_remove(run, monkeypatch):
 
     rows = [line.split()[:2] for line in run("view", "report.json", "-o", "table").out.splitlines()]
     assert ["1", first_node] in rows
+
+
+@pytest.mark.usefixtures("in_tmp_path")
+def test_passing_gate_with_a_doubt_and_a_lost_margin_fits_a_terminal(monkeypatch):
+    monkeypatch.setenv("COLUMNS", str(COLUMNS))
+    database = patched(
+        m.manifest("postgresql.cnpg.io/v1", "Cluster", "db"),
+        metadata={"namespace": "shop"},
+        spec={
+            "instances": 2,
+            "plugins": [{"name": "barman"}],
+            "storage": {"size": "1Gi", "storageClass": "disk"},
+            "resources": {"requests": {"cpu": "2"}},
+        },
+    )
+    storage_class = patched(
+        m.manifest("storage.k8s.io/v1", "StorageClass", "disk"),
+        provisioner="disk.example.com",
+        volumeBindingMode="WaitForFirstConsumer",
+    )
+    screen = screen_of(ask("gate", [database], [storage_class, *app("web", "a1", "b1", cpu=1500)]))
+
+    assert screen.report["scenarios"][0]["impact"]["lostMargins"]
+    assert screen.row_count <= ROWS

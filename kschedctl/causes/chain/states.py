@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, BlockedWorkload, named
 from kschedctl.causes.blocked_cluster import BlockedCluster
+from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.pods.awaited_pods import AwaitedPods
 from kschedctl.causes.refusals import with_recorded_rule
 from kschedctl.causes.stages.registry import cause_of_reason
@@ -45,6 +46,13 @@ class ScaledToZero(BlockCause, frozen=True, kw_only=True):
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         return f"Scale {self.workload.in_words} up. If it is retired, remove what depends on it"
+
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`. A custom resource may have no scale subresource."""
+        kind, namespace, name = self.workload
+        if kind not in ("Deployment", "ReplicaSet", "StatefulSet"):
+            return []
+        return [kubectl_command("scale", kind.lower(), name, "--replicas=1", namespace=namespace)]
 
 
 class StuckTerminating(BlockCause, frozen=True, kw_only=True):

@@ -20,6 +20,7 @@ from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS
+from kschedctl.products.accelerators import names_accelerator
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME as SPREAD_PLUGIN
 from kschedctl.workloads import WORKLOAD_TYPES, Workload
@@ -77,7 +78,7 @@ def _keys_in_use(context: FixContext) -> set[str]:
 
 def _is_stray(context: FixContext, node: Node, taint: Taint, used_keys: set[str]) -> bool:
     """Return whether nothing shows that a taint reserves the node: no workload names it, and a twin lacks it."""
-    if taint.key in used_keys or is_reserving_taint(taint):
+    if taint.key in used_keys or is_reserving_taint(taint) or names_accelerator(str(taint)):
         return False
     labels = {item for item in node.metadata.labels.items() if item[0] not in (HOSTNAME, *TOPOLOGY_LABELS)}
     return any(

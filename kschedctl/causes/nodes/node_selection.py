@@ -300,7 +300,7 @@ def _cordoned(nodes: Sequence[str], idle: Sequence[str]) -> Remark:
     return Remark(
         "CordonedNodes",
         f"only a cordon keeps it off {_empty_nodes_text(idle) if idle else NamedNodes(nodes)}",
-        f"Uncordon {nodes_phrase(idle)}, unless work on them is unfinished" if idle else "",
+        f"Uncordon {nodes_phrase(idle)}, unless maintenance is still going on" if idle else "",
         commands=(kubectl_command("uncordon", *idle),) if idle else (),
     )
 

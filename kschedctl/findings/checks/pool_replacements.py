@@ -24,6 +24,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.report_object import Setting
+from kschedctl.objects.wording import quotation
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.readiness import is_ready
@@ -274,7 +275,10 @@ def _later_failures(check: ReplacementCheck) -> Iterator[Finding]:
         yield POOL_BREAKS_RESTART.finding(
             f"after the move, {problem.text}",
             [problem.restart.workload],
-            evidence=["Only the existing nodes count here. The autoscaler may add more." if may_grow else ""],
+            evidence=[
+                *quotation("kube-scheduler would report", problem.restart.message),
+                "Only the existing nodes count here. The autoscaler may add more." if may_grow else "",
+            ],
             weight=blocker_if(is_proven),
             blocks=[problem.restart.workload] if is_proven else [],
             command=command,

@@ -10,8 +10,10 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads
 from kschedctl.findings.wording import title_of
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.wording import quotation
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import user_facing_key
 
@@ -34,12 +36,16 @@ def roles_together(applied: AppliedWorkloads) -> Iterator[Finding]:
         placed, unschedulable = applied.manifests.cached(_pod_outcomes).get(key, (0, []))
         if placed and unschedulable:
             message = f"only {placed} of the {placed + len(unschedulable)} pods of {title_of(key)} fit together"
-            evidence = [f"No node is left for {format_names(unschedulable, 2)}."]
+            names = format_names([pod.name for pod in unschedulable], 2)
+            evidence = [
+                f"No node is left for {names}.",
+                *quotation("kube-scheduler would report", unschedulable[0].filter_message),
+            ]
             yield ROLES_DO_NOT_FIT.finding(message, [key], blocks=[key], evidence=evidence, command=["simulate"])
 
 
-def _pod_outcomes(manifests: AppliedObjects) -> dict[WorkloadKey, tuple[int, list[str]]]:
-    """Count the scheduled pods, and name the unschedulable ones, of each resource that has several roles."""
+def _pod_outcomes(manifests: AppliedObjects) -> dict[WorkloadKey, tuple[int, list[TrackedPod]]]:
+    """Count the scheduled pods, and list the unschedulable ones, of each resource that has several roles."""
     candidates = manifests.candidates.candidates if manifests.candidates else ()
     owned = (
         candidate.workload for candidate in candidates if candidate.workload and candidate.workload.metadata.controller
@@ -54,4 +60,4 @@ def _pod_outcomes(manifests: AppliedObjects) -> dict[WorkloadKey, tuple[int, lis
     tasks = simulate(cluster.session, cluster.options, spec).tasks
     placed = Counter(task.workload for task in tasks if task.placed)
     unschedulable = [task for task in tasks if task.outcome is Outcome.UNSCHEDULABLE]
-    return {key: (placed[key], [task.name for task in unschedulable if task.workload == key]) for key in keys}
+    return {key: (placed[key], [task for task in unschedulable if task.workload == key]) for key in keys}

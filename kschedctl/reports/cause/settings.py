@@ -195,13 +195,14 @@ def _change_text(label: str, setting: Setting) -> str:
     return f"{label} {now}, and {before} {origin}"
 
 
-def change_sentences(blocked: Sequence[Blocked]) -> list[str]:
-    """Say what was different when the first of some workloads with one cause last worked."""
+def change_sentences(blocked: Sequence[Blocked], said: Sequence[str] = ()) -> list[str]:
+    """Say what was different when the first of some workloads with one cause last worked, unless it is `said`."""
     changed = [setting for entry in blocked[:1] for setting in entry.cause.settings if setting.source]
     return [
-        _change_sentence(setting)
+        _change_sentence(setting, names_owner=setting.object != blocked[0].workload)
         for setting in changed[:1]
         if _has_short_history(setting)
+        and _change_sentence(setting) not in said
         and f"from {setting.before} to {setting.value}" not in blocked[0].cause.text  # the cause says so itself
     ]
 
@@ -209,7 +210,10 @@ def change_sentences(blocked: Sequence[Blocked]) -> list[str]:
 def since_sentences(caveats: Iterable[Caveat]) -> list[str]:
     """Say which changes `--since` blames. If one workload needs several to fail, say which of them to undo."""
     notes = [caveat for caveat in caveats if caveat.code == "since-changed"]
-    changes = list(dict.fromkeys(_change_sentence(setting) for note in notes for setting in note.settings))
+    settings = (setting for note in notes for setting in note.settings)
+    # One change of many nodes must not crowd out another change.
+    by_change = group_pairs((_change_sentence(setting, names_owner=False), setting) for setting in settings)
+    changes = [_change_sentence(first) for first, *_ in by_change.values()]
     counts = [as_sentence(note.message) for note in notes[:1] if note.settings[1:]]
     return [*changes[:_MAX_CHANGE_ROWS], *counts]
 
@@ -220,8 +224,11 @@ def _has_short_history(setting: Setting) -> bool:
     return setting.before is not None and len(setting.before) <= _MAX_VALUE_LENGTH and not is_list_item
 
 
-def _change_sentence(setting: Setting) -> str:
+def _change_sentence(setting: Setting, *, names_owner: bool = True) -> str:
     label = setting.label or _subject(setting)
+    if names_owner and setting.path and (owner := setting.object) and owner.kind not in label.split():
+        name = f"{owner.namespace}/{owner.name}" if owner.namespace else owner.name
+        label += f" of {owner.kind} {name}"
     if not (setting.path and _has_short_history(setting)):
         return as_sentence(_change_text(label, setting))
     is_release = setting.source in _BEFORE_RELEASE

@@ -18,6 +18,7 @@ from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.next_step import step_of_fix
 
 _UNDOING_KINDS: Final = frozenset({"revert", "undo"})
+_STOPPING_COMMANDS: Final = ("kubectl delete ", "kubectl patch job ")
 
 
 def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Diagnostic]:
@@ -27,7 +28,7 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
     headline = f"{subject.failure}: {statement.text}" if first.needs_lead and subject.failure else statement.text
     fixes = answer.shown_fixes
     since = since_sentences(answer.caveats)  # the user has asked for these, so no screen leaves them out
-    changes = [sentence for sentence in change_sentences(first.entries) if sentence not in since]
+    changes = change_sentences(first.entries, said=since)
     if any(_shows_change(fix, first) or _corrects_new_key(fix, first) for fix in _fixes_for(first, fixes)[:1]):
         changes = []
     repeats = [sentence for sentence in statement.evidence if _quotes_again(sentence, headline)]
@@ -92,6 +93,8 @@ def _steps(
     own = cause.statement.located_step
     if own is None:
         return [*tested, *subject.steps]
+    if fixes and _spares_running_work(fixes[0], cause):
+        return [tested[0], own, *tested[1:], *subject.steps]
     if not fixes or _only_works_around(fixes[0], cause):
         return [own, *tested, *subject.steps]
     if cause.step_outlasts_fix:
@@ -113,6 +116,13 @@ def _without_repeats(steps: Sequence[NextStep]) -> list[NextStep]:
         return repr([[*action.edits, *action.commands] or action.instruction for action in step.actions])
 
     return [equal_steps[0] for equal_steps in grouped(steps, effect)]
+
+
+def _spares_running_work(fix: FixReport, cause: StatedCause) -> bool:
+    """Return whether a safe fix ends a deadlock whose own advice is to stop one of the jobs."""
+    deadlocks = (entry.cause for entry in cause.entries if entry.cause.type == "Deadlock")
+    commands = (command for deadlock in deadlocks for command in deadlock.commands)
+    return fix.risk == "safe" and any(command.startswith(_STOPPING_COMMANDS) for command in commands)
 
 
 def _starting_at(cause: StatedCause, fix: FixReport) -> FixReport:

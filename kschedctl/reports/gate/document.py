@@ -82,9 +82,15 @@ def _screen_blocks(report: Gate, context: DocumentContext) -> Iterator[Block]:
     )
     if not report.passed or is_withheld:
         return
+    is_certain = not any(caveat.is_open for caveat in report.all_caveats())
     if not scenarios[1:]:
-        yield _met_expectations(scenarios[0], is_certain=not any(caveat.is_open for caveat in report.all_caveats()))
-    yield FactList.from_pairs(dict.fromkeys(row for scenario in scenarios for row in sentences.scope_rows(scenario)))
+        yield _met_expectations(scenarios[0], is_certain=is_certain)
+    scope_rows = dict.fromkeys(row for scenario in scenarios for row in sentences.scope_rows(scenario))
+    if not is_certain and any(map(sentences.margin_rows, scenarios)):
+        # A doubt and a lost margin fill the screen, as the cause of a failure does.
+        yield FactList.from_pairs(row for row in scope_rows if row[0] == sentences.NOT_CHECKED)
+        return
+    yield FactList.from_pairs(scope_rows)
     yield from next(filter(None, map(_impact_tables, scenarios)), ())
 
 

@@ -20,6 +20,8 @@ from kschedctl.whatif.scenarios.registry import expectation_types
 
 NO_EFFECT: Final = "This change does not affect scheduling"
 
+NOT_CHECKED = "not checked"
+
 
 def tone(scenario: ScenarioResult) -> Tone:
     """Return the mark for a scenario."""
@@ -114,7 +116,7 @@ def scope_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
         return []
     rows = [("other changes", format_names(impact.other_objects))] if impact.other_objects else []
     if impact.skips_failures:
-        rows.append(("not checked", "Node and zone failures. On a cluster of this size, add survives to a scenario"))
+        rows.append((NOT_CHECKED, "Node and zone failures. On a cluster of this size, add survives to a scenario"))
     return rows
 
 

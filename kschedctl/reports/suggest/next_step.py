@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -16,6 +17,7 @@ from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.suggest.fixes import FixReport, ManifestEdit, RemedyChange, without_kind
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 
+_CREATION: Final = re.compile(r"(printf .* \| )?kubectl create (?!--raw)[^&]*")
 _PIPES: Final = ("/dev/", "/proc/")
 _ASSUMPTIONS: Final = {
     FixKind.NODE_REPAIR: "the node recovers",
@@ -73,11 +75,20 @@ def _action(step: RemedyChange, cluster: ClusterSummary | None) -> StepAction:
     return StepAction(step.text, list(_price(step)), commands, list(map(_shown_edit, _joined_edits(step.edits))))
 
 
+def _order_of_work(commands: Sequence[str]) -> str:
+    """An object must exist before a manifest refers to it. Other commands act on what the manifest has changed."""
+    if not _CREATION.fullmatch(commands[0]):
+        return "Apply the edited manifest before you run the command."
+    if all(map(_CREATION.fullmatch, commands)):
+        return "Run kubectl create before you apply the edited manifest."
+    return "Run kubectl create, then apply the edited manifest, and then run the rest."
+
+
 def _price(step: RemedyChange) -> Iterator[str]:
     if step.consequence:
         yield as_sentence(step.consequence)
     if step.further_commands:
-        yield "Apply the edited manifest before you run the command."
+        yield _order_of_work(step.further_commands)
     if any(edit.template for edit in step.edits):
         yield "Make the edit in the Helm chart or its values."
     if any(line.endswith(": ...") for edit in step.edits for line in edit.removed):

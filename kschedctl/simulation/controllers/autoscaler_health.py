@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
+from kschedctl.admission.defaults import default_namespace, default_node
 from kschedctl.autoscaling.cluster_autoscaler.detection import autoscaler_objects
 from kschedctl.autoscaling.results import AutoscalerName, AutoscalerOutage
 from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.objects.apps import CronJob, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap, NodeGroupStatus
-from kschedctl.objects.core import PodDisruptionBudget
+from kschedctl.objects.core import Namespace, PodDisruptionBudget
 from kschedctl.objects.dra import ResourceClaim, ResourceSlice
 from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.karpenter import CONTROLLER_IMAGE, Ec2NodeClass, NodePool
@@ -297,9 +298,18 @@ def _is_changed(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod) -> bo
     objects = [*(obj for kind in kinds for obj in original.all(kind)), *filter(None, claims)]
     return (
         any(len(api_state.all(kind)) != len(original.all(kind)) for kind in kinds - _NODE_KINDS)
-        or any(api_state.find(type(obj), obj.name, object_key(obj)[0]) != obj for obj in objects)
+        or any(_differs(obj, api_state.find(type(obj), obj.name, object_key(obj)[0])) for obj in objects)
         or _is_redeployed(api_state, autoscaler)
     )
+
+
+def _differs(original: TopLevel, current: TopLevel | None) -> bool:
+    """The scheduler's cache adds the API server's defaults, which are no change."""
+    if isinstance(original, Namespace) and isinstance(current, Namespace):
+        return default_namespace(original) != default_namespace(current)
+    if isinstance(original, Node) and isinstance(current, Node):
+        return default_node(original) != default_node(current)
+    return original != current
 
 
 def _is_redeployed(api_state: ApiState, autoscaler: AutoscalerName) -> bool:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import shlex
 from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
@@ -55,14 +57,21 @@ def _bounds_reason(workload: GrowingWorkload, percent: float) -> BlockReason:
     field = "maxReplicaCount" if autoscaler.kind == "ScaledObject" else "maxReplicas"
     replicas = workload.replicas_at(percent)
     text = f"it {workload.bounds_text(percent)}"
+    advice = f"Raise {field} of {autoscaler.in_words} to {replicas}"
+    target = (autoscaler.kind.lower(), autoscaler.name, "-n", autoscaler.namespace)
+    patch = json.dumps({"spec": {field: replicas}}, separators=(",", ":"))
     return BlockReason(
         Stage.CREATE,
         BlockCode.MAX_REPLICAS,
         autoscaler,
         text,
         settings=(Setting(object=NamedObject(**autoscaler._asdict()), path=f"/spec/{field}"),),
-        next_step=f"Raise {field} of {autoscaler.in_words} to {replicas}",
-        wording=Wording(f"it needs {replicas} replicas, but {autoscaler.in_words} allows {workload.bounds.maximum}"),
+        next_step=advice,
+        wording=Wording(
+            f"it needs {replicas} replicas, but {autoscaler.in_words} allows {workload.bounds.maximum}",
+            advice=advice,
+            commands=(shlex.join(["kubectl", "patch", *target, "--type=merge", "-p", patch]),),
+        ),
     )
 
 

@@ -79,11 +79,12 @@ def _host_count(api_state: ApiState, key: WorkloadKey) -> int:
 
 
 class BrokenRestart(Struct, frozen=True):
-    """A restart of one workload that fails only after a change. `text` says what follows."""
+    """A restart of one workload that fails only after a change. `text` says what follows, and `message` why."""
 
     event: RiskEvent
     workload: WorkloadKey
     text: str
+    message: str = ""
 
 
 class RestartCheck:
@@ -148,7 +149,8 @@ class RestartCheck:
                 ):
                     rolled_out.add(key)
                 if impact := next((new for new in impacts if self._is_new(new, event, key)), None):
-                    broken_restart = BrokenRestart(event, key, _describe(impact, key, is_idle=search.is_idle(key)))
+                    text = _describe(impact, key, is_idle=search.is_idle(key))
+                    broken_restart = BrokenRestart(event, key, text, impact.obstacle or "")
                     self.broken = [
                         broken_restart,
                         *(old for old in self.broken if (old.event, old.workload) != (event, key)),
@@ -174,7 +176,7 @@ class RestartCheck:
             api_state.autoscaling = replace(api_state.autoscaling, enabled=fork.session.has_autoscaler)
             _resume_workloads(api_state)
             pods = {key: api_state.descendant_pods(key) for key in workloads}
-            yield RiskSearch(fork, pods, _no_diagnosis, {}, FailMode.GONE, orders=1)
+            yield RiskSearch(fork, pods, _filter_messages, {}, FailMode.GONE, orders=1)
 
 
 def _resume_workloads(api_state: ApiState) -> None:
@@ -190,8 +192,11 @@ def _stays_in_place(workload: object) -> bool:
     return isinstance(workload, DaemonSet) and not daemon_set_update.update_limits(workload, 1).surge
 
 
-def _no_diagnosis(_: Disruption, __: SimulationResult, keys: Sequence[WorkloadKey]) -> Mapping[WorkloadKey, str]:
-    return dict.fromkeys(keys, "")
+def _filter_messages(
+    _: Disruption, result: SimulationResult, keys: Sequence[WorkloadKey]
+) -> Mapping[WorkloadKey, str]:
+    messages = {pod.workload: pod.filter_message for pod in result.unscheduled if pod.pending}
+    return {key: messages.get(key, "") for key in keys}
 
 
 def _describe(impact: RiskImpact[str], restarted: WorkloadKey, *, is_idle: bool) -> str:
