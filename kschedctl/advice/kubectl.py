@@ -23,8 +23,6 @@ _SHORT_NAMES: Final = {
     "PodDisruptionBudget": "pdb",
 }
 _REPLACE_FLAGS: Final = {
-    # kubectl waits to see the PVC gone, which it never does if a controller creates it again first.
-    "PersistentVolumeClaim": ("--timeout=30s",),
     "StatefulSet": ("--cascade=orphan",),
     # kubectl waits until the name is free, which it never sees if a StatefulSet recreates the PVC first.
     "PersistentVolumeClaim": ("--timeout=30s",),
