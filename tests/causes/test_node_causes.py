@@ -89,7 +89,7 @@ def test_too_few_values_of_a_topology_key(command):
     ]
     cause = result(command, [m.node("a1"), m.node("a2"), m.stateful_set("web", 2, spec), *pods])["cause"]
     assert cause["field"] == "spec.template.spec.affinity.podAntiAffinity"
-    assert "span only 1. The nodes it can use have pool=general" in cause["text"]
+    assert "span only 1; the nodes it can use have pool=general" in cause["text"]
 
 
 @pytest.mark.slow(keep=1)

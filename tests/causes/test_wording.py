@@ -5,6 +5,7 @@ import pytest
 from kschedctl.causes.naming import NamedNodes
 from kschedctl.causes.reasons import ReasonGroup
 from kschedctl.causes.rejection import filter_rejection
+from kschedctl.objects.phrases import as_clause
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from tests.support import manifests as m
 from tests.support.causes import run, running
@@ -56,7 +57,7 @@ def test_reason_has_the_real_cause_and_text_adds_only_the_evidence(cluster, repl
 
     cause = report["blocked"][0]["cause"]
     assert [word for word in words if word not in cause["reason"]] == []
-    assert cause["text"].rstrip(".") == " ".join([f"{cause['reason']}.", *cause["evidence"]]).rstrip(".")
+    assert cause["text"] == "; ".join([cause["reason"], *map(as_clause, cause["evidence"])])
 
 
 def test_label_that_no_node_has_is_the_cause_and_other_requirements_are_asides():

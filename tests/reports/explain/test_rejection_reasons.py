@@ -75,7 +75,7 @@ def grouped_reasons(*nodes):
         ([(4000, 1200), (4000, 3100)], "Insufficient cpu: requests 4, 1200m to 3100m free"),
         ([(4000, 1200)], "Insufficient cpu: requests 4, 1200m free"),
         ([(4000, 0), (4000, 0)], "Insufficient cpu: requests 4, 0 of 8 free"),
-        ([(4000, -500), (4000, 0, 12000)], "Insufficient cpu: requests 4, none free (8000m to 12 per node)"),
+        ([(4000, -500), (4000, 0, 12000)], "Insufficient cpu: requests 4, none free (8 to 12 per node)"),
         ([(4000, 0), (4000, 0, 0)], "Insufficient cpu: requests 4, 0 free"),
         ([(4000, -2000), (4000, 1000)], "Insufficient cpu: requests 4, 0 to 1 free"),
         ([(16000, 1200)], "Insufficient cpu: requests 16, only 8 allocatable"),
