@@ -141,7 +141,8 @@ def test_findings_from_stdin_are_annotated_on_the_scenario_file(run, scenario, o
     line = Path(path).read_text().splitlines().index("  schedulable: all") + 1
     assert f"file=one.yaml,line={line}" in told(result.out)
     assert told(result.out).endswith(
-        f"8 cpu, but node n1 has only 4 allocatable. Event: 0/1 nodes are available: 1 Insufficient cpu, at {WHERE}"
+        f"8 cpu, but node n1 has only 4 cpu allocatable. "
+        f"Event: 0/1 nodes are available: 1 Insufficient cpu, at {WHERE}"
     )
 
 
