@@ -59,7 +59,7 @@ def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
     main = cause.main.cause
     covers_symptom = main.code not in SHORTAGES or main.key == mismatch.key
     hint = _Sides(mismatch, facts).hint() if main.code == CauseCode.DEVICES else ""
-    effect = "Karpenter cannot add a node for it from that NodePool" if _holder_kind(mismatch) == "NodePool" else ""
+    effect = "New nodes of that NodePool would not suit the pod" if _holder_kind(mismatch) == "NodePool" else ""
     commands = _device_commands(mismatch) if hint and main.code == CauseCode.DEVICES else ()
     return cause.with_remarks(
         Remark("Comparison", effect, hint, commands=commands, reason=reason, covers_symptom=covers_symptom)

@@ -74,7 +74,7 @@ def workloads_without_pods(cluster: ClusterInput, namespace: str | None = None) 
     for refusal, keys in keys_by_refusal.items():
         reason = as_sentence(f"They cannot be created: {refusal}") if refusal else "No status says why."
         yield WORKLOAD_PODS_MISSING.finding(
-            f"the cluster input lacks pods of {titles_of(keys)}", keys, evidence=[reason]
+            f"the cluster input lacks pods of {titles_of(keys)}, so it may be incomplete", keys, evidence=[reason]
         )
 
 

@@ -236,9 +236,9 @@ def _change_sentence(setting: Setting, *, names_owner: bool = True) -> str:
         earlier = f'had the value "{setting.before}"' if setting.before else "was not set"
         return f"When the running pods were scheduled, {label} {earlier}."
     if is_release and not setting.before:
-        return f"This change adds {label}."
+        return f"The new version adds {label}."
     if is_release and setting.value == "":
-        return f"This change removes {label}, which was {setting.before}."
+        return f"The new version removes {label}, which was {setting.before}."
     time = "before this change" if is_release else f"in {setting.source}"
     if not setting.value or len(setting.value) > _MAX_VALUE_LENGTH:
         return as_sentence(f"{time}, {label} was {setting.before or 'not set'}")

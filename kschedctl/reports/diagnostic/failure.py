@@ -46,13 +46,20 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
     )
 
 
-def _corrects_new_key(fix: FixReport, cause: StatedCause) -> bool:
-    """Return whether a fix corrects a key that the running pods never had. That it was not set is then no news."""
-    changed = [setting for entry in cause.entries[:1] for setting in entry.cause.settings if setting.source]
-    corrected = {change.object for change in fix.changes}
-    return any(
-        setting.source == WITNESSES and not setting.before and setting.object in corrected for setting in changed[:1]
+def _history(cause: StatedCause, fixes: Sequence[FixReport]) -> list[str]:
+    """Say what has changed, without the values that the first step gives too."""
+    changed = next(
+        (setting for entry in cause.entries[:1] for setting in entry.cause.settings if setting.source), None
     )
+    fix = next(iter(_fixes_for(cause, fixes)), None)
+    if changed is not None and fix is not None:
+        if _shows_change(fix, cause):
+            return []
+        owner = changed.object
+        is_corrected = any(change.object == owner for change in fix.changes) and not _only_works_around(fix, cause)
+        if owner and changed.path and changed.source == WITNESSES and is_corrected:
+            return [f"{owner.kind} {owner.name} has changed since the running pods were scheduled."]
+    return change_sentences(cause.entries)
 
 
 def _shows_change(fix: FixReport, cause: StatedCause) -> bool:

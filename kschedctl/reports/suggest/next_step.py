@@ -91,8 +91,8 @@ def _price(step: RemedyChange) -> Iterator[str]:
         yield _order_of_work(step.further_commands)
     if any(edit.template for edit in step.edits):
         yield "Make the edit in the Helm chart or its values."
-    if any(line.endswith(": ...") for edit in step.edits for line in edit.removed):
-        yield "The dots stand for the current value, which may be confidential."
+    if any(line.endswith(": ...") for edit in step.edits if edit.added for line in edit.removed):
+        yield "The edit below leaves out the current value."
     if any(edit.is_shared for edit in step.edits):
         yield "A YAML anchor shares this value, so copy it before you edit it."
 
