@@ -203,7 +203,9 @@ def test_failed_gate_says_that_autoscaling_would_pass(ask, cluster, output):
     assert ask("gate s.json --autoscale", s=scenario, cluster=cluster())[0] == 0
     result = cli.run("gate", "s.json", "-o", output)
     assert not result.passed
-    assert "passes with the nodes that an autoscaler would add" in " ".join(result.stdout.split())
+    text = " ".join(result.stdout.split())
+    assert "Next step (tested): let " in text
+    assert "--autoscale" in text.partition("Next step")[2]
 
 
 def test_sweep_does_not_resume_from_results_with_other_settings(ask, cluster):
