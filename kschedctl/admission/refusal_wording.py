@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import re
+import shlex
 from collections.abc import Callable
 from typing import Final
 
@@ -24,12 +26,32 @@ _EXCESS: Final = re.compile(
 _REQUEST_PREFIX: Final = re.compile(r'^(?:FailedCreate: )?(?:Error creating: )?(?:pods "[^"]*" is )?(?:forbidden: )?')
 
 
-def refusal_wording(message: str, namespace: str) -> Wording:
+def refusal_wording(message: str, namespace: str, priority_class: str = "") -> Wording:
     """Word a message, which may end with the clauses that `AdmissionRejection.explained` adds."""
     for pattern, word in _WORDINGS:
         if match := re.search(pattern, message, re.DOTALL):
+            if word is _quota_scope and namespace and priority_class in re.findall(_NAME, match[0]):
+                return priority_quota_wording(priority_class, namespace, word(match, namespace).evidence)
             return word(match, f"namespace {namespace}" if namespace else "its namespace")
     return Wording("the API server rejects its pods", quotation("It says", _REQUEST_PREFIX.sub("", message)))
+
+
+def priority_quota_wording(class_name: str, namespace: str, evidence: tuple[str, ...] = ()) -> Wording:
+    """Word the lack of a quota for a PriorityClass. `kubectl create quota` cannot select a single class."""
+    scope = {"scopeName": "PriorityClass", "operator": "In", "values": [class_name]}
+    quota = {
+        "apiVersion": "v1",
+        "kind": "ResourceQuota",
+        "metadata": {"name": class_name},
+        "spec": {"hard": {"pods": "1000"}, "scopeSelector": {"matchExpressions": [scope]}},
+    }
+    manifest = shlex.quote(json.dumps(quota, separators=(",", ":")))
+    return Wording(
+        f"its namespace lacks the ResourceQuota that PriorityClass {class_name} needs",
+        evidence,
+        f"Create a ResourceQuota whose scopeSelector names {class_name}, or use another PriorityClass",
+        (f"echo {manifest} | kubectl create -n {shlex.quote(namespace)} -f -",),
+    )
 
 
 def overhead_evidence(quota_entry: str, spec: PodSpec) -> list[str]:
@@ -152,9 +174,9 @@ def _terminating_namespace(match: re.Match[str], namespace: str) -> Wording:
 
 def _quota_scope(match: re.Match[str], namespace: str) -> Wording:
     return Wording(
-        f"its PriorityClass needs a ResourceQuota that selects it, and {namespace} has none",
+        f"its PriorityClass needs a matching ResourceQuota, and {namespace} has none",
         quotation("No quota is exceeded, but the API server says", match[0]),
-        f"Create a ResourceQuota in {namespace} whose scopeSelector selects it, or use another PriorityClass",
+        f"Create a ResourceQuota in {namespace} whose scopeSelector names the PriorityClass, or use another class",
     )
 
 

@@ -13,6 +13,7 @@ from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.wording import Wording, quotation
 from kschedctl.workloads import WorkloadKey
 
+_DEFAULT_LIMIT: Final = re.compile(r".* with the default limit of \S+ from (?P<source>\w+\.(?P<resource>\S+))")
 _DEMANDS_KEY: Final = re.compile(r"""["'](?P<key>[\w./-]+)["'] in object\.metadata\.(?P<noun>label|annotation)s""")
 
 
@@ -162,15 +163,32 @@ def _joined_violations(origins: Sequence[str]) -> list[str]:
     """Name each rule once, with all the containers that violate it."""
     parts = (origin.rpartition(" violates ") for origin in origins)
     return [
-        f"{' and '.join(subjects)} {'violate' if subjects[1:] else 'violates'} {rule}" if subjects[0] else rule
+        _violation_text(subjects, rule) if subjects[0] else rule
         for rule, subjects in group_pairs((rule, subject) for subject, _, rule in parts).items()
     ]
 
 
+def _violation_text(subjects: Sequence[str], rule: str) -> str:
+    """Say what violates a rule. If a default does, say why it applies, since the template does not show it."""
+    names = " and ".join(subjects)
+    if default := _DEFAULT_LIMIT.fullmatch(rule):
+        return (
+            f"{names} {'set' if subjects[1:] else 'sets'} no {default['resource']} limit, so the LimitRange's "
+            f"{default['source']} applies, which is too high for its maxLimitRequestRatio"
+        )
+    return f"{names} {'violate' if subjects[1:] else 'violates'} {rule}"
+
+
 def _priority_without_quota(refusal: Refusal) -> Wording:
+    from kschedctl.admission.refusal_wording import priority_quota_wording  # only a refusal needs it
+
+    class_name = refusal.first.required
+    detail = priority_quota_wording(class_name, refusal.subjects[0].namespace)
     return Wording(
-        f"the PriorityClass of {titles_of(refusal.subjects)} needs a ResourceQuota that selects it",
+        f"PriorityClass {class_name} of {titles_of(refusal.subjects)} needs a ResourceQuota",
         (f"Platform {refusal.errors}.",),
+        detail.advice,
+        detail.commands,
     )
 
 

@@ -336,7 +336,8 @@ def _missing_pods(records: Records, session: Session, controller: Workload, stuc
         text = f"waits for {earlier_pod.name} to be ready (podManagementPolicy: OrderedReady)"
         return Shortfall(workload, BlockReason(Stage.CREATE, BlockCode.EARLIER_REPLICA, key_of(earlier_pod), text))
     if (refusal := records.refusal(controller)) is not None:
-        shortfall = _with_injector(_refused(workload, refusal), session, controller)
+        priority_class = pod_template(controller).spec.priority_class_name
+        shortfall = _with_injector(_refused(workload, refusal, priority_class), session, controller)
         return _with_settings(shortfall, session, next_pod(records, controller), controller)
     if not _was_observed(controller) or any(pod.is_terminating for pod in pods):
         return None
@@ -508,8 +509,8 @@ def _with_settings(shortfall: Shortfall, session: Session, pod: Pod | None, cont
     return replace(shortfall, reason=reason)
 
 
-def _refused(workload: WorkloadKey, record: Record) -> Shortfall:
-    wording = refusal_wording(record.message or record.reason, workload.namespace)
+def _refused(workload: WorkloadKey, record: Record, priority_class: str = "") -> Shortfall:
+    wording = refusal_wording(record.message or record.reason, workload.namespace, priority_class)
     if not wording.advice:
         wording = replace(
             wording,

@@ -93,6 +93,7 @@ def test_pod_for_another_operating_system_is_rejected_by_the_kubelet(ask, comman
     web = m.deployment("web", 1, r.SPEC | {"os": {"name": "windows"}} | fields)
     findings = ask(f"{command} -c c.json", c=nodes, m=web)[1]["findings"]
     assert next((f["weight"] for f in findings if f["code"] == "pod-os-mismatch"), None) == weight
+    assert any("the cluster has no node" in f["message"] for f in findings) == ("windows" not in node_systems)
 
 
 def test_namespace_created_by_the_manifests_is_not_reported_missing(ask):

@@ -102,6 +102,8 @@ def test_pvc_must_bind_in_its_wave(ask, mode, number, expected):
     chart = [wave(CLAIM, number), deployment("db", 1, volumes=VOLUMES), argo_hook("PostSync", "1")]
     code, report = ask(SIMULATE, cluster=[*CLUSTER, storage_class(mode)], chart=chart)
     assert (code, "wave-deadlock" in caveats(report)) == (expected, (mode, number) == ("WaitForFirstConsumer", -1))
+    for finding in (finding for finding in report["findings"] if finding["code"] == "wave-deadlock"):
+        assert 'sync-wave: "0"' in finding["nextStep"]
 
 
 def test_deadlock_fails_a_release_without_new_pods(ask):

@@ -101,6 +101,7 @@ class ResourceQuotaAdmission(AdmissionPlugin):
                     "",
                     message,
                     rule="priority-needs-quota",
+                    required=class_name,
                     settings=(Setting(path="/spec/priorityClassName"),),
                     is_certain=has_own_quota and not is_in_use,
                 )

@@ -60,10 +60,12 @@ class ReturnsToNode(StageCause, frozen=True, kw_only=True):
 
     def own_words(self) -> Wording:
         """See `StageCause.own_words`."""
-        keep = "" if self.field == "spec.nodeName" else ", and tolerate only the taints that it needs"
+        is_pinned = self.field == "spec.nodeName"
+        effect = "the node never becomes empty" if is_pinned else "the scheduler can put each replacement on that node"
+        keep = "" if is_pinned else ", and tolerate only the taints that it needs"
         return Wording(
             f"its pods return to a drained node because of {self.setting}",
-            ("That setting bypasses the cordon, so the node never becomes empty.",),
+            (f"That setting bypasses the cordon, so {effect}.",),
             f"Remove {self.setting} from the template of {self.workload.in_words}{keep}",
         )
 

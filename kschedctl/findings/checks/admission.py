@@ -274,6 +274,8 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
     refusal = Refusal(subjects, first.violations, first.part, first.is_sent)
     words = refusal.words()
     step, commands = _step_at_culprit(violation) or (_next_step(objections, subjects, check, is_proven=is_proven), [])
+    if check is PRIORITY_NEEDS_QUOTA:
+        commands = list(words.commands)
     if violation.rule == ADMISSION_POLICY.id and violation.is_certain:
         rules = filter(None, (violation.culprit, violation.parameters))
         commands = [kubectl_on("describe", WorkloadKey(*key)) for key in rules]

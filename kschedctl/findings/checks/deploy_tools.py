@@ -11,14 +11,14 @@ from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.findings.wording import agreeing, title_of, titles_of
-from kschedctl.objects.apps import Deployment, Job
+from kschedctl.objects.apps import CronJob, Deployment, Job
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import ObjectNames
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.products.deploy_tools import CHART_LABEL, FLUX, HELM, Option
+from kschedctl.products.deploy_tools import CHART_LABEL, FLUX, HELM, Option, Phase
 from kschedctl.simulation.controllers.release import ReleaseController, waits_for_consumer
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.untyped_data import mapping_at
@@ -144,13 +144,30 @@ def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
             verb = "Delete" if "failed" in controller.stall else "Resume"
             means = f" with {field}: false" if field else ""
             step = f"{verb} {title_of(reason.blocker)}{means}, or deploy it last"
+            if reason.blocker.kind == "PersistentVolumeClaim":
+                step = _move_claim_step(settled.cached(_release), reason.blocker)
             yield WAVE_DEADLOCK.finding(
                 f"{title_of(reason.blocker)} {controller.stall}",
                 [reason.blocker],
                 evidence=[f"The release never finishes, because {wait}."],
                 place=_manifests(settled).locate_field(reason.blocker, ("spec", field) if field else ()),
-                next_step="" if reason.blocker.kind == "PersistentVolumeClaim" else step,
+                next_step=step,
             )
+
+
+def _move_claim_step(release: Release, claim: WorkloadKey) -> str:
+    """Say how to apply a PVC together with the first workload that mounts it."""
+    for step in release.steps:
+        for obj in (obj for obj in step.objects if _mounts(obj, claim)):
+            user = title_of(user_facing_key(obj))
+            if step.phase is not Phase.MAIN or isinstance(obj, CronJob):
+                return (
+                    f"Give the PVC a StorageClass with volumeBindingMode: Immediate, so that it binds without {user}"
+                )
+            if not step.tool.has_waves:
+                return f"Move the PVC to the Kustomization of {user}, which uses it"
+            return f'Annotate the PVC with {step.tool.weights[0]}: "{step.wave}", the wave in which {user} mounts it'
+    return "Deploy the PVC together with the first workload that mounts it"
 
 
 @runs_on(SettledCluster)
@@ -390,7 +407,11 @@ def _is_holder(obj: TopLevel, deleted_keys: set[WorkloadKey]) -> bool:
 
 
 def _uses(obj: TopLevel, claim: TopLevel) -> bool:
-    if not isinstance(obj, Pod | Job) or obj.namespace != claim.namespace:
+    return isinstance(obj, Pod | Job) and _mounts(obj, workload_key(claim))
+
+
+def _mounts(obj: TopLevel, claim: WorkloadKey) -> bool:
+    if not isinstance(obj, (Pod, *WORKLOAD_TYPES)) or obj.namespace != claim.namespace:
         return False
     volumes = (obj if isinstance(obj, Pod) else pod_template(obj)).spec.volumes
     return any(

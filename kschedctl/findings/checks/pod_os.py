@@ -67,16 +67,21 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
                 continue
             is_proven = len(wrong_names) == len(nodes) or not wrong_names.isdisjoint(used_nodes)
             reported_keys.add(key)
+            selector = f"{OS}: {os_name} in the pod template's nodeSelector"
+            if any(node.metadata.labels.get(OS, os_name) == os_name for node in cluster.nodes.objects):
+                problem = f"its pods {'go' if is_proven else 'may go'} to nodes with another operating system"
+                step = f"Set {selector}"
+            else:
+                problem = "the cluster has no node with that operating system"
+                step = f"Add a {os_name} node, and set {selector}"
             yield POD_OS_MISMATCH.finding(
-                f"{title_of(key)} needs {os_name}, but its pods {'go' if is_proven else 'may go'} to nodes with "
-                "another operating system",
+                f"{title_of(key)} needs {os_name}, but {problem}",
                 [key],
                 evidence=[
                     f"The scheduler ignores {setting}.",
                     f"The kubelet rejects the pods with {reason} on {format_names(sorted(wrong_names), 2)}.",
                 ],
-                next_step=f"Add {OS}: {os_name} to the pod template's nodeSelector. If {os_name} is wrong, correct "
-                f"{setting}",
+                next_step=f"{step}. If {os_name} is wrong, correct {setting}",
                 weight=blocker_if(is_proven),
                 place=created.session.admission_inputs.release.locate_field(
                     key, (*template_path(key.kind), "spec", "nodeSelector")

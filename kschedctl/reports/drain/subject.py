@@ -29,8 +29,13 @@ def drain_answer(report: Drain) -> Answer:
     """Return the causes and fixes. What blocks evictions comes before what stops replacement pods."""
     entries = sorted(drain_entries(report), key=lambda entry: entry.stage != "evict")
     if report.upgrade and report.upgrade.smallest_surge is not None:
-        # The surge was tested, so it replaces the advice that was not.
-        entries = [replace(entry, cause=replace(entry.cause, next_step="")) for entry in entries]
+        # The surge was tested, so it replaces the advice that was not. But a pod may return with any surge.
+        entries = [
+            entry
+            if entry.cause.code == "returns-to-node"
+            else replace(entry, cause=replace(entry.cause, next_step=""))
+            for entry in entries
+        ]
     fixes = report.fixes or report.fixes_for_question
     if not (fixes and fixes[0].is_complete):
         fixes = [
