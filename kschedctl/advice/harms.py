@@ -67,7 +67,7 @@ def judged(
     """Return a step with its harms. `pods` has one pod of each blocked workload, as it is without the `changes`."""
     helped = dict(islice((item for item in pods.items() if item[0] in (step.workloads or pods)), _MAX_WORKLOADS))
     additions = [change for change in changes if isinstance(change, AddNode)]
-    if doubt := next(_doubts_about_nodes(additions, helped.values(), trial.api_state.loaded), ""):
+    if (doubt := next(_doubts_about_nodes(additions, helped.values(), trial.api_state.loaded), None)) is not None:
         step = replace(step, is_assumed=True, consequence=join_sentences(step.effect, doubt))
     if len(additions) == len(changes):  # nodes that a pod may use anyway do no harm
         return step
@@ -104,7 +104,7 @@ def _doubts_about_nodes(additions: Iterable[AddNode], pods: Iterable[Pod], clust
     """Say why a pool may not create copies of its node today. Its newest node shows what it does create."""
     for source in _nodes(cluster, (addition.like for addition in additions)):
         if (name := source.metadata.labels.get(NODE_POOL)) and cluster.find(NodePool, name) is None:
-            yield f"NodePool {name} was not found"
+            yield ""  # the step itself says to recreate the NodePool
         if (pool := node_pool(source)) is None:
             continue
         siblings = [node for node in cluster.nodes if node_pool(node) == pool]

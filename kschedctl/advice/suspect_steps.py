@@ -189,7 +189,7 @@ def _note(step: ChangeStep) -> str:
         return step.kind.consequence
     is_typo = step.kind is FixKind.TYPO or is_similar(field.now, field.before)
     if field.owner.kind == "Node" and field.path and step.kind != FixKind.SETTING:
-        doubt = "" if is_typo else "First find out why it changed. "
+        doubt = "" if is_typo else "First find out why the nodes changed. "
         return f"{doubt}Also set it where the nodes are configured."
     if step.kind is FixKind.REVERT and field.owner not in step.workloads and not is_typo:
         return "other workloads may rely on that change, so first find out why it was made"

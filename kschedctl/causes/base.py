@@ -25,6 +25,10 @@ if TYPE_CHECKING:
 
 DELETE_POD_STEP: Final = "Then delete the pending pod, because its StatefulSet does not replace it"
 _RESTORED_FIELDS: Final = ("/metadata/labels/", "/status/allocatable/")
+_KUBELET_CHECKS: Final = {
+    "ephemeral-storage": "localStorageCapacityIsolation is true and the reserved storage is not too high",
+    "pods": "maxPods and podsPerCore are high enough",
+}
 
 
 class Remark(Struct, frozen=True):
@@ -179,7 +183,10 @@ class BlockCause(Struct, frozen=True, kw_only=True):
             is_label = has.path.startswith("/metadata/labels/")
             output = ["--show-labels"] if is_label else ["-o", "jsonpath={.status.allocatable}"]
             holder = has.object
-            return [kubectl_command("get", holder.kind.lower(), holder.name, *output, namespace=holder.namespace)]
+            check = kubectl_command("get", holder.kind.lower(), holder.name, *output, namespace=holder.namespace)
+            if not is_label and "/" in split_pointer(has.path)[2]:  # find the pod of the device plugin first
+                return [kubectl_command("get", "pods", "-A", f"--field-selector=spec.nodeName={holder.name}"), check]
+            return [check]
         remark = next((remark for remark in reversed(self.remarks) if remark.hint), None)
         return list(remark.commands) if remark else self.hint_commands()
 
@@ -194,9 +201,17 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         if kind == "labels":
             return f"Restore the label {name}{f'={has.before}' if has.before else ''} on {holder}"
         if name.startswith("hugepages-"):
-            return f"Restore the {name} of {holder} in its kernel settings, and restart its kubelet"
-        provider = "device plugin" if "/" in name else "kubelet configuration"
-        return f"Restore the allocatable {name} of {holder} by repairing its {provider}"
+            return (
+                f"Restore the {name} of {holder} with nr_hugepages under /sys/kernel/mm/hugepages, "
+                "and restart its kubelet"
+            )
+        if "/" in name:
+            return f"Read the log of the device plugin for {name} on {holder}, and restart that plugin's pod"
+        check = _KUBELET_CHECKS.get(name, "kubeReserved and systemReserved are not too high")
+        return (
+            f"Check that {check} in the kubelet configuration of {holder}, "
+            f"and restart the kubelet to restore its allocatable {name}"
+        )
 
     def with_remarks(self, *remarks: Remark) -> Self:
         """Return a copy with further facts."""

@@ -51,7 +51,7 @@ _ADAPTABLE: Final = {
     ("NodePool", "labels"): (FixKind.SETTING, "Karpenter replaces the pool's nodes, which have then drifted"),
     ("NodePool", "taints"): (
         FixKind.SETTING,
-        "First find out why it is set. Karpenter then replaces the pool's nodes",
+        "First find out why the NodePool has that setting. Karpenter then replaces the pool's nodes",
     ),
     ("NodePool", "requirements"): (FixKind.SETTING, "the pool's other pods may then get such nodes too"),
     ("ClusterQueue", "stopPolicy"): (FixKind.SETTING, ""),

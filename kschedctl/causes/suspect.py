@@ -24,6 +24,7 @@ Tokens = tuple[str | int, ...]
 WITNESSES: Final = "the running pods"
 """The source of a value that a node must have had, since pods that need it run there."""
 REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+_ENTRY_NAMES: Final = {"taints": "taint", "matchLabelExpressions": "allowedTopologies"}
 _AMBIGUOUS_NAMES: Final = ("key", "value", "values", "operator", "effect")
 _LABEL_MAPS: Final = ("nodeSelector", "nodeLabels", "matchLabels")
 _SELECTOR_FIELDS: Final = ("nodeSelectorTerms", "matchLabels", "matchExpressions")
@@ -106,6 +107,8 @@ def field_label(path: Tokens) -> str:
         return f"{path[-2]} {path[-1]}"  # a label's key has dots of its own
     names = list(takewhile(lambda token: isinstance(token, str) and token != "spec", reversed(path)))
     if len(names) == 1 and names[0] in _AMBIGUOUS_NAMES and len(path) > 1 and isinstance(path[-2], int):
+        if len(path) > 2 and (entry := _ENTRY_NAMES.get(str(path[-3]))):
+            return f"{entry} {names[0]}"
         return f"{field_label(path[:-2])}[{path[-2]}].{names[0]}"
     return ".".join(map(str, reversed(names))) or field_label(path[:-1])
 

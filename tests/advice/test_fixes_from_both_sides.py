@@ -3,7 +3,12 @@
 from copy import deepcopy
 
 import pytest
+from msgspec import convert
 
+from kschedctl.causes.comparisons.running_pods import _earlier_topology
+from kschedctl.causes.comparisons.volumes import compare_allowed_topologies
+from kschedctl.objects.node import Node
+from kschedctl.objects.storage import StorageClass
 from tests.support import karpenter as k
 from tests.support import kueue
 from tests.support import manifests as m
@@ -203,6 +208,28 @@ def test_fewer_replicas_do_not_fix_a_fault_that_any_new_pod_meets():
 
     assert report["verdict"] == "no"
     assert "/spec/replicas" not in str(report["fixes"])
+
+
+def test_topology_key_is_restored_if_the_values_belong_to_another_label():
+    zone = "topology.kubernetes.io/zone"
+    rule = {"matchLabelExpressions": [{"key": m.HOSTNAME, "values": ["east"]}]}
+    storage_class = convert(m.storage_class() | {"allowedTopologies": [rule]}, StorageClass)
+    node = convert(labeled(NODES[0], {zone: "east"}), Node)
+    (failed,) = compare_allowed_topologies(storage_class, node)
+
+    (earlier,) = _earlier_topology(storage_class, failed.needs, failed.key, [node])
+
+    assert earlier.has.path.endswith("/key")
+    assert earlier.required == zone
+
+
+def test_namespace_gets_the_label_that_no_namespace_has():
+    cluster, release = beside_cache("legacy")
+    without_web = [obj for obj in cluster if not obj["metadata"]["name"].startswith("web")]
+
+    first = Case("gate", without_web, [release]).run().report["fixes"][0]
+
+    assert "kubectl label namespace data team=payments" in str(first)
 
 
 def test_doubled_letter_is_copied_to_neither_side():

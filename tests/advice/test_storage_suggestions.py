@@ -353,7 +353,7 @@ def _fixes_for_selected_volume(**spec):
     ("spec", "expected"),
     [
         ({"size": "8Mi"}, '"8Gi"'),
-        ({"size": "1Gi"}, '"5Gi"'),
+        ({"size": "3Gi"}, '"5Gi"'),
         ({"accessModes": ["ReadWriteOncePod"]}, '["ReadWriteOnce"]'),
         ({"claimRef": {"namespace": "old", "name": "gone"}}, "claimRef"),
         ({"volumeMode": "Block"}, '"Retain"}}\' && saved='),
@@ -366,6 +366,13 @@ def test_pv_that_differs_in_one_field_is_corrected_on_a_condition(spec, expected
     assert first.text.startswith("If ")
     assert command.startswith("kubectl patch pv pv ")
     assert expected in command
+
+
+def test_request_is_lowered_before_a_disk_is_enlarged_many_times():
+    first, *others = _fixes_for_selected_volume(size="1Gi")
+
+    assert first.text.startswith("Lower the size of PVC data to 1Gi, if")
+    assert any("raise the PV's capacity" in fix.text for fix in others)
 
 
 def test_decimal_capacity_is_not_taken_for_a_wrong_unit():

@@ -23,6 +23,7 @@ from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.quantity import QuantityError, parse_quantity
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
+from kschedctl.objects.well_known import ZONE
 from kschedctl.scheduler.volumes.claims import claim_class_name
 from kschedctl.simulation.store import Store
 from kschedctl.workloads.replacement_pods import controller_template_spec
@@ -150,8 +151,21 @@ def _compare_storage_classes(pods: Sequence[Pod], workload: TopLevel, cluster: S
         nodes = list(filter(None, (cluster.find(Node, pod.spec.node_name) for pod in pods)))
         failed = (mismatch for node in nodes for mismatch in compare_allowed_topologies(storage_class, node))
         for rule, key in dict.fromkeys((mismatch.needs, mismatch.key) for mismatch in failed):
-            values = sorted(filter(None, (node.metadata.labels.get(key) for node in nodes)))
-            if rule is not None and values:  # otherwise, the nodes may have lost the label
-                has = field_of(rule, "values")
-                allowed = value_at(to_document(storage_class), has.path) or ()
-                yield Mismatch(None, has, key, required=list(dict.fromkeys([*allowed, *values])))
+            if rule is not None:
+                yield from _earlier_topology(storage_class, rule, key, nodes)
+
+
+def _earlier_topology(
+    storage_class: StorageClass, rule: Setting, key: str, nodes: Sequence[Node]
+) -> Iterator[Mismatch]:
+    """Yield the key or the values with which a rule of allowedTopologies allowed the `nodes` of running pods."""
+    values = sorted(filter(None, (node.metadata.labels.get(key) for node in nodes)))
+    if not values:  # the nodes may have lost the label
+        return
+    has = field_of(rule, "values")
+    allowed = value_at(to_document(storage_class), has.path) or ()
+    keys = {name for node in nodes for name, value in node.metadata.labels.items() if value in allowed}
+    if keys and key not in keys:  # the values are those of another label
+        yield Mismatch(None, field_of(rule, "key"), key, required=ZONE if ZONE in keys else min(keys))
+    else:
+        yield Mismatch(None, has, key, required=list(dict.fromkeys([*allowed, *values])))

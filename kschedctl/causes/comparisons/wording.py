@@ -59,7 +59,8 @@ def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
     main = cause.main.cause
     covers_symptom = main.code not in SHORTAGES or main.key == mismatch.key
     hint = _Sides(mismatch, facts).hint() if main.code == CauseCode.DEVICES else ""
-    effect = "New nodes of that NodePool would not suit the pod" if _holder_kind(mismatch) == "NodePool" else ""
+    has_pool = _holder_kind(mismatch) == "NodePool" and mismatch.has is not None and bool(mismatch.has.path)
+    effect = "New nodes of that NodePool would not suit the pod" if has_pool else ""
     commands = _device_commands(mismatch) if hint and main.code == CauseCode.DEVICES else ()
     return cause.with_remarks(
         Remark("Comparison", effect, hint, commands=commands, reason=reason, covers_symptom=covers_symptom)
@@ -132,8 +133,9 @@ class _Sides:
         if needs.path.endswith("/count"):
             return self._device_count_text(needs, wanted, has, holder)
         if has.object.kind == "CSIStorageCapacity" and needs.path.endswith("/storage"):
-            size = self._value(has) or 0
-            return f"{_subject(needs)} requests {wanted}, but {holder} reports a {_field_name(has)} of only {size}"
+            size = self._value(has)
+            amount = f"a {_field_name(has)} of only {size}" if size else f"no {_field_name(has)}"
+            return f"{_subject(needs)} requests {wanted}, but {holder} reports {amount}"
         if needs.path == "/spec/nodeName":
             return f"{_subject(needs)} has nodeName {wanted}, but the node is named {has.object.name}"
         demand = (

@@ -23,7 +23,7 @@ from kschedctl.scheduler.cache.affinity_terms import AffinityTerm
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
-from kschedctl.scheduler.plugins.explanations.formatting import term_text
+from kschedctl.scheduler.plugins.explanations.formatting import selector_text, term_text
 from kschedctl.scheduler.plugins.explanations.spread import domain_name
 from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME
 from kschedctl.workloads import WorkloadKey, replica_count
@@ -292,6 +292,20 @@ def terms_met_separately(attempt: FailedAttempt) -> Iterator[Remark]:
         )
 
 
+def _unselected_namespace(term: AffinityTerm, names: list[str], attempt: FailedAttempt) -> str:
+    """Name the label for which a namespaceSelector misses the only namespace with matching pods."""
+    namespace = attempt.cluster.objects.find(Namespace, names[0])
+    if namespace is None or names[1:]:
+        return ""
+    for rule in term.namespace_selector.requirements:
+        value = namespace.metadata.labels.get(rule.key)
+        if rule.operator in ("In", "=") and not rule.accepts(value):
+            wanted = f"{rule.key}={alternatives(sorted(rule.values))}"
+            actual = "no such label" if value is None else f"{rule.key}={value}"
+            return f"its pod affinity selects namespaces with {wanted}, but namespace {names[0]} has {actual}"
+    return ""
+
+
 def matches_in_other_namespaces(attempt: FailedAttempt) -> Iterator[Remark]:
     """Yield the namespaces of the pods that an affinity would match, if it searched there."""
     terms = attempt.decision.pod.pod_class.terms.required if attempt.main.cause.code == CauseCode.POD_AFFINITY else ()
@@ -301,11 +315,18 @@ def matches_in_other_namespaces(attempt: FailedAttempt) -> Iterator[Remark]:
         if matches and not any(selects(term, record, attempt) for record in matches):
             namespaces = sorted({record.namespace for record in matches})
             names = format_names(namespaces, 3)
+            unselected = _unselected_namespace(term, namespaces, attempt)
+            evidence = (
+                f"the required pods with {selector_text(term.selector)} run only in that namespace"
+                if unselected
+                else f"the pod affinity requires a pod with {term_text(term)}"
+            )
             yield Remark(
                 "OtherNamespace",
-                f"the term looks for {term_text(term)}",
+                evidence,
                 f"Add {names} to the namespaces of the podAffinity term",
-                reason=f"its pod affinity does not search namespace {names}, where the matching pods run",
+                reason=unselected
+                or f"its pod affinity does not search namespace {names}, where the matching pods run",
                 covers_symptom=True,
             )
             return

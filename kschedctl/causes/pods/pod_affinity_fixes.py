@@ -8,13 +8,15 @@ from typing import Final
 
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.costs import COSTS, cheapest_first
-from kschedctl.causes.steps.edits import PodPatch
+from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.constraints import PodAffinityTerm
-from kschedctl.objects.json_patch import add_op, add_with_parents, remove_op
+from kschedctl.objects.core import Namespace
+from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.selectors import SelectorError, lenient_selector, parse_label_selector
+from kschedctl.objects.similar_names import closest_name, is_similar
 from kschedctl.objects.well_known import HOSTNAME, REGION, ZONE
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.plugins.explanations.formatting import selector_text
@@ -61,13 +63,38 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[Steps]]:
                 # Correcting a namespaceSelector, or the label that it reads, comes first.
                 kind = FixKind.TYPO if term.namespace_selector is None else FixKind.SETTING
                 term_fixes.append(
-                    (ChangeStep(kind, fix_text, (patch,), consequence="The pod then follows the pods there."),)
+                    (
+                        ChangeStep(
+                            kind, fix_text, (patch,), consequence="Pods in that namespace then count as matches."
+                        ),
+                    )
                 )
+                term_fixes.extend(_label_namespace(context, term, namespaces[0]))
             for other_key in _other_topology_keys(term.topology_key, wider=affinity_field == "podAffinity"):
                 patch = PodPatch((add_op(other_key, *term_path, "topologyKey"),))
                 fix_text = f"Change the {rule_text} from {current_key} to {other_key}"
                 term_fixes.append((ChangeStep(FixKind.AFFINITY_RELAX, fix_text, (patch,)),))
             yield term_fixes
+
+
+def _label_namespace(context: FixContext, term: PodAffinityTerm, name: str) -> Iterator[Steps]:
+    """Give the namespace of the matching pods the label of a namespaceSelector that selects no namespace at all."""
+    objects = context.cluster.objects
+    namespace = objects.find(Namespace, name)
+    if namespace is None or term.namespace_selector is None:
+        return
+    selector = lenient_selector(term.namespace_selector)
+    if any(selector.matches(other.metadata.labels) for other in objects.all(Namespace).values()):
+        return
+    labels = namespace.metadata.labels
+    for key, value in term.namespace_selector.match_labels.items():
+        is_typo = is_similar(value, labels[key]) if key in labels else closest_name(key, labels)
+        if labels.get(key) == value or is_typo or "kubernetes.io/" in key:
+            continue
+        text = f"If namespace {name} had the label {key}={value}, restore that label"
+        patch = ObjectPatch(Reference("Namespace", "", name), add_labels(namespace, {key: value}))
+        note = "NetworkPolicies and webhooks may also select namespaces by that label."
+        yield (ChangeStep(FixKind.SETTING, text, (patch,), consequence=note, cost_factor=0.9),)
 
 
 def _namespaces_with_matches(context: FixContext, term: PodAffinityTerm) -> list[str]:

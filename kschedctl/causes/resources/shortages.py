@@ -215,9 +215,11 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
     consumer = _consumer_text(owner, len(own_amounts), is_own=owner == attempt.workload)
     if nodes[1:] and own_amounts[1:] and _is_fragmented(main.needs or 0, total, free, movable):
         yield Remark(
-            "Fragmented", f"the nodes have {amount_phrase(resource, sum(free))} free in total, but it is fragmented"
+            "Fragmented",
+            f"the {amount_phrase(resource, sum(free))} free in total is fragmented over "
+            f"{plural(sum(map(bool, free)), 'node')}, and a pod must fit on one",
         )
-        yield Remark("LargestConsumer", f"{consumer} the most")
+        yield Remark("LargestConsumer", f"{consumer} {amount_phrase(resource, sum(own_amounts))} in total")
     elif sum(own_amounts) > total * (0.5 if nodes[1:] else _MIN_SHARE_OF_ONE_NODE):
         is_scalable = own_amounts[1:] and owner.kind in ("Deployment", "StatefulSet")
         spec = next(record for record in attempt.pods_on(nodes) if attempt.owner_of(record) == owner).pod.spec

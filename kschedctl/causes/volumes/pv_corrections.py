@@ -25,6 +25,8 @@ from kschedctl.scheduler.volumes.near_misses import static_volumes, unfit_fields
 _MAX_VOLUMES: Final = 5
 _MAX_OVERSIZE: Final = 10
 """How many times larger than its PVC a PV plausibly is."""
+_MAX_GROWTH: Final = 2
+"""By what factor a disk is plausibly enlarged for its PVC."""
 _RECREATION: Final = "That recreates the PV with reclaim policy Retain."
 
 
@@ -68,6 +70,18 @@ def _correct_capacity(volume: PersistentVolume, claim: PersistentVolumeClaim) ->
         )
         # A slightly smaller request takes less work.
         yield _step(volume, text, replace_op(str(requested), *path), note, cost_factor=1.1)
+
+
+def is_oversized_for(claim: PersistentVolumeClaim, volume: PersistentVolume) -> bool:
+    """Return whether a PVC asks for several times the size of a free PV that it selects, and that has no unit slip."""
+    requested_bytes = requested_storage(claim).value()
+    return (
+        claim.spec.selector is not None
+        and volume.spec.claim_ref is None
+        and [field for _, field in unfit_fields(volume, claim)] == ["resources.requests.storage"]
+        and requested_bytes > _MAX_GROWTH * volume_capacity(volume).value()
+        and not _size_in_intended_unit(volume, requested_bytes)
+    )
 
 
 def _size_in_intended_unit(volume: PersistentVolume, requested_bytes: int) -> str:

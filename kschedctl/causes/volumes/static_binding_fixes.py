@@ -13,7 +13,7 @@ from kschedctl.causes.steps.kinds import FixKind, Risk, risk_of_reduction
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.suspect import value_text
 from kschedctl.causes.volumes.claim_sources import ClaimSource
-from kschedctl.causes.volumes.pv_corrections import pv_corrections
+from kschedctl.causes.volumes.pv_corrections import is_oversized_for, pv_corrections
 from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op, replace_op, to_document
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, ResourceList
 from kschedctl.objects.quantity import parse_quantity
@@ -209,14 +209,19 @@ def _shrink_claim(
             if capacity.storage_class_name == class_name and raw_quantity is not None:
                 size_text_by_bytes[storage_bytes({"storage": raw_quantity})] = str(raw_quantity)
     smaller_sizes = sorted((size for size in size_text_by_bytes if 0 < size < requested_bytes), reverse=True)
+    selected_sizes = [
+        storage_bytes(volume.spec.capacity) for volume in class_volumes if is_oversized_for(claim, volume)
+    ]
     for size_bytes in smaller_sizes[:_MAX_SIZES]:
+        is_selected = size_bytes in selected_sizes
+        condition = ", if that is enough for its data" if is_selected else ""
         operation = add_op(size_text_by_bytes[size_bytes], "spec", "resources", "requests", "storage")
         yield ChangeStep(
             FixKind.CLAIM,
-            f"Lower the size of {claim_source.label} to {size_text_by_bytes[size_bytes]}",
+            f"Lower the size of {claim_source.label} to {size_text_by_bytes[size_bytes]}{condition}",
             claim_source.edits(operation),
             consequence=claim_source.note or "That recreates the unbound PVC with less storage.",
-            risk=risk_of_reduction(requested_bytes, size_bytes),
+            risk=Risk.TRADE_OFF if is_selected else risk_of_reduction(requested_bytes, size_bytes),
             dedup_key=f"size of {claim.name}",
         )
 
