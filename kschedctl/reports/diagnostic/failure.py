@@ -28,9 +28,7 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
     headline = f"{subject.failure}: {statement.text}" if first.needs_lead and subject.failure else statement.text
     fixes = answer.shown_fixes
     since = since_sentences(answer.caveats)  # the user has asked for these, so no screen leaves them out
-    changes = change_sentences(first.entries, said=since)
-    if any(_shows_change(fix, first) or _corrects_new_key(fix, first) for fix in _fixes_for(first, fixes)[:1]):
-        changes = []
+    changes = _history(first, fixes, since)
     repeats = [sentence for sentence in statement.evidence if _quotes_again(sentence, headline)]
     evidence = [sentence for sentence in statement.evidence if sentence not in (*repeats, *first.asides)]
     return headline, Diagnostic(
@@ -46,7 +44,7 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
     )
 
 
-def _history(cause: StatedCause, fixes: Sequence[FixReport]) -> list[str]:
+def _history(cause: StatedCause, fixes: Sequence[FixReport], said: Sequence[str]) -> list[str]:
     """Say what has changed, without the values that the first step gives too."""
     changed = next(
         (setting for entry in cause.entries[:1] for setting in entry.cause.settings if setting.source), None
@@ -59,7 +57,7 @@ def _history(cause: StatedCause, fixes: Sequence[FixReport]) -> list[str]:
         is_corrected = any(change.object == owner for change in fix.changes) and not _only_works_around(fix, cause)
         if owner and changed.path and changed.source == WITNESSES and is_corrected:
             return [f"{owner.kind} {owner.name} has changed since the running pods were scheduled."]
-    return change_sentences(cause.entries)
+    return change_sentences(cause.entries, said=said)
 
 
 def _shows_change(fix: FixReport, cause: StatedCause) -> bool:
