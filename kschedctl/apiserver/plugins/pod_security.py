@@ -75,7 +75,7 @@ class PodSecurity(AdmissionPlugin):
             settings=(*fields[:own_first], label, *fields[own_first:]),
             required_values=_required_values(controls),
             is_certain=not mutator,
-            next_step=host_access_step(pod.namespace) if any(control.is_host_access for control in controls) else "",
+            next_step=_next_step(controls, pod.namespace),
         )
 
     def _template(self, request: AdmissionRequest) -> Mapping[str, Any] | None:
@@ -139,9 +139,20 @@ def _pod_owners(cluster: KnownCluster) -> set[WorkloadKey]:
     return {ownership.top_owner(obj) for obj in cluster.objects if type(obj) is Pod}
 
 
-def host_access_step(namespace: str) -> str:
+def _next_step(controls: Sequence[BrokenControl], namespace: str) -> str:
+    """Return the step for host access, with the settings that ask for it, or else an empty string."""
+    settings = [
+        control.detail if control.name == "host namespaces" else f"the {control.name} setting"
+        for control in controls
+        if control.is_host_access
+    ]
+    return host_access_step(namespace, " and ".join(settings)) if settings else ""
+
+
+def host_access_step(namespace: str, settings: str = "that access") -> str:
     """Return the step for pods that ask for access that no other field can give."""
     return (
         f"If the pods need this host access, ask the owner of namespace {namespace} to set "
-        f"{ENFORCE_LABEL}=privileged, which allows privileged pods in the whole namespace. If not, remove it"
+        f"{ENFORCE_LABEL}=privileged, which allows privileged pods in the whole namespace. "
+        f"If not, remove {settings} from the pod spec"
     )
