@@ -50,7 +50,7 @@ def priority_quota_wording(class_name: str, namespace: str, evidence: tuple[str,
         f"its namespace lacks the ResourceQuota that PriorityClass {class_name} needs",
         evidence,
         f"Create a ResourceQuota whose scopeSelector names {class_name}, or use another PriorityClass",
-        (f"kubectl create -n {shlex.quote(namespace)} -f - <<< {manifest}",),
+        (f"printf %s {manifest} | kubectl create -n {shlex.quote(namespace)} -f -",),
     )
 
 

@@ -221,7 +221,15 @@ def _own_limits_step(trials: Trials, key: WorkloadKey, written: PodSpec, default
         limits = parse_quantities(admitted.resources.limits)
         for name, request in parse_quantities(own.resources.requests).items():
             if name not in own.resources.limits and request > limits.get(name, request):
-                path = (*template_path(key.kind), "spec", field, index, "resources", "limits", name)
+                path: tuple[str | int, ...] = (
+                    *template_path(key.kind),
+                    "spec",
+                    field,
+                    index,
+                    "resources",
+                    "limits",
+                    name,
+                )
                 operations.append(add_with_parents(document, str(request), *path))
                 document = apply_patch(document, operations[-1:])
                 texts.append(f"resources.limits.{name} of container {own.name} to {request}")

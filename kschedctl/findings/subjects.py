@@ -553,8 +553,8 @@ class CheckedScenario(Subject, frozen=True):
                 yield PlannedNodes(self.cluster, outcome.with_new_nodes)
             if outcome.grown is not None:
                 yield SettledCluster(self.cluster, outcome.grown, further=Effects(changes=True))
-        upgrade = DrainableExpectation(expected.upgradable.nodes, together=True) if expected.upgradable else None
-        drains = [drain for drain in (expected.drainable, upgrade) if drain]
+        upgraded = DrainableExpectation(expected.upgradable.nodes, together=True) if expected.upgradable else None
+        drains = [drain for drain in (expected.drainable, upgraded) if drain]
         failure_tolerance = FailureTolerance(
             expected.survives_nodes, expected.survives_zones, expected.fail_mode, expected.is_fail_mode_assumed
         )
@@ -568,7 +568,7 @@ class CheckedScenario(Subject, frozen=True):
             drains,
             is_survived,
             passed_drains=passed_drains,
-            upgrade=upgrade,
+            upgrade=upgraded,
         )
 
 

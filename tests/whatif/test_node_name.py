@@ -19,7 +19,7 @@ def test_replica_beyond_node_capacity_is_rejected_with_out_of_cpu():
     result = run([node("n0"), node("n1")], manifests=[release])
 
     assert nodes_of(result, "Deployment/web") == [None, *["n0"] * 8]
-    assert list(kubelet_rejections(result).values()) == ["OutOfcpu: Insufficient cpu: requests 500m, 0 of 4000m free"]
+    assert list(kubelet_rejections(result).values()) == ["OutOfcpu: Insufficient cpu: requests 500m, 0 of 4 free"]
     assert result.pending == []
 
 
@@ -29,9 +29,7 @@ def test_replica_beyond_node_capacity_is_rejected_with_out_of_cpu():
         pytest.param({}, {}, None, id="admitted"),
         pytest.param({"cordoned": True}, {}, None, id="a cordon is the scheduler's"),
         pytest.param({"taints": ["a=b:NoSchedule"]}, {}, None, id="so are other taints"),
-        pytest.param(
-            {"cpu": "1"}, {"cpu": "2"}, "OutOfcpu: Insufficient cpu: requests 2000m, 1000m of 1000m free", id="cpu"
-        ),
+        pytest.param({"cpu": "1"}, {"cpu": "2"}, "OutOfcpu: Insufficient cpu: requests 2, 1 of 1 free", id="cpu"),
         pytest.param(
             {"memory": "1Gi"},
             {"memory": "2Gi"},
@@ -110,7 +108,7 @@ def test_rejected_pod_is_retried_only_if_it_has_a_controller():
     bare = run(cluster, manifests=[pod("p", nodeName="n0", cpu="2")])
     owned = run(cluster, manifests=[workload("ReplicaSet", "web", 1, cpu="2", pod={"nodeName": "n0"})])
 
-    assert kubelet_rejections(bare) == {"p": "OutOfcpu: Insufficient cpu: requests 2000m, 0 of 4000m free"}
+    assert kubelet_rejections(bare) == {"p": "OutOfcpu: Insufficient cpu: requests 2, 0 of 4 free"}
     assert nodes_of(owned, "ReplicaSet/web") == ["n0"]
     assert owned.kubelet_rejected == []
 
@@ -141,7 +139,7 @@ def test_preempted_pod_returns_to_its_named_node_and_is_rejected():
     result = run([*cluster, asked])
 
     assert placements(result) == {"vip": "n0", "web-1": None}
-    assert kubelet_rejections(result) == {"web-1": "OutOfcpu: Insufficient cpu: requests 1000m, 0 of 2000m free"}
+    assert kubelet_rejections(result) == {"web-1": "OutOfcpu: Insufficient cpu: requests 1, 0 of 2 free"}
 
 
 def test_kubelet_rejection_does_not_affect_an_equivalent_unbound_pod():

@@ -237,7 +237,7 @@ class _Sides:
         toleration = self._value(needs)
         if is_one_field and isinstance(toleration, dict):
             subject = f"the toleration of {title(needs.object)}" if needs.object else "its toleration"
-            return f"{subject} is for {_tolerated_text(toleration, field)}, but {holder} has the taint {taint}"
+            return f"{subject} is for {_tolerated_text(toleration, str(field))}, but {holder} has the taint {taint}"
         subject = "it" if needs.object and needs.object.kind == "RuntimeClass" else _subject(needs)
         return f"{subject} does not tolerate the {'new taint' if has.source else 'taint'} {taint} on {holder}"
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol, Self
 
 from msgspec.structs import replace
@@ -38,7 +38,7 @@ class SettledState(Protocol):
         """The simulation, if the command ran one."""
 
     @property
-    def cache(self) -> dict[str, Any]:
+    def cache(self) -> dict[Hashable, Any]:
         """Results that several causes share."""
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, cast
 
 from kschedctl.errors import Place
 from kschedctl.objects.json_patch import apply_patch, describe_operation, pointer, value_at
@@ -78,7 +78,7 @@ def _patched_at(document: ManifestDocument, fix: JsonPatch, parent: FieldPath) -
     paths = [path for path in paths if path.startswith(f"{pointer(*parent)}/")] or [pointer(*parent)]
     for place, earlier in reversed(document.patches):
         if any(value_at(earlier, path) != value_at(document.data, path) for path in paths):
-            return place
+            return cast("Place | None", place)
     return None
 
 
