@@ -160,7 +160,7 @@ class MismatchEdits(Struct, frozen=True):
             elif mismatch.has.path.endswith("/coveredResources"):
                 yield from self._covered_resource(mismatch, owner)
             elif owner.kind == "Node" and (number := self._number_in_label(mismatch, workload)):
-                note = "Gt and Lt match only integers. Also set it where the nodes are configured."
+                note = "Gt and Lt match only integers. Make sure that new nodes get it too."
                 edits = self._edit(replace(mismatch, required=number), owner)
                 yield from (replace(edit, kind=FixKind.SETTING, note=note) for edit in edits)
             elif "/labels/" in mismatch.has.path and self._value(mismatch.has) is not None:

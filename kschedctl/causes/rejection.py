@@ -411,7 +411,8 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
             limit.cause.code == CauseCode.VOLUME_TOPOLOGY or limit.cause.key in (ZONE, HOSTNAME)
             for limit in self.narrowing.limits
         )
-        return is_everywhere and self._is_observed(self.main) and key != HOSTNAME and not has_rival
+        fails_as_whole = self.main.cause.code == CauseCode.NODE_AFFINITY and not key
+        return is_everywhere and (fails_as_whole or self._is_observed(self.main)) and key != HOSTNAME and not has_rival
 
     def symptom_text(self) -> str:
         """See `FilterRejection.symptom_text`."""

@@ -21,7 +21,7 @@ _MAX_SETTINGS: Final = 12
 _MAX_CHANGE_ROWS: Final = 2
 _MAX_CAUSES: Final = 2
 _SIDES: Final = 2
-_BEFORE_RELEASE: Final = ("the cluster", "the base revision")
+BEFORE_RELEASE: Final = ("the cluster", "the base revision")
 _MAX_VALUE_LENGTH: Final = 48
 _EMPTY_IF_UNKNOWN: Final = ("source", "label", "side")
 
@@ -231,12 +231,12 @@ def _change_sentence(setting: Setting, *, names_owner: bool = True) -> str:
         label += f" of {owner.kind} {name}"
     if not (setting.path and _has_short_history(setting)):
         return as_sentence(_change_text(label, setting))
-    is_release = setting.source in _BEFORE_RELEASE
+    is_release = setting.source in BEFORE_RELEASE
     if setting.source == WITNESSES:
         earlier = f'had the value "{setting.before}"' if setting.before else "was not set"
         return f"When the running pods were scheduled, {label} {earlier}."
     if is_release and not setting.before:
-        return f"The new version adds {label}."
+        return f"The new version adds the setting {label}."
     if is_release and setting.value == "":
         return f"The new version removes {label}, which was {setting.before}."
     time = "before this change" if is_release else f"in {setting.source}"

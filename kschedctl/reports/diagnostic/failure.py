@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.suspect import WITNESSES
 from kschedctl.reports.blocked import named_workload
-from kschedctl.reports.cause.settings import change_sentences, setting_rows, since_sentences
+from kschedctl.reports.cause.settings import BEFORE_RELEASE, change_sentences, setting_rows, since_sentences
 from kschedctl.reports.diagnostic.causes import StatedCause, stated_causes
 from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
@@ -55,6 +55,10 @@ def _history(cause: StatedCause, fixes: Sequence[FixReport], said: Sequence[str]
             return []
         owner = changed.object
         is_corrected = any(change.object == owner for change in fix.changes) and not _only_works_around(fix, cause)
+        if is_corrected and fix.kinds[:1] == ["uncordon"]:
+            return []
+        if is_corrected and changed.source in BEFORE_RELEASE and changed.before == "":
+            return []  # the edit shows the added field
         if owner and changed.path and changed.source == WITNESSES and is_corrected:
             return [f"{owner.kind} {owner.name} has changed since the running pods were scheduled."]
     return change_sentences(cause.entries, said=said)

@@ -33,7 +33,7 @@ _TITLES: Final[dict[str, str]] = {
     CauseCode.SPREAD_LABEL: "No {key} label to spread by",
     CauseCode.PVC_UNUSABLE: "PVC {name} cannot be used",
     CauseCode.VOLUME_NOT_FOUND: "The volume of PVC {name} is missing",
-    CauseCode.VOLUME_TOPOLOGY: "Outside the topology of PVC {name}",
+    CauseCode.VOLUME_TOPOLOGY: "Cannot mount PVC {name} here",
     CauseCode.NO_MATCHING_VOLUME: "No volume for PVC {name}",
     CauseCode.STORAGE_CAPACITY: "Not enough free storage",
     CauseCode.VOLUME_IN_USE: "Another pod uses the volume",
