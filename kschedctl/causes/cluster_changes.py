@@ -47,7 +47,7 @@ class LostZone(ComparisonCause, frozen=True, kw_only=True):
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         if not self.is_decisive:
-            yield Remark("LostZone", f"all matching nodes were in {self.zones}")
+            yield Remark("LostZone", f"no node outside {self.zones} matches")
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -273,4 +273,4 @@ def _remaining_replicas(attempt: FailedAttempt) -> Iterator[Remark]:
         f"{owner.kind} {owner.name} keeps {count_of_total(running, total, 'replica')}"
         + ", which is not a majority" * is_minority
     )
-    yield Remark("RemainingReplicas", text)
+    yield Remark("RemainingReplicas", text if running else f"no replica of {owner.kind} {owner.name} would be running")

@@ -138,6 +138,11 @@ WORDING: Final[Mapping[str, tuple[str, str]]] = {
         "its volumes alone exceed the attach limit of {nodes}",
         "Use an instance type that attaches more volumes, or give each pod fewer",
     ),
+    "LowAttachLimit": (
+        "CSINode {first} has an attach limit of {attach_limit} for {key}, but the pod needs {needs}",
+        "Check the volume attach limit that the node plugin of {key} reports as allocatable.count. "
+        "If it is right, use an instance type that attaches more volumes",
+    ),
     CauseCode.CSI_DRIVER_MISSING: (
         "its volume needs CSI driver {key}, which is missing on {nodes}",
         "Run the node plugin of CSI driver {key} on {first}",
@@ -152,6 +157,8 @@ WORDING: Final[Mapping[str, tuple[str, str]]] = {
     ),
     CauseCode.RESIZE: ("its new size does not fit on {nodes}", ""),
 }
+_MIN_USUAL_ATTACH_LIMIT: Final = 4
+"""A lower limit is more likely a wrong setting of the driver than that of the instance type."""
 
 
 def wording_of(reason: ReasonGroup) -> tuple[str, str]:
@@ -161,7 +168,7 @@ def wording_of(reason: ReasonGroup) -> tuple[str, str]:
     if code == CauseCode.INSUFFICIENT_RESOURCE and reason.too_large:
         code = "NotOffered" if reason.max_allocatable == 0 else "TooLarge"
     elif code == CauseCode.VOLUME_ATTACH_LIMIT and reason.too_large:
-        code = "TooManyVolumes"
+        code = "LowAttachLimit" if (reason.max_allocatable or 0) < _MIN_USUAL_ATTACH_LIMIT else "TooManyVolumes"
     elif code == CauseCode.UNTOLERATED_TAINT and cause.key.startswith(STATUS_TAINTS):
         code = "OutOfService"
     elif code == CauseCode.UNTOLERATED_TAINT and cause.key.endswith(("/control-plane", "/master")):
@@ -188,6 +195,7 @@ def placeholders(reason: ReasonGroup, nodes: NamedNodes) -> dict[str, str]:
         "key": cause.key,
         "request": f"{cause.key} request",
         "ceiling": f" to at most {amounts[1]}" if free else "",
+        "attach_limit": f"at most {amounts[2]}" if reason.max_allocatable and reason.nodes[1:] else amounts[2],
         "text": reason.text,
         "unit": unit,
         "new_domain": "a node" if cause.key == HOSTNAME else f"a node with another {cause.key}",

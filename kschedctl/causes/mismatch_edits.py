@@ -16,10 +16,12 @@ from kschedctl.causes.comparisons.nodes import allocatable_amount
 from kschedctl.causes.near_misses import Vocabulary
 from kschedctl.causes.nodes.managed_labels import is_maintenance_taint
 from kschedctl.causes.owners import in_workload
+from kschedctl.causes.resources.lost_devices import lost_devices
 from kschedctl.causes.spellings import Spellings
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField, Tokens, field_label, naming_owner, value_text
 from kschedctl.causes.witnessed_changes import nodes_text
+from kschedctl.objects.dra import ResourceClaim, ResourceSlice
 from kschedctl.objects.json_patch import (
     Operation,
     add_op,
@@ -139,6 +141,26 @@ class MismatchEdits(Struct, frozen=True):
             kind=FixKind.RESERVATION,
         )
 
+    def _fewer_devices(self, needs: Setting, holder: WorkloadKey) -> Iterator[Suspect]:
+        """Lower a template's count to the devices that exist, unless a claim shows that one has gone missing."""
+        template = _owner(needs)
+        source = self.cluster.find(ResourceSlice, holder.name)
+        if source is None or template is None or template.kind != "ResourceClaimTemplate":
+            return
+        count = self._value(needs)
+        available = len(source.spec.devices)
+        if not (isinstance(count, int) and 0 < available < count):
+            return
+        if not lost_devices(source, self.cluster.all(ResourceSlice), self.cluster.all(ResourceClaim)):
+            yield Suspect(
+                f"Lower the device count from {count} to {available}",
+                (SuspectField(template, needs.path, now=str(count)),),
+                (add_op(available, *pointer_tokens(needs.path)),),
+                looks_meant=True,
+                kind=FixKind.SETTING,
+                note="First check that no device has failed.",
+            )
+
     def adaptations(self, mismatches: Sequence[Mismatch], workload: WorkloadKey) -> Iterator[Suspect]:
         """Yield the edits that make one side match the other, where neither is known to be at fault."""
         for mismatch in sorted(_lasting(mismatches), key=_adds_quota):
@@ -155,12 +177,14 @@ class MismatchEdits(Struct, frozen=True):
                 yield from map(with_owner, self._other_literal(mismatch.needs, self._value(mismatch.has)))
             elif mismatch.needs and (owner.kind, mismatch.has.path) == ("PersistentVolume", "/spec/storageClassName"):
                 yield from map(naming_owner, self._same_class(mismatch.needs, mismatch.has))
+            elif mismatch.needs and (owner.kind, mismatch.has.path) == ("ResourceSlice", "/spec/devices"):
+                yield from map(naming_owner, self._fewer_devices(mismatch.needs, owner))
             elif owner.kind == "ResourceFlavor" and "/nodeTaints/" in mismatch.has.path:
                 yield from self._toleration(mismatch.has, workload)
             elif mismatch.has.path.endswith("/coveredResources"):
                 yield from self._covered_resource(mismatch, owner)
             elif owner.kind == "Node" and (number := self._number_in_label(mismatch, workload)):
-                note = "Gt and Lt match only integers. Make sure that new nodes get it too."
+                note = "Gt and Lt match only integers. Also correct the label in the node pool's configuration."
                 edits = self._edit(replace(mismatch, required=number), owner)
                 yield from (replace(edit, kind=FixKind.SETTING, note=note) for edit in edits)
             elif "/labels/" in mismatch.has.path and self._value(mismatch.has) is not None:
@@ -256,7 +280,7 @@ class MismatchEdits(Struct, frozen=True):
             text = f"Allow {mismatch.key}={mismatch.required['values'][-1]}"
             operations = (replace_op(mismatch.required, *tokens),)
         elif other_key:
-            text = f"Change the key of label {self._names(mismatch, owner)[0]} to {mismatch.key}"
+            text = f'Change the label key "{self._names(mismatch, owner)[0]}" to "{mismatch.key}"'
             operations = (remove_op(*pointer_tokens(other_key.path)), *operations)
         patches = dict.fromkeys(self._alike(owner, (other_key or mismatch.has).path), operations)
         if other_key and owner.kind == "Node":  # each node keeps its own value

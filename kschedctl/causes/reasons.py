@@ -95,9 +95,19 @@ def narrow(reasons: Sequence[ReasonGroup]) -> Narrowing:
             for reason in reasons
         )
     )
-    return Narrowing(
-        all_nodes, nodes, [reasons[i] for i in limits], [(reasons[i], obstacle) for i, obstacle in obstacles]
+    ordered = sorted(
+        obstacles, key=lambda pair: not outranks_size(reasons[pair[0]], reasons[obstacles[0][0]], reasons)
     )
+    return Narrowing(
+        all_nodes, nodes, [reasons[i] for i in limits], [(reasons[i], obstacle) for i, obstacle in ordered]
+    )
+
+
+def outranks_size(reason: ReasonGroup, shortage: ReasonGroup, reasons: Sequence[ReasonGroup]) -> bool:
+    """Return whether only an attach limit rules out a node, while those with the `shortage` are too small anyway."""
+    if reason.cause.code != CauseCode.VOLUME_ATTACH_LIMIT or shortage.cause.code not in SHORTAGES:
+        return False
+    return shortage.too_large and bool(only_rejected_by(reason, reasons))
 
 
 def only_rejected_by(reason: ReasonGroup, reasons: Sequence[ReasonGroup]) -> list[str]:

@@ -19,7 +19,15 @@ from kschedctl.causes.filter_wording import (
     wording_of,
 )
 from kschedctl.causes.naming import NamedNodes, alternatives, kubectl_command, listed
-from kschedctl.causes.reasons import SELECTING_CAUSES, SHORTAGES, STATUS_TAINTS, Narrowing, narrow, only_rejected_by
+from kschedctl.causes.reasons import (
+    SELECTING_CAUSES,
+    SHORTAGES,
+    STATUS_TAINTS,
+    Narrowing,
+    narrow,
+    only_rejected_by,
+    outranks_size,
+)
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, patch_step
@@ -167,7 +175,10 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         obstacles = self.narrowing.obstacles
-        if not (self.origin.clause or self.main.cause.code in _SELF_EXPLAINING or self._is_observed(self.main)):
+        explains_itself = self.main.cause.code in _SELF_EXPLAINING or self._has_low_attach_limit
+        if self._has_low_attach_limit and self.nodes.names[1:]:
+            yield Remark("Detail", f"the limit is too low on {self.nodes}")
+        if not (self.origin.clause or explains_itself or self._is_observed(self.main)):
             yield Remark("Detail", self.main.eligible_text or self.main.text)
         yield from self.origin.remarks
         for obstacle, nodes in obstacles[1:MAX_OBSTACLES]:
@@ -181,6 +192,10 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         yield from self._closed_node_remarks()
         if obstacles[MAX_OBSTACLES:]:
             yield Remark("OtherReasons", "other nodes fail for other reasons", is_aside=True)
+
+    @property
+    def _has_low_attach_limit(self) -> bool:
+        return wording_of(self.main) is WORDING["LowAttachLimit"]
 
     def _is_observed(self, reason: ReasonGroup) -> bool:
         return bool(self.origins.observed.get(reason.cause)) and wording_of(reason) is not WORDING["BalancerPort"]
@@ -325,6 +340,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             return [kubectl_command("describe", "pvc", cause.name, namespace=cause.namespace)]
         if wording_of(self.main) is WORDING["OutOfService"]:
             return [kubectl_command("describe", "node", self.nodes.names[0])]
+        if self._has_low_attach_limit:
+            return [kubectl_command("get", "csinode", self.nodes.names[0], "-o", "yaml")]
         return []
 
     def _local_volume_hint(self) -> str:
@@ -495,7 +512,7 @@ def led_by_node(cause: BlockCause, node: str) -> BlockCause:
     if type(cause) is not FilterRejection or cause.is_decisive or cause.main.cause.code in SHORTAGES:
         return cause
     obstacles = sorted(cause.narrowing.obstacles, key=lambda obstacle: node not in obstacle[1])
-    if obstacles[0][0] is cause.main:
+    if obstacles[0][0] is cause.main or outranks_size(cause.main, obstacles[0][0], cause.reasons):
         return cause
     return _rejection(cause.reasons, cause.narrowing._replace(obstacles=obstacles), cause.origins, ())
 

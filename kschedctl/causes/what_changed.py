@@ -35,6 +35,7 @@ from kschedctl.objects.report_object import Setting
 from kschedctl.objects.security_fields import security_template
 from kschedctl.objects.similar_names import closest_name, is_similar
 from kschedctl.objects.storage import CsiStorageCapacity, PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.objects.well_known import VERSION_LABELS
 from kschedctl.scheduler.volumes.claims import claim_class_name, volume_class_name
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
@@ -95,7 +96,8 @@ class WhatChanged:
             others = (suspect for suspect in self._changes_to_others if suspect.evidence[0].owner != key)
             unique: dict[object, Suspect] = {}
             for suspect in (*own, *others):
-                unique.setdefault(_effect(suspect), suspect)
+                if not _is_version_of_job(suspect.evidence[0]):
+                    unique.setdefault(_effect(suspect), suspect)
             self._suspects[key] = sorted(unique.values(), key=_rank)
         unproven = (
             suspect
@@ -164,7 +166,7 @@ class WhatChanged:
                 evidence = SuspectField(key, pointer(*path, typo), "label", typo, name)
                 operations = (remove_op(*path, typo), add_op(labels[typo], *path, name))
                 note = "anything that selects the old key no longer matches"
-                yield Suspect(f"Change the key of label {typo} to {name}", (evidence,), operations, note=note)
+                yield Suspect(f'Change the label key "{typo}" to "{name}"', (evidence,), operations, note=note)
 
     def label_changes(self, key: WorkloadKey) -> list[Suspect]:
         """Return the edits that restore the labels of a workload itself, which only a policy can object to."""
@@ -394,3 +396,9 @@ def _as_template(pod_spec: Any, template_spec: Any, kind: str) -> Any:
         if toleration in own or not toleration.get("key", "").startswith("node.kubernetes.io/")
     ]
     return {name: value for name, value in spec.items() if value != []}
+
+
+def _is_version_of_job(field: SuspectField) -> bool:
+    """Return whether Helm generates this label of a Job's pods, so that the next release would change it again."""
+    paths = (pointer(*template_path("Job"), "metadata", "labels", label) for label in VERSION_LABELS)
+    return field.owner.kind == "Job" and field.path in paths

@@ -174,7 +174,7 @@ def _violation_text(subjects: Sequence[str], rule: str) -> str:
     if default := _DEFAULT_LIMIT.fullmatch(rule):
         return (
             f"{names} {'set' if subjects[1:] else 'sets'} no {default['resource']} limit, so the LimitRange's "
-            f"{default['source']} applies, which is too high for its maxLimitRequestRatio"
+            f"{default['source']} applies"
         )
     return f"{names} {'violate' if subjects[1:] else 'violates'} {rule}"
 

@@ -30,25 +30,35 @@ def webhook_problems(
     if isinstance(old, Job) and isinstance(new, Job):
         is_running = not (old.spec.suspend if new.spec.suspend is None else new.spec.suspend)
     if is_running and is_queued(new) and new_labels[QUEUE_LABEL] != old_labels.get(QUEUE_LABEL):
-        yield _immutable(f"metadata.labels[{QUEUE_LABEL}]", "Kueue lets it change only while no pod runs")
+        queue = old_labels.get(QUEUE_LABEL)
+        step = f'Restore the label value "{queue}"' if queue else "Remove that label"
+        yield _immutable(f"metadata.labels[{QUEUE_LABEL}]", "Kueue lets it change only while no pod runs", step)
     if is_running and new_labels.get(PRIORITY_CLASS_LABEL) and not old_labels.get(PRIORITY_CLASS_LABEL):
-        yield _immutable(f"metadata.labels[{PRIORITY_CLASS_LABEL}]", "Kueue lets you add it only while no pod runs")
+        yield _immutable(
+            f"metadata.labels[{PRIORITY_CLASS_LABEL}]",
+            "Kueue lets you add it only while no pod runs",
+            "Remove that label",
+        )
     if not (isinstance(old, StatefulSet) and isinstance(new, StatefulSet) and (is_queued(old) or is_queued(new))):
         return
     old_replicas = 1 if old.spec.replicas is None else old.spec.replicas
     if old_replicas and new.spec.replicas not in (None, 0, old_replicas):
-        yield _immutable("spec.replicas", "Kueue lets a queued StatefulSet scale only to or from 0")
+        yield _immutable(
+            "spec.replicas",
+            "Kueue lets a queued StatefulSet scale only to or from 0",
+            f"Restore replicas: {old_replicas}",
+        )
     shapes = _shape(old.spec.template.spec), _shape(new.spec.template.spec)
     for name, json_name in zip(PodSpec.__struct_fields__, PodSpec.__struct_encode_fields__, strict=True):
         if json_name in _SHAPE_FIELDS and getattr(shapes[1], name):
             old_part, new_part = (canonical_spec(PodSpec(**{name: getattr(shape, name)})) for shape in shapes)
             if old_part != new_part:
                 hint = "Kueue freezes the requests, ports and placement of a queued StatefulSet's pods"
-                yield _immutable(f"spec.template.spec.{json_name}", hint)
+                yield _immutable(f"spec.template.spec.{json_name}", hint, f"Restore the live {json_name}")
 
 
-def _immutable(path: str, rule: str) -> FieldProblem:
-    return FieldProblem(path, "Invalid value: field is immutable", "Undo that change", origin=rule)
+def _immutable(path: str, rule: str, step: str) -> FieldProblem:
+    return FieldProblem(path, "Invalid value: field is immutable", step, origin=rule)
 
 
 def _shape(spec: PodSpec) -> PodSpec:

@@ -31,3 +31,6 @@ TRANSIENT_TAINTS: Final = (
 
 ACCEPT_RISKS: Final = "kschedctl.dev/accept-risks"
 """An annotation that lists the events whose risks `check` accepts for a workload."""
+
+VERSION_LABELS: Final = ("helm.sh/chart", "chart", "app.kubernetes.io/version")
+"""Labels that a new version of a chart changes on all its objects."""

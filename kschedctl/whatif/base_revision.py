@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import accumulate
-from typing import Any, Final
+from typing import Any
 
 from msgspec.structs import replace
 
 from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.well_known import VERSION_LABELS
 from kschedctl.sources.provenance import ManifestDocument
 from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
 from kschedctl.sources.untyped_data import mapping_at
@@ -20,9 +21,6 @@ from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.replica_sets import is_same_template
 from kschedctl.workloads.workload import pod_template, user_facing_key
-
-_VERSION_LABELS: Final = ("helm.sh/chart", "chart", "app.kubernetes.io/version")
-"""Labels that a new version of a chart changes on all its objects."""
 
 
 def pruned_objects(base: ManifestSet, release: ManifestSet) -> tuple[TopLevel, ...]:
@@ -88,7 +86,7 @@ def _content(document: ManifestDocument | None) -> Mapping[str, Any] | None:
     if document is None:
         return None
     metadata = mapping_at(document.data, "metadata")
-    labels = {key: value for key, value in mapping_at(metadata, "labels").items() if key not in _VERSION_LABELS}
+    labels = {key: value for key, value in mapping_at(metadata, "labels").items() if key not in VERSION_LABELS}
     return {**document.data, "metadata": {**metadata, "labels": labels}}
 
 

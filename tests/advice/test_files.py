@@ -86,7 +86,7 @@ _WITH_CLAIMS = _workload(
         pytest.param(
             [node("n1"), _DEVICE_CLASS, _SLICE],
             [_TEMPLATE, _workload("Deployment", pod=_WITH_DEVICES)],
-            "Lower request gpu of ResourceClaimTemplate four from 4 to 2",
+            "Lower the device count from 4 to 2 in ResourceClaimTemplate default/four",
             id="a claim template beside its workload",
         ),
         pytest.param(

@@ -95,7 +95,7 @@ def test_disruptive_fixes_need_the_suggest_flag_and_come_last(fixes, taint):
         (
             [m.node("a")],
             pod("p", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]),
-            "Create PVC data and a StorageClass that provisions it",
+            "Create StorageClass standard and create PVC data",
         ),
         (
             [m.node("a"), m.storage_class() | {"volumeBindingMode": "Immediate"}],

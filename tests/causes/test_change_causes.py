@@ -24,7 +24,7 @@ def after_zone_failure(objects, mode="gone"):
 def test_pod_pinned_to_a_lost_zone(fields):
     (cause,) = after_zone_failure([*bound_claim("a"), *running("db", ["a1"], 100, **fields)])
     assert cause["decisive"]
-    assert "keeps 0 replicas" in cause["text"]
+    assert "replica of StatefulSet db would be running" in cause["text"]
 
 
 def test_share_of_a_lost_zone():

@@ -18,12 +18,16 @@ from kschedctl.causes.naming import found_label, kubectl_command, requirement_te
 from kschedctl.causes.owners import SettingOwners
 from kschedctl.causes.reasons import SHORTAGES, STATUS_TAINTS
 from kschedctl.causes.rejection import FilterRejection
+from kschedctl.causes.resources.lost_devices import lost_devices
 from kschedctl.causes.suspect import value_text
+from kschedctl.objects.dra import ResourceClaim, ResourceSlice
 from kschedctl.objects.json_patch import pointer, pointer_tokens, to_document, value_at
 from kschedctl.objects.mismatch import Distance, Mismatch
 from kschedctl.objects.node import Taint
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.similar_names import is_similar
+from kschedctl.objects.units import format_quantity
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _RULE_NAMES: Final = {
@@ -54,6 +58,9 @@ def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
     is_explained &= not (_holder_kind(mismatch) == "NodePool" and cause.lead and cause.lead.code == "Strategy")
     if is_explained or not _says_more(mismatch, cause):
         return cause
+    blames_surge = cause.lead is not None and cause.lead.code == "Strategy"
+    if has_changed and blames_surge and (reason := _Sides(mismatch, facts).reservation_text()):
+        return cause.with_remarks(Remark("Comparison", "", reason=reason))
     if not (reason := _Sides(mismatch, facts).text()):
         return cause
     main = cause.main.cause
@@ -163,11 +170,32 @@ class _Sides:
         field = f"{name} of {title(needs.object)}"
         if not has.path:
             return f"Create {holder}, or correct the {field}"
+        if name == "count" and (lost := self._lost_devices(has.object.name)):
+            return f'Check device "{lost[0]}" and its driver, because a claim has it but {holder} no longer lists it'
         if name == "count" and isinstance(devices := self._value(has), list | tuple) and devices:
             return f"Lower the {field} to at most {len(devices)}, or add a node with more devices"
         if has.path.endswith("/devices") and not self._value(has):
             return f"Repair the driver that publishes {holder}, which lists no devices"
         return f"Correct the {field}. If it is right, repair the driver that publishes {holder}"
+
+    def _lost_devices(self, slice_name: str) -> list[str]:
+        objects = self._facts.session.cluster.objects
+        if (source := objects.find(ResourceSlice, slice_name)) is None:
+            return []
+        return lost_devices(source, objects.all(ResourceSlice).values(), objects.all(ResourceClaim).values())
+
+    def reservation_text(self) -> str:
+        """Say that less than half of a node is allocatable, or return an empty string."""
+        has = self._mismatch.has
+        resource = self._mismatch.key
+        if not (has and has.object and has.path == pointer("status", "allocatable", resource)):
+            return ""
+        allocatable = self._value(has) or 0
+        capacity = self._value(Setting(object=has.object, path=pointer("status", "capacity", resource))) or 0
+        if not 0 < 2 * parse_quantity(allocatable).nano < parse_quantity(capacity).nano:
+            return ""
+        share = f"{format_quantity(resource, allocatable)} of its {format_quantity(resource, capacity)}"
+        return f"{title(has.object)} has only {share} {resource} allocatable"
 
     def _one_sided_text(self, needs: Setting) -> str:
         """Word a requirement that nothing comes close to."""
@@ -181,6 +209,8 @@ class _Sides:
 
     def _device_count_text(self, needs: Setting, count: int, has: Setting, holder: str) -> str:
         demand = f"{_subject(needs)} asks for {count} matching devices"
+        if _field_name(has) == "devices" and 0 < len(devices := self._value(has) or ()) < count:
+            return f"{demand}, but {holder} lists only {len(devices)}"
         if _field_name(has) in ("devices", "attributes", "capacity"):
             return f"{demand}, but {holder} has fewer"
         return f"{demand}, but one in {holder} has {self._field_text(has)}"
@@ -265,6 +295,8 @@ def _field_name(setting: Setting) -> str:
 def _tolerated_text(toleration: dict[str, str], differing_field: str) -> str:
     """Write a toleration like a taint, so that the two are easy to compare."""
     text = "=".join(filter(None, [toleration.get("key", "any key"), toleration.get("value")]))
+    if toleration.get("key") and not toleration.get("value"):
+        text = f'the key "{text}"'
     if differing_field == "effect":
         return f"{text} with effect {toleration.get('effect')}"
     return f"{text} with an empty value" if differing_field == "value" and not toleration.get("value") else text

@@ -119,7 +119,7 @@ def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -
         for index, old in enumerate(context.pod.spec.tolerations):
             if _is_meant_for(old, taint, context):
                 patch = PodPatch((replace_op(msgspec.to_builtins(toleration), "spec", "tolerations", index),))
-                step = ChangeStep(FixKind.TOLERATION, f"Change the toleration of {old.key} to {taint}", (patch,))
+                step = ChangeStep(FixKind.TOLERATION, f'Change the toleration of "{old.key}" to {taint}', (patch,))
         if is_maintenance_taint(taint):
             step = msgspec.structs.replace(
                 step, risk=Risk.DISRUPTIVE, consequence="The nodes may be about to go down."

@@ -35,8 +35,10 @@ def pvc_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
     unusable_fixes = dict[ClaimUse, list[Steps]]()
     other_fixes = dict[ClaimUse, list[Steps]]()
     for claim_use in claim_uses(context.pod):
-        is_broken, steps = _fixes_for(context, claim_use, node_rows)
-        (unusable_fixes if is_broken else other_fixes)[claim_use] = [(step,) for step in steps]
+        is_broken, fixes = _fixes_for(context, claim_use, node_rows)
+        (unusable_fixes if is_broken else other_fixes)[claim_use] = [
+            fix if isinstance(fix, tuple) else (fix,) for fix in fixes
+        ]
     for required_steps in islice(cheapest_first(list(unusable_fixes.values()), COSTS), _MAX_COMBINATIONS):
         if required_steps:
             yield required_steps
@@ -73,15 +75,15 @@ def _rejected_nodes(context: FixContext, claim_use: ClaimUse) -> Mask:
         return context.rejected_nodes(pod_record, _PLUGINS)
 
 
-def _fixes_for(context: FixContext, claim_use: ClaimUse, node_rows: Ints) -> tuple[bool, Iterator[ChangeStep]]:
+def _fixes_for(context: FixContext, claim_use: ClaimUse, node_rows: Ints) -> tuple[bool, Iterator[ChangeStep | Steps]]:
     """Return whether a PVC is unusable on every node, and its candidate fixes."""
     catalog = ClusterStorage.of(context.cluster).catalog
     claim = catalog.claims.get(claim_use.key)
     problem = claim_problem(claim_use, context.pod, catalog)
     if claim is None:
-        return True, (missing_ephemeral_fixes if claim_use.ephemeral else missing_claim_fixes)(
-            context, claim_use, catalog
-        )
+        if claim_use.ephemeral:
+            return True, missing_ephemeral_fixes(context, claim_use, catalog)
+        return True, missing_claim_fixes(context, claim_use, catalog)
     if problem is VolumeClaimProblem.NOT_OWNER:
         owner = claim.metadata.controller
         reason = f"it belongs to {owner.kind} {owner.name}" if owner else "it has no owner"

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, ObjectReplacement, PodPatch
 from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
-from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.volumes.claim_sources import claim_from_stateful_set, is_stateful_set_claim
 from kschedctl.causes.volumes.pvc_helpers import (
     create_storage_class_step,
@@ -29,7 +29,9 @@ from kschedctl.scheduler.volumes.claims import ClaimUse, claim_class_name
 from kschedctl.workloads.generated_claims import ephemeral_claim
 
 
-def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog) -> Iterator[ChangeStep]:
+def missing_claim_fixes(
+    context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog
+) -> Iterator[ChangeStep | Steps]:
     """Create a missing PVC, or correct its name."""
     is_from_stateful_set = is_stateful_set_claim(context, claim_use.key.name)
     if is_from_stateful_set and (template_claim := claim_from_stateful_set(context, claim_use.key.name)) is not None:
@@ -48,13 +50,14 @@ def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: Stora
     if not provisioning_classes(catalog) and "standard" not in catalog.classes:
         step = create_storage_class_step("standard", catalog)
         claim = new_claim(claim_use.key.namespace, claim_use.key.name, "standard", None)
-        fix_text = f"Create PVC {claim.name} and a StorageClass that provisions it"
-        edits = (*step.edits, ObjectCreation((claim,)))
         note = (
-            "The volume starts empty. If the PVC exists already, export the PVCs, PVs and StorageClasses instead, "
-            "and add them with another -c."
+            "The volume starts empty, and its size of 1Gi is a guess. If the PVC exists already, export the PVCs, "
+            "PVs and StorageClasses instead, and add them with another -c."
         )
-        yield replace(step, text=fix_text, edits=edits, consequence=note, risk=Risk.TRADE_OFF)
+        yield (
+            step,
+            ChangeStep(FixKind.CLAIM, f"Create PVC {claim.name}", (ObjectCreation((claim,)),), consequence=note),
+        )
     if not is_from_stateful_set:
         yield from context.typo_steps(f"volumes/{volume_index(context, claim_use)}/")
 

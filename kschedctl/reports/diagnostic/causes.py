@@ -146,11 +146,13 @@ def _of_workloads(
         text = _reason(cause) if cause.names_workload else _headline(subject.state(first), _reason(cause))
         evidence = cause.evidence
     blocker = blockers.get(_reason(cause))
+    finding = finding_statement(blocker, None) if blocker else None
     statement = Statement(
         text,
         list(dict.fromkeys(evidence)),
         untested_step(cause.next_step, cause.commands, answer.cluster),
-        location=finding_statement(blocker, None).location if blocker else _location(first),
+        location=finding.location if finding else _location(first),
+        asks_for_edit=finding is not None and finding.asks_for_edit,
         workload=short_name(first.workload),
         scope=list(_other_workloads(group)),
     )

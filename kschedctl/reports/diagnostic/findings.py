@@ -37,7 +37,13 @@ def finding_statement(caveat: Caveat, cluster: ClusterSummary | None) -> Stateme
     if location and source and source.template:
         location += f", from {source.template}"
     step = untested_step(caveat.next_step, caveat.commands, cluster)
-    return Statement(caveat.reason or caveat.message, caveat.evidence, step, location)
+    return Statement(
+        caveat.reason or caveat.message,
+        caveat.evidence,
+        step,
+        location,
+        asks_for_edit=caveat.code == "admission-policy",
+    )
 
 
 def untested_step(instruction: str, commands: Sequence[str], cluster: ClusterSummary | None) -> NextStep | None:

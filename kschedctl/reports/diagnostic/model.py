@@ -62,6 +62,7 @@ class Statement(Struct, frozen=True):
         scope: Whole sentences on what else it affects.
         workload: The first workload that it blocks, for a list that has no room for `text`.
         is_tabulated: Whether the command's own table lists it, so that the default view need not.
+        asks_for_edit: Whether the step is to edit `location`, so that its commands only show something.
     """
 
     text: str
@@ -71,14 +72,15 @@ class Statement(Struct, frozen=True):
     scope: Sequence[str] = ()
     workload: str = ""
     is_tabulated: bool = False
+    asks_for_edit: bool = False
 
     @property
     def located_step(self) -> NextStep | None:
-        """The step. If it has neither a command nor an edit, it gets the line to look at."""
+        """The step. Unless a command or an edit makes the change, it gets the line to look at."""
         if self.step is None or self.step.proof or not self.location:
             return self.step
         first, *others = self.step.actions
-        if first.commands or first.edits:
+        if first.edits or (first.commands and not self.asks_for_edit):
             return self.step
         return replace(self.step, actions=[replace(first, edits=[ShownEdit(self.location)]), *others])
 

@@ -205,6 +205,8 @@ def shortage_text(subject: str, details: Sequence[FailureDetail], node_count: in
         message_prefix = f"Volume attach limit for {cause.key}: needs"
     if allocatable_amounts and max(allocatable_amounts) < requested_amount:
         request_text, range_phrase = _request_and_range_texts(subject, requested_amount, allocatable_amounts)
+        if cause.code == CauseCode.VOLUME_ATTACH_LIMIT:
+            return f"Volume attach limit for {cause.key} is {range_phrase}, but the pod needs {request_text}"
         if max(allocatable_amounts):
             return f"{message_prefix} {request_text}, only {range_phrase} allocatable"
         return f"{message_prefix} {request_text}, {'the node has' if node_count == 1 else 'these nodes have'} none"

@@ -92,7 +92,7 @@ def _price(step: RemedyChange) -> Iterator[str]:
     if any(edit.template for edit in step.edits):
         yield "Make the edit in the Helm chart or its values."
     if any(line.endswith(": ...") for edit in step.edits if edit.added for line in edit.removed):
-        yield "The edit below leaves out the current value."
+        yield 'Below, "..." stands for the value in your file.'
     if any(edit.is_shared for edit in step.edits):
         yield "A YAML anchor shares this value, so copy it before you edit it."
 
