@@ -128,7 +128,8 @@ class ReportedAnswers:
     def _print_unevaluated(self, verdict_exit_code: ExitCode, *, is_on_screen: bool) -> None:
         unevaluated_messages = self._messages("not-judged")
         if is_on_screen and unevaluated_messages and verdict_exit_code is ExitCode.FAILED:
-            print_stderr("some pods cannot be evaluated", "error")  # the headline says why
+            first = next(caveat for caveat in self._caveats if caveat.code == "not-judged")
+            print_stderr(first.reason or first.message, "error")  # the screen has the evidence and the step
             return
         for text in unevaluated_messages:
             print_stderr(text, "error" if verdict_exit_code is ExitCode.FAILED else "warning")

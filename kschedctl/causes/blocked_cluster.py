@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.owners import SettingOwners
 from kschedctl.causes.stages.base import StageCause
-from kschedctl.causes.stages.rollback import is_template_fault, with_rollback
+from kschedctl.causes.stages.rollback import is_template_fault, running_replica_set, with_rollback
 from kschedctl.causes.witnesses import Witnesses
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.records import Records
@@ -62,5 +62,10 @@ class BlockedCluster(Struct, frozen=True, dict=True):
         """A release brings its own template, so only a question about the cluster gets a rollback."""
         if (self.release and self.release.objects) or not is_template_fault(cause.reason):
             return cause
-        words = with_rollback(cause.words, cause.workload, self.records.store)
+        key = ("rollback", cause.workload)  # each of its failing pods has a cause
+        if key not in self.cache:
+            self.cache[key] = running_replica_set(cause.workload, self.records.store)
+        if (replica_set := self.cache[key]) is None:
+            return cause
+        words = with_rollback(cause.words, cause.workload, replica_set)
         return replace(cause, reason=replace(cause.reason, wording=words))

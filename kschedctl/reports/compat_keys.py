@@ -28,7 +28,7 @@ from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import join_sentences
 from kschedctl.reports.suggest.build import fix_report
-from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.suggest.fixes import ONE_POD_NOTE, FixReport
 from kschedctl.reports.suggest.model import (
     ChangeReport,
     EditReport,
@@ -106,7 +106,7 @@ def _suggestion_report(fix: Fix, report: FixReport) -> SuggestionReport:
         changes=_change_reports(parts, fix.target, fix.definitions),
         commands=report.steps[0].commands,
         risk=report.risk,
-        consequence=join_sentences(step.effect, "It was tested for one pod only." if is_for_one_pod else ""),
+        consequence=join_sentences(step.effect, ONE_POD_NOTE if is_for_one_pod else ""),
         remaining=None if is_for_one_pod else result.unscheduled_replicas,
         one_pod_only=is_for_one_pod,
         change_in=step.change_in,

@@ -20,7 +20,7 @@ def test_fix_removes_all_blocking_taints_in_any_order(run, tmp_path, monkeypatch
     result = run("explain", "pod.json", "-c", "cluster.json", "--suggest")
     assert (result.code, result.err) == (1, "")
     words = " ".join(result.out.split())
-    assert "Uncordon n1 and remove taint" in words
+    assert "uncordon n1 and remove taint" in words
     assert "remove taint c:NoExecute from n1" in words
     assert "remove taint a=b:NoSchedule from n1" in words
 

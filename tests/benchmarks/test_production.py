@@ -34,7 +34,7 @@ def test_generated_manifests_and_scenarios_are_accepted(row, tmp_path):
 def test_failed_baseline_run_gets_no_speedup_ratio(capsys):
     assert main(["--rows", "displaced", "--nodes", "6", "--baseline", "false"]) == 1
     log, table = capsys.readouterr().out.rsplit("\n\n", 1)
-    assert "pods scheduled" in log
+    assert "is pending" in log
     assert cells(table)[1][5:] == ["1", "", ""]
 
 

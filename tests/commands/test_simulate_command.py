@@ -159,7 +159,7 @@ def test_strict_caveats_exits_2_for_uncalled_extender(run, tmp_path):
     assert run(*arguments).code == 0
     strict = run(*arguments, "--strict-caveats")
     assert strict.code == 2
-    assert "not called" in strict.err
+    assert "extenders-not-called" in strict.err
 
 
 def test_invalid_quantity_in_patch_exits_2(run, tmp_path):

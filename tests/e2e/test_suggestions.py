@@ -359,6 +359,21 @@ def test_fix_binds_pvc_to_existing_persistent_volume(cluster, problem):
     wait_for_phase(cluster, "pv/pvc-old", "Bound")
 
 
+def test_missing_storage_class_is_created_for_the_driver_of_its_volumes(cluster):
+    cluster.add_nodes("a1")
+    earlier, claim = (
+        m.manifest("v1", "PersistentVolumeClaim", name, m.NAMESPACE, spec=m.CLAIM_SPEC) for name in ("old", "data")
+    )
+    mount = {"volumes": [{"name": "old", "persistentVolumeClaim": {"claimName": "old"}}]}
+    cluster.apply(m.storage_class(), earlier, m.pod("other", m.pod_spec(100, **mount)))
+    wait_for_phase(cluster, "pvc/old", "Bound")
+    cluster.kubectl("delete", "storageclass", m.CLAIM_SPEC["storageClassName"])
+    cluster.apply(claim, web("Deployment", m.pod_spec(500, **MOUNT)))
+    run_fix(cluster, "new-class")
+    cluster.settle()
+    cluster.expect(web=Pods(running=1))
+
+
 def test_local_volume_is_created(cluster):
     cluster.add_nodes("a1")
     local_class = m.storage_class() | {"provisioner": "kubernetes.io/no-provisioner"}

@@ -99,7 +99,7 @@ def load(tmp_path, monkeypatch):
 def absent_kinds(summary):
     """Map the kind of each `kind-absent` caveat to whether it may change the result."""
     result = [c for c in summary.caveats if c.code == "kind-absent"]
-    return {re.match(r"the input has no (\w+)", c.reason)[1]: c.may_change_answer for c in result}
+    return {re.match(r"the cluster input has no (\w+)", c.reason)[1]: c.may_change_answer for c in result}
 
 
 FULL = [pod("low", "a", **BIG), pod("low-2", "b", **BIG)]
@@ -179,7 +179,7 @@ class TestExplain:
 
     def test_caveat_includes_kubectl_command_and_assumption(self, load):
         (caveat,) = explain_pod(load(*NODES, *FULL), made(pod("p", priority=9, **SMALL))).cluster.caveats
-        assert caveat.evidence == ["Assuming no PDB limits preemption or drains."]
+        assert caveat.reason.endswith("assumes no PDB limits preemption or drains")
         assert caveat.commands[0].startswith("kubectl get poddisruptionbudgets -A")
 
     @pytest.mark.parametrize(

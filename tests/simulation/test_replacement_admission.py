@@ -115,7 +115,7 @@ def test_cause_names_the_limit_range_only_for_a_default(resources, fix):
     assert (group["cause"].get("object") or {}).get("kind") == (None if resources else "LimitRange")
 
 
-@pytest.mark.parametrize(("amount", "kind"), [("1", "move"), ("5", None)])
+@pytest.mark.parametrize(("amount", "kind"), [("1", "move"), ("5", "request")])
 def test_deleting_the_pending_pod_is_the_fix_after_a_lower_default(amount, kind):
     cluster = [*stuck(spec(), spec(cpu("5"))), limit_range("5")]
     remedies = run_with_fix("simulate -o json", cluster, [limit_range(amount)]).report.get("remedies", [])

@@ -143,6 +143,8 @@ def results(run, files):
 def without_varying_keys(fields):
     if isinstance(fields.get("field"), str):  # the added volumes and ports shift the indexes in a path
         fields["field"] = re.sub(r"\.\d+", ".N", fields["field"])
+    if isinstance(fields.get("parent"), str):
+        fields["parent"] = re.sub(r"\[\d+]", "[N]", fields["parent"])
     return {key: value for key, value in fields.items() if key not in VARYING_KEYS}
 
 

@@ -174,7 +174,7 @@ def test_headline_states_the_change_since_a_snapshot(earlier_workloads, clause):
     case = Case("capacity --since earlier.json", [*NODES, *WEB], earlier=[*NODES, *earlier_workloads])
     case.report()  # writes the files
 
-    assert f"is blocked first; {clause}" in " ".join(cli.run(*case.arguments).stdout.split())
+    assert f"growth fits, and {clause}" in " ".join(cli.run(*case.arguments).stdout.split())
 
 
 @pytest.mark.slow(keep=1)

@@ -28,7 +28,7 @@ def test_release_that_fits_in_one_order_is_unknown_and_its_fix_holds(ask):
     unknown = finding(report, "order-dependent")
     assert report["verdict"] == "unknown"
     assert [item["name"] for item in unknown["objects"]] == ["large"]
-    assert "add 1 node to pool general" in unknown["message"]
+    assert "Add 1 node to pool general" in unknown["nextStep"]
     assert ask(f"simulate -c c.json -f m.json --add-node like=big {STRICT}")[0] == 0
 
 
@@ -52,7 +52,7 @@ def test_orders_sets_the_count_and_results_are_deterministic(ask):
     assert ask(f"simulate -c c.json -f m.json --orders 1 {STRICT}", c=UNEVEN, m=[LARGE, SMALL])[0] == 0
     reports = [ask("simulate -c c.json -f m.json --orders 25")[1] for _ in range(2)]
     assert reports[0] == reports[1]
-    assert " of 25 orders" in finding(reports[0], "order-dependent")["message"]
+    assert " of 25 simulated runs" in finding(reports[0], "order-dependent")["message"]
 
 
 def test_priority_does_not_protect_a_pod_that_cannot_preempt(ask):

@@ -139,7 +139,7 @@ def test_unready_replica_blocks_an_ordered_ready_update():
     done, result = roll([node("n1", cpu="3"), db("", **OTHER), *members], db(""))
 
     assert (done.updated, done.old) == (0, 3)
-    assert done.stuck == "default/db-1: not ready, and OrderedReady waits for it"
+    assert done.stuck == "pod default/db-1 is not ready, and OrderedReady waits for it"
     assert remaining_old_pods(result) == ["db-0", "db-1", "db-2"]
 
 
@@ -152,7 +152,7 @@ def test_first_unready_replica_is_reported():
     ]
     done, _ = roll([node("n1", cpu="4"), workload("StatefulSet", "db", 4, **OTHER), *members], db(""))
 
-    assert done.stuck.startswith("default/db-1: not ready")
+    assert done.stuck.startswith("pod default/db-1 is not ready")
 
 
 @pytest.mark.parametrize(

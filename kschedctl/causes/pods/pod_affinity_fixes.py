@@ -87,6 +87,8 @@ def _label_namespace(context: FixContext, term: PodAffinityTerm, name: str) -> I
     if any(selector.matches(other.metadata.labels) for other in objects.all(Namespace).values()):
         return
     labels = namespace.metadata.labels
+    if len(labels) == 1 and namespace.metadata.is_handwritten:
+        return  # it has only the default label, so the file does not show the labels of the real namespace
     for key, value in term.namespace_selector.match_labels.items():
         is_typo = is_similar(value, labels[key]) if key in labels else closest_name(key, labels)
         if labels.get(key) == value or is_typo or "kubernetes.io/" in key:

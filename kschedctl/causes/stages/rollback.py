@@ -27,18 +27,23 @@ def is_template_fault(reason: BlockReason) -> bool:
     return bool(reason.wording and reason.wording.advice and _TEMPLATE_FAULT.search(reason.text))
 
 
-def with_rollback(words: Wording, workload: WorkloadKey, store: Store) -> Wording:
-    """Put a rollback before the advice, if only the pods of one older revision are ready."""
+def running_replica_set(workload: WorkloadKey, store: Store) -> str | None:
+    """Return the ReplicaSet to roll back to, if only the pods of one older revision are ready."""
     deployment = store.ownership.workload(workload)
     if not isinstance(deployment, Deployment) or deployment.metadata.controller or deployment_source(deployment):
-        return words  # an owner or a deploy tool would roll forward again
+        return None  # an owner or a deploy tool would roll forward again
     old_pods = outdated_pods(deployment, store.replica_sets_of(deployment), store.pods_of)
     ready_pods = [pod for pod in store.pods_of(deployment) if is_ready(pod) and not pod.is_terminating]
     replica_sets = {owner.name for pod in old_pods if (owner := pod.metadata.controller)}
     if len(replica_sets) != 1 or {pod.name for pod in old_pods} != {pod.name for pod in ready_pods}:
-        return words
+        return None
+    return replica_sets.pop()
+
+
+def with_rollback(words: Wording, workload: WorkloadKey, replica_set: str) -> Wording:
+    """Put a rollback to the revision of a ReplicaSet before the advice."""
     # The previous revision need not be the running one, and a snapshot has no revision numbers.
-    lookup = kubectl_command("get", "rs", min(replica_sets), "-n", workload.namespace, "-o", _REVISION)
+    lookup = kubectl_command("get", "rs", replica_set, "-n", workload.namespace, "-o", _REVISION)
     undo = kubectl_command("rollout", "undo", "deployment", workload.name, "-n", workload.namespace)
     return replace(
         words,

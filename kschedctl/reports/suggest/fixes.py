@@ -124,7 +124,7 @@ FIXES_DOC: Final = doc(
 )
 
 
-ONE_POD_NOTE: Final = "verified for one pod only"
+ONE_POD_NOTE: Final = "It was tested for one pod only."
 OWN_FIXES_DOC: Final = doc("The fixes for this part of the report alone, the preferred one first.")
 
 

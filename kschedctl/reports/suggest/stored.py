@@ -40,12 +40,14 @@ def _from_remedy(remedy: RemedyReport) -> FixReport:
 
 def _from_suggestion(suggestion: SuggestionReport) -> FixReport:
     source = suggestion.change_in and f"change it in {suggestion.change_in}"
+    # The proof says this too. Releases before 0.9 wrote it as a clause.
+    consequence = suggestion.consequence.removesuffix(f" {ONE_POD_NOTE}").removesuffix("; verified for one pod only")
     step = RemedyChange(
         kind=suggestion.changes[0].kind,
         text=suggestion.text,
         subject=suggestion.unblocks and f"PodDisruptionBudget {suggestion.unblocks}",
         risk=suggestion.risk,
-        consequence="; ".join(filter(None, [suggestion.consequence.removesuffix(f"; {ONE_POD_NOTE}"), source])),
+        consequence="; ".join(filter(None, [consequence, source])),
         commands=suggestion.commands,
     )
     return FixReport(

@@ -142,6 +142,8 @@ def _on_one_screen(document: ReportDocument, display: DisplayOptions) -> str:
 
     A narrow terminal gets the same content as one of the standard width, on more lines.
     """
+    if document.diagnostic is not None and document.diagnostic.lists_all_steps:
+        return render_to_string(_screen_parts(document, display, _LIMITS[0]), display)
     standard = replace(display, width=max(display.width, SCREEN_WIDTH))
     for limits in _LIMITS:
         text = render_to_string(_screen_parts(document, standard, limits), standard)
