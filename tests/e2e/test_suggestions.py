@@ -366,12 +366,12 @@ def test_missing_storage_class_is_created_for_the_driver_of_its_volumes(cluster)
     )
     mount = {"volumes": [{"name": "old", "persistentVolumeClaim": {"claimName": "old"}}]}
     cluster.apply(m.storage_class(), earlier, m.pod("other", m.pod_spec(100, **mount)))
-    wait_for_phase(cluster, "pvc/old", "Bound")
+    cluster.settle()
     cluster.kubectl("delete", "storageclass", m.CLAIM_SPEC["storageClassName"])
     cluster.apply(claim, web("Deployment", m.pod_spec(500, **MOUNT)))
     run_fix(cluster, "new-class")
     cluster.settle()
-    cluster.expect(web=Pods(running=1))
+    cluster.expect(web=Pods(running=1), other=Pods(running=1))
 
 
 def test_local_volume_is_created(cluster):
