@@ -41,7 +41,7 @@ def with_scale_down(
             warnings=[*subject.warnings, *_minimum_warnings(removable)],
         )
     first_node, blocker = groups[0][0]
-    if _is_busy(first_node) and is_possible:  # nobody expects an autoscaler to remove such a node
+    if _is_busy(first_node) and is_possible:  # an autoscaler is not expected to remove such a node
         return replace(subject, evidence=[*subject.evidence, *reasons])
     step = None if _is_busy(first_node) else scale_down_step(blocker, first_node.node, cluster)
     if managed[1:]:

@@ -141,7 +141,7 @@ def _condition(changes: Sequence[str]) -> str:
 
 
 def lost_pod_warnings(report: Simulation) -> Iterator[str]:
-    """Name the pods that are gone for good."""
+    """Name the pods that are deleted permanently."""
     victims = (victim for victim in report.evictions if not victim.recreated)
     preempted = [victim.pod for victim in victims if WorkloadKey.parse(victim.workload).kind == "Pod"]
     removed = [pod for pod in report.lost if pod not in preempted]
