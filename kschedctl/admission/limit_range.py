@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.defaults import with_defaults
 from kschedctl.admission.refused_fields import containers_by_path, field_tokens, resource_setting
-from kschedctl.admission.rejection import FieldProblem
+from kschedctl.admission.rejection import FieldProblem, LimitBreach
 from kschedctl.admission.validation.field import Field
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, LimitRangeItem
@@ -115,6 +115,7 @@ def limit_range_problems(
         setting = f"{rule[-2]}.{rule[-1]} of LimitRange {limit_range.full_name}"
         hint = f"Set requests and limits on {subject} that satisfy {setting}, or relax it"
         origin = f"{subject} violates {setting}"
+        breach = LimitBreach(subject, f"{rule[-2]}.{rule[-1]}", limit_range.full_name, rule[-1])
         settings: tuple[Setting, ...] = (_setting(limit_range, *rule), field)
         if rule[-2] == "maxLimitRequestRatio":
             settings += (Setting(path=field.path.replace("/limits/", "/requests/")),)
@@ -124,7 +125,9 @@ def limit_range_problems(
             if default and written and len(limit_ranges) == 1 and _lacks_limit(written, subject, resource):
                 source = f"{'default' if resource in item.default else 'max'}.{resource}"
                 origin += f" with the default limit of {default} from {source}"
-        problems.setdefault(text, FieldProblem("", f"forbidden: {text}", hint, limit_range.name, origin, settings))
+                breach = replace(breach, default_limit=str(default), default_setting=source)
+        problem = FieldProblem("", f"forbidden: {text}", hint, limit_range.name, origin, settings, breach=breach)
+        problems.setdefault(text, problem)
     return list(problems.values())
 
 
@@ -175,7 +178,12 @@ def default_limit_problem(
         origin = f"container {container} sets no {resource} limit, so {setting} applies"
         rule = _setting(limit_range, "spec", "limits", limit_range.spec.limits.index(item), field, resource)
         settings = Setting(path=pointer(*field_tokens(problem.path), resource)), rule
-        return replace(problem, hint=hint, limit_range=limit_range.name, origin=origin, settings=settings)
+        source = f"{field}.{resource}"
+        limit = str(_item_defaults(item)[0][resource])
+        breach = LimitBreach(f"container {container}", source, limit_range.full_name, resource, limit, source)
+        return replace(
+            problem, hint=hint, limit_range=limit_range.name, origin=origin, settings=settings, breach=breach
+        )
     return problem
 
 

@@ -5,34 +5,37 @@ from __future__ import annotations
 import json
 import re
 import shlex
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final
 
+from kschedctl.admission.limit_wording import limit_wording
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
+from kschedctl.admission.rejection import FieldProblem
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.units import format_quantity
 from kschedctl.objects.wording import Wording, describe_command, quotation
 
 _NAME: Final = r"[\w.-]{1,253}"
-_AMOUNT: Final = r"\d+(?:\.\d+)?\w*"
 _MAX_INLINE: Final = 60
 _MAX_VIOLATIONS: Final = 180
-_EXCESS: Final = re.compile(
-    rf"(?P<rule>(?:(?P<bound>min|max)imum )?(?P<resource>[\w./-]{{1,253}}) (?:usage|max limit to request ratio) "
-    rf"per \w+ is {_AMOUNT}), but (?:request|limit|provided ratio) is "
-    r"(?P<amount>\d{1,18}(?:\.\d{1,9})?(?:[KMGT]i|[mkMGT])?)\b"
-)
+_INVALID_FIELD: Final = re.compile(r"(?:^|is invalid: )\[?((?:spec|metadata)\S*): (.*)", re.DOTALL)
 _REQUEST_PREFIX: Final = re.compile(r'^(?:FailedCreate: )?(?:Error creating: )?(?:pods "[^"]*" is )?(?:forbidden: )?')
 
 
-def refusal_wording(message: str, namespace: str, priority_class: str = "") -> Wording:
-    """Word a message, which may end with the clauses that `AdmissionRejection.explained` adds."""
+def refusal_wording(
+    message: str, namespace: str, priority_class: str = "", problems: Sequence[FieldProblem] = ()
+) -> Wording:
+    """Word the API server's message. The `problems` of a simulated refusal know which LimitRange is behind it."""
+    place = f"namespace {namespace}" if namespace else "its namespace"
     for pattern, word in _WORDINGS:
         if match := re.search(pattern, message, re.DOTALL):
             if word is _quota_scope and namespace and priority_class in re.findall(_NAME, match[0]):
                 return priority_quota_wording(priority_class, namespace, word(match, namespace).evidence)
-            return word(match, f"namespace {namespace}" if namespace else "its namespace")
+            return word(match, place)
+    if wording := limit_wording(message, place, problems):
+        return wording
+    if match := _INVALID_FIELD.search(message):
+        return _invalid_field(match)
     return Wording("the API server rejects its pods", quotation("It says", _REQUEST_PREFIX.sub("", message)))
 
 
@@ -61,79 +64,6 @@ def overhead_evidence(quota_entry: str, spec: PodSpec) -> list[str]:
         return []
     amount = format_quantity(resource, spec.overhead[resource])
     return [f"RuntimeClass {spec.runtime_class_name} adds an overhead of {amount} {resource} to each pod."]
-
-
-def _worst_container(match: re.Match[str]) -> re.Match[str]:
-    """Narrow a message to the container that is furthest from the matched bound, since a fix must cover that one."""
-    if (first := _EXCESS.match(match[0])) is None:
-        return match
-    errors = [error for error in _EXCESS.finditer(match.string) if error["rule"] == first["rule"]]
-    setting = f" violates {first['bound'] or 'maxLimitRequestRatio'}.{first['resource']} of "
-    origins = [clause for clause in match.string.split("; ") if setting in clause]
-    if len(errors) < 2 or len(origins) not in (0, len(errors)):
-        return match
-    amounts = [parse_quantity(error["amount"]).nano for error in errors]
-    index = amounts.index(min(amounts) if first["bound"] == "min" else max(amounts))
-    return match.re.search("; ".join([errors[index][0], *origins[index : index + 1]])) or match
-
-
-def _limit_range(match: re.Match[str], namespace: str) -> tuple[str, str]:
-    """Name the LimitRange and what breaks its rule. The API server's own message names neither."""
-    origin = re.search(r"; (container \S+|the pod) .*? of (LimitRange [\w./-]+)", match.string)
-    return (origin[2], origin[1]) if origin else (f"a LimitRange in {namespace}", "it")
-
-
-def _broken_bound(match: re.Match[str], namespace: str) -> Wording:
-    match = _worst_container(match)
-    rule, subject = _limit_range(match, namespace)
-    resource = match["resource"]
-    is_maximum = match["bound"] == "maximum"
-    bound = f"{'at most' if is_maximum else 'at least'} {match['value']}"
-    side = match["side"] or match["unset"]
-    if match["type"] == "PersistentVolumeClaim":
-        subject = "its PVC"
-    actual = f"has a {resource} {side} of {match['amount']}" if match["amount"] else f"sets no {resource} {side}"
-    return Wording(
-        f"{subject} {actual}, but {rule} {'allows' if is_maximum else 'requires'} {bound}",
-        (f"That is the {match['bound']} {resource} usage per {match['type']}, which the API server enforces.",),
-        f"Set resources.{side}s.{resource} to {bound}, or ask the owner of the LimitRange to change it",
-    )
-
-
-def _broken_ratio(match: re.Match[str], namespace: str) -> Wording:
-    match = _worst_container(match)
-    rule, subject = _limit_range(match, namespace)
-    resource, allowed, ratio = match.groups()
-    actual = (
-        f"its {resource} limit is {float(ratio):g} times its request"
-        if ratio
-        else f"it lacks a {resource} request or limit"
-    )
-    if ratio and (default := re.search(r"^[^;]*; [^;]* with the default limit of (\S+)", match.string)):
-        actual = f"its default {resource} limit of {default[1]} is {float(ratio):g} times its request"
-    return Wording(
-        f"{actual}, but {rule} allows a ratio of {allowed}",
-        (f"The API server applies that maxLimitRequestRatio to {subject}.",),
-        f"Set a {resource} request, and a limit of at most {allowed} times that request",
-    )
-
-
-def _request_above_limit(match: re.Match[str], namespace: str) -> Wording:
-    field, request, resource, limit = match.groups()
-    rule, subject = _limit_range(match, namespace)
-    advice = f"Set resources.limits.{resource} to at least {request}, or lower the request"
-    if "of LimitRange" not in match.string:
-        reason = f"its {resource} request of {request} is above its limit" + (f" of {limit}" if limit else "")
-        return Wording(reason, (f"The API server says that {field} must be less than or equal to the limit.",), advice)
-    return Wording(
-        f"it requests {request} {resource}, but {rule} gives it "
-        + (f"a limit of {limit}" if limit else "a lower limit"),
-        (
-            f"That default applies because {subject} sets no {resource} limit.",
-            "A request must be less than or equal to its limit.",
-        ),
-        advice,
-    )
 
 
 def _pod_security(match: re.Match[str], namespace: str) -> Wording:
@@ -215,7 +145,7 @@ def _failed_webhook(match: re.Match[str], _namespace: str) -> Wording:
     )
 
 
-def _invalid_field(match: re.Match[str], _namespace: str) -> Wording:
+def _invalid_field(match: re.Match[str]) -> Wording:
     if match[2] == "Required value":
         return Wording(f"its pods lack {match[1]}, which is required", advice=f"Set {match[1]} in the pod's manifest")
     return Wording(
@@ -231,24 +161,10 @@ _WORDINGS: Final[tuple[tuple[str, Callable[[re.Match[str], str], Wording]], ...]
     (r'failed calling webhook "([^"]+)":? ?(.*)', _failed_webhook),
     (r'violates PodSecurity "(\w+):([\w.]+)":? ?(.*)', _pod_security),
     (r"insufficient quota to match these scopes.*", _quota_scope),
-    (
-        rf"(?P<bound>minimum|maximum) (?P<resource>\S+) usage per (?P<type>\w+) is (?P<value>{_AMOUNT})"
-        rf"(?:, but (?P<side>\w+) is (?P<amount>{_AMOUNT})|\.\s+No (?P<unset>\w+))",
-        _broken_bound,
-    ),
-    (
-        rf"([\w./-]+) max limit to request ratio per \w+ is ({_AMOUNT}), but (?:provided ratio is (\d+\.?\d*))?",
-        _broken_ratio,
-    ),
-    (
-        rf'(spec\S+): Invalid value: "([^"]+)": must be less than or equal to (\S+) limit(?: of ({_AMOUNT}))?',
-        _request_above_limit,
-    ),
     (f"no PriorityClass with name ({_NAME})", _missing("PriorityClass", "priorityClassName")),
     (f'RuntimeClass "({_NAME})" not found', _missing("RuntimeClass", "runtimeClassName")),
     (rf"error looking up service account ([\w-]+/{_NAME})", _missing("ServiceAccount", "serviceAccountName")),
     (f'namespaces "{_NAME}" not found', _missing_namespace),
     (r"in namespace (\S+) because it is being terminated", _terminating_namespace),
-    (r"(?:^|is invalid: )\[?((?:spec|metadata)\S*): (.*)", _invalid_field),
 )
 """The messages of kube-apiserver 1.34. Those with free text come first, since that can quote any other."""

@@ -15,6 +15,23 @@ RequiredValues = tuple[tuple[str, str | bool | int | tuple[str, ...]], ...]
 """JSON Pointers into a pod, each with a value."""
 
 
+class LimitBreach(Struct, frozen=True):
+    """Who breaks which setting of a LimitRange. The API server's message names neither."""
+
+    subject: str
+    """The container or the pod, such as `container app`."""
+    setting: str
+    """The setting, such as `max.cpu`."""
+    limit_range: str
+    """The namespace and name of the LimitRange."""
+    resource: str
+    """The resource of that setting."""
+    default_limit: str = ""
+    """The limit that the LimitRange supplies, if the container sets none and that leads to the error."""
+    default_setting: str = ""
+    """The setting that supplies it, such as `default.cpu`."""
+
+
 class FieldProblem(Struct, frozen=True):
     """One validation or admission error."""
 
@@ -32,6 +49,8 @@ class FieldProblem(Struct, frozen=True):
     """That setting, and the field of the pod that conflicts with it."""
     resource: str = ""
     """The resource whose request conflicts with its limit, if that is the error."""
+    breach: LimitBreach | None = None
+    """The facts behind `origin`, if a LimitRange causes the error."""
 
     def __str__(self) -> str:
         return f"{self.path}: {self.message}" if self.path else self.message

@@ -45,6 +45,7 @@ class Remark(Struct, frozen=True):
         covers_symptom: Whether `reason` says all that the filter would.
         is_detail: Whether it only illustrates the reason, so that it is no evidence.
         is_aside: Whether it does not explain the headline, so that the default view leaves it out.
+        stated_change: The end of the path of a field whose earlier and present values it gives.
     """
 
     code: str
@@ -57,6 +58,7 @@ class Remark(Struct, frozen=True):
     covers_symptom: bool = False
     is_detail: bool = False
     is_aside: bool = False
+    stated_change: str = ""
 
 
 class BlockCause(Struct, frozen=True, kw_only=True):
@@ -103,6 +105,11 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         """Whether `text` itself says what happens to which workload, as that of a finding does."""
         return False
 
+    @property
+    def hint_stops_pods(self) -> bool:
+        """Whether following `hint` stops running pods, so that a safe fix comes before it."""
+        return False
+
     def text(self) -> str:
         """Return the reason that completes a headline such as "shop/web would stay pending: ..."."""
         raise NotImplementedError
@@ -138,6 +145,14 @@ class BlockCause(Struct, frozen=True, kw_only=True):
     def hint(self) -> str:
         """Return the advice for when no fix is verified."""
         return ""
+
+    def alternative(self) -> str:
+        """Return advice that needs no new nodes. It is shown beside a fix whose new nodes are costly."""
+        return ""
+
+    def stated_changes(self) -> list[str]:
+        """Return the ends of the paths whose earlier values the cause gives, so that a screen need not repeat them."""
+        return [fact.stated_change for fact in (*self.details(), *self.remarks) if fact.stated_change]
 
     def own_settings(self) -> Iterator[Setting]:
         """Yield the responsible fields that it knows without `mismatches`, the most likely first."""

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+
+from msgspec.structs import replace
 
 from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.causes.base import ComparisonCause, Remark
@@ -12,6 +13,7 @@ from kschedctl.causes.filter_wording import shortage_clause
 from kschedctl.causes.reasons import SELECTING_CAUSES, narrow
 from kschedctl.causes.volumes.claims import bound_volume_affinity
 from kschedctl.objects.apps import Deployment, StatefulSet
+from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import count_of_total, format_names, plural
@@ -60,9 +62,6 @@ class LostZone(ComparisonCause, frozen=True, kw_only=True):
             requirement = self.origin.requirement
             return f"Replace {requirement} with a preferred node affinity, or allow more zones"
         return f"Add a node that matches {self.origin.requirement} in another zone"
-
-
-_HPA_REACTS: Final = "makes its HPA scale"
 
 
 def lost_zone(attempt: FailedAttempt) -> LostZone | None:
@@ -114,29 +113,29 @@ def growth(attempt: FailedAttempt) -> Iterator[Remark]:
     if old_request < new_request:
         new_text, old_text = format_request(resource, new_request, old_request)
         text = f"its {resource} request rises from {old_text} to {new_text}"
+        field = pointer("requests", resource)
         if new_request == attempt.main.needs and not attempt.origin.demand:
             nodes = attempt.origins.named_nodes(attempt.nodes, narrow(attempt.reasons))
             reason = shortage_clause(attempt.main, nodes, f"its request rises from {old_text} to")
-            yield Remark("Growth", "", reason=reason, covers_symptom=True)
+            yield Remark("Growth", "", reason=reason, covers_symptom=True, stated_change=field)
         else:
-            yield Remark("Growth", text)
+            yield Remark("Growth", text, stated_change=field)
     if old_count < new_count:
-        text = _scaling_text(versions[0], versions[1], attempt)
+        scaling, *explanations = _scaling_remarks(versions[0], versions[1], attempt)
         is_about_count = (
             not (attempt.main.too_large or attempt.origin.demand) and old_count > 0 and old_request >= new_request
         )
-        yield (
-            Remark("Growth", "", reason=f"{text}, and the nodes run out of {resource}")
-            if is_about_count
-            else Remark("Growth", text)
-        )
-        if _HPA_REACTS in text:
-            yield Remark("Growth", "the HPA aims at a percentage of the request, so the same load needs more pods")
+        if is_about_count:
+            scaling = replace(scaling, text="", reason=f"{scaling.text}, and the nodes run out of {resource}")
+        yield replace(scaling, stated_change="/spec/replicas")
+        yield from explanations
     if (old_request < new_request or old_count < new_count) and _is_updated(*versions) and not attempt.main.too_large:
         yield from _outlook(versions[1], attempt)
 
 
-def _scaling_text(old: Deployment | StatefulSet, new: Deployment | StatefulSet, attempt: FailedAttempt) -> str:
+def _scaling_remarks(
+    old: Deployment | StatefulSet, new: Deployment | StatefulSet, attempt: FailedAttempt
+) -> list[Remark]:
     """Say how the replicas rise. An HPA is named if the new count is one that it would choose."""
     count = _replicas(new)
     span = f"from {_replicas(old)} to {count}"
@@ -146,11 +145,14 @@ def _scaling_text(old: Deployment | StatefulSet, new: Deployment | StatefulSet, 
         demand = replicas_for_requests(autoscaler, [old.spec.template.spec] * _replicas(old), attempt.spec)
         if min(demand.replicas, autoscaler.spec.max_replicas) == count:
             resource = "cpu" if _request(new, "cpu") != _request(old, "cpu") else "memory"
-            return f"the new {resource} request {_HPA_REACTS} {span} pods"
+            return [
+                Remark("Growth", f"the new {resource} request makes its HPA scale {span} pods"),
+                Remark("Growth", "the HPA aims at a percentage of the request, so the same load needs more pods"),
+            ]
         if count in (autoscaler.spec.min_replicas, autoscaler.spec.max_replicas):
             bound = "maxReplicas" if count == autoscaler.spec.max_replicas else "minReplicas"
-            return f"it grows {span} pods, the {bound} of its HPA"
-    return f"its replicas rise {span}"
+            return [Remark("Growth", f"it grows {span} pods, the {bound} of its HPA")]
+    return [Remark("Growth", f"its replicas rise {span}")]
 
 
 def _outlook(workload: Deployment | StatefulSet, attempt: FailedAttempt) -> Iterator[Remark]:

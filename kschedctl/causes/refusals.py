@@ -53,7 +53,9 @@ def _with_details(reason: BlockReason, details: str, namespace: str) -> BlockRea
         entries = [entry.partition(" for: ") for entry in unset.split("; ")]
         names = dict.fromkeys(name for *_, containers in entries for name in containers.split(",") if name)
         unset_in = " and ".join(f"container {name}" for name in names)
-        return replace(reason, unset_fields=tuple(entry[0] for entry in entries), unset_in=unset_in)
+        return replace(
+            reason, unset_fields=tuple(entry[0] for entry in entries), unset_in=unset_in, unset_containers=tuple(names)
+        )
     return reason
 
 

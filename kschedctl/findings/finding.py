@@ -48,6 +48,8 @@ class CheckResult(Struct, frozen=True):
         next_step: What to do about a finding that is not a note.
         is_mistake: Whether it is a mistake in the manifests, which strict mode should not offer to accept.
         former_id: The id under which an earlier release reported it. Accepting that id accepts this one too.
+        alternative: What to do if the change is meant to stay. It replaces `next_step` beside a fix that undoes it.
+        asks_for_edit: Whether the next step is to edit a manifest, so that its commands only show the rule.
     """
 
     id: str
@@ -58,6 +60,8 @@ class CheckResult(Struct, frozen=True):
     next_step: str = ""
     is_mistake: bool = False
     former_id: str = ""
+    alternative: str = ""
+    asks_for_edit: bool = False
 
     def finding(
         self,
@@ -75,7 +79,9 @@ class CheckResult(Struct, frozen=True):
     ) -> Finding:
         """Return a finding of this check."""
         weight = weight or self.weight
+        asides: tuple[str, ...] = ()
         if isinstance(message, Wording):
+            asides = message.asides
             next_step = next_step or message.advice
             evidence = (*message.evidence, *evidence)
             message = message.reason
@@ -91,6 +97,7 @@ class CheckResult(Struct, frozen=True):
             tuple(command),
             tuple(filter(None, evidence)),
             tuple(commands),
+            asides=asides,
         )
 
 
@@ -110,6 +117,8 @@ class Finding(Struct, frozen=True):
         evidence: Whole sentences that support `message`.
         commands: Shell commands for the next step.
         diagnosis: Replaces `evidence` on the screen. `full_message` stays comparable with that of a base revision.
+        asides: The sentences of the evidence that only repeat `message`. The default view leaves them out.
+        alternative: Replaces the check's `alternative`.
     """
 
     check: CheckResult
@@ -124,6 +133,8 @@ class Finding(Struct, frozen=True):
     evidence: tuple[str, ...] = ()
     commands: tuple[str, ...] = ()
     diagnosis: tuple[str, ...] = ()
+    asides: tuple[str, ...] = ()
+    alternative: str = ""
 
     @property
     def full_message(self) -> str:

@@ -6,14 +6,17 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection, LimitBreach, RuleViolation
 from kschedctl.findings.wording import MAX_CLAUSE, agreeing, pods_of, title_of, titles_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.wording import Wording, quotation
 from kschedctl.workloads import WorkloadKey
 
-_DEFAULT_LIMIT: Final = re.compile(r".* with the default limit of \S+ from (?P<source>\w+\.(?P<resource>\S+))")
+_DENIED: Final = " denied request: "
+"""In the API server's message, the policy precedes these words, and the message of its author follows them."""
 _DEMANDS_KEY: Final = re.compile(r"""["'](?P<key>[\w./-]+)["'] in object\.metadata\.(?P<noun>label|annotation)s""")
 
 
@@ -66,11 +69,11 @@ class Refusal(NamedTuple):
         """The errors as a sentence."""
         return as_sentence(f"The error {'is' if self.first.is_certain else 'would be'}: {self.errors}")
 
-    def origin(self, reason: str) -> str:
-        """Say whose rule it is, if `reason` has the rest of the error, so that a screen need not quote it again."""
-        policy, _, message = self.first.message.partition(" denied request: ")
-        if message and message in reason:
-            return f"The rule is in {policy}."
+    @property
+    def origin(self) -> str:
+        """The sentence that says whose rule it is, for a screen that does not quote the whole error."""
+        if self.first.rule == "admission-policy" and _denial_with_quotation(self):
+            return f"The rule is in {self.first.message.partition(_DENIED)[0]}."
         return as_sentence(self.first.origin) if self.first.is_immutable and self.first.origin else ""
 
     def words(self) -> Wording:
@@ -96,7 +99,9 @@ def _rejected(refusal: Refusal) -> Wording:
         message = f"{title_of(refusal.culprit)} {refusal.rejects} {refusal.target}"
     elif field:
         message += f" for an invalid {field}"
-    return Wording(message, (refusal.quoted,))
+    # The API server's usual error for an immutable field says no more than the message.
+    is_repeated = first.is_immutable and field and refusal.errors.endswith(": field is immutable")
+    return Wording(message, (refusal.quoted,), asides=(refusal.quoted,) if is_repeated else ())
 
 
 def _missing_namespace(refusal: Refusal) -> Wording:
@@ -148,35 +153,28 @@ def _limit_range(refusal: Refusal) -> Wording:
     from kschedctl.admission.refusal_wording import refusal_wording  # only a refusal needs it
 
     same_bound = tuple(other for other in refusal.violations if other.settings[:1] == refusal.first.settings[:1])
-    detail = refusal_wording(AdmissionRejection(same_bound).explained, refusal.culprit.namespace)
-    origins = list(dict.fromkeys(violation.origin for violation in refusal.violations if violation.origin))
-    if not origins:
+    detail = refusal_wording(str(AdmissionRejection(same_bound)), refusal.culprit.namespace, problems=same_bound)
+    breaches = list(dict.fromkeys(violation.breach for violation in refusal.violations if violation.breach))
+    if not breaches:
         return Wording(
             f"{title_of(refusal.culprit)} {refusal.rejects} {refusal.target}", (refusal.quoted,), detail.advice
         )
-    evidence = (*map(as_sentence, _joined_violations(origins)), refusal.quoted)
-    reason = re.sub("^its ", "the ", re.sub("^it ", "a container ", detail.reason))
-    return Wording(f"in {titles_of(refusal.subjects)}, {reason}", evidence, detail.advice)
+    subjects_by_rule = group_pairs((replace(breach, subject=""), breach.subject) for breach in breaches)
+    evidence = [_breach_sentence(subjects, breach) for breach, subjects in subjects_by_rule.items()]
+    return Wording(f"in {titles_of(refusal.subjects)}, {detail.reason}", (*evidence, refusal.quoted), detail.advice)
 
 
-def _joined_violations(origins: Sequence[str]) -> list[str]:
-    """Name each rule once, with all the containers that violate it."""
-    parts = (origin.rpartition(" violates ") for origin in origins)
-    return [
-        _violation_text(subjects, rule) if subjects[0] else rule
-        for rule, subjects in group_pairs((rule, subject) for subject, _, rule in parts).items()
-    ]
-
-
-def _violation_text(subjects: Sequence[str], rule: str) -> str:
+def _breach_sentence(subjects: Sequence[str], breach: LimitBreach) -> str:
     """Say what violates a rule. If a default does, say why it applies, since the template does not show it."""
     names = " and ".join(subjects)
-    if default := _DEFAULT_LIMIT.fullmatch(rule):
-        return (
-            f"{names} {'set' if subjects[1:] else 'sets'} no {default['resource']} limit, so the LimitRange's "
-            f"{default['source']} applies"
+    limit_range = f"LimitRange {breach.limit_range}"
+    if breach.default_limit:
+        verb = "set" if subjects[1:] else "sets"
+        return as_sentence(
+            f"{names} {verb} no {breach.resource} limit, so {breach.default_setting} of {limit_range} applies"
         )
-    return f"{names} {'violate' if subjects[1:] else 'violates'} {rule}"
+    verb = "violate" if subjects[1:] else "violates"
+    return as_sentence(f"{names} {verb} {breach.setting} of {limit_range}")
 
 
 def _priority_without_quota(refusal: Refusal) -> Wording:
@@ -192,12 +190,20 @@ def _priority_without_quota(refusal: Refusal) -> Wording:
     )
 
 
-def _policy(refusal: Refusal) -> Wording:
+def _denial(refusal: Refusal) -> str:
     verb = "denies" if refusal.first.is_certain else "may deny"
-    message = f"admission policy {refusal.culprit.name} {verb} {refusal.target}"
-    # The API server puts the message of the policy's author last.
-    reason = refusal.first.message.partition(" denied request: ")[2]
-    with_reason = f'{message} with "{reason}"'
+    return f"admission policy {refusal.culprit.name} {verb} {refusal.target}"
+
+
+def _denial_with_quotation(refusal: Refusal) -> str:
+    """Quote the policy's author. Return an empty string if there is no message, or it is too long for a headline."""
+    reason = refusal.first.message.partition(_DENIED)[2]
+    clause = f'{_denial(refusal)} with "{reason}"'
+    return clause if reason and len(clause) <= MAX_CLAUSE else ""
+
+
+def _policy(refusal: Refusal) -> Wording:
+    reason = refusal.first.message.partition(_DENIED)[2]
     expression = refusal.first.expression
     is_quotable = refusal.part in ("", "Pod") and 0 < len(expression) <= MAX_CLAUSE and expression not in reason
     place = "pod template" if refusal.part else "manifest"
@@ -212,11 +218,10 @@ def _policy(refusal: Refusal) -> Wording:
         advice += f". The {place} now has {values}"
     if advice and (parameters := refusal.first.parameters):
         advice += f". The policy's params are in {WorkloadKey(*parameters).in_words}"
-    return Wording(
-        with_reason if reason and len(with_reason) <= MAX_CLAUSE else message,
-        (as_sentence(refusal.errors),),
-        advice,
-    )
+    evidence = (as_sentence(refusal.errors),)
+    quoting = _denial_with_quotation(refusal)
+    is_repeated = bool(quoting) and len(refusal.violations) == 1
+    return Wording(quoting or _denial(refusal), evidence, advice, asides=evidence if is_repeated else ())
 
 
 def _mutation(refusal: Refusal) -> Wording:

@@ -16,6 +16,7 @@ class Wording(ReportObject, frozen=True):
     advice: Annotated[str, doc("What to do, if that cannot be simulated. May be empty.")] = ""
     commands: Annotated[tuple[str, ...], doc("Shell commands for `advice`.")] = ()
     names_workload: Annotated[bool, doc("Whether `reason` itself says what happens to which workload.")] = False
+    asides: Annotated[tuple[str, ...], doc("The sentences of `evidence` that the default view leaves out.")] = ()
 
 
 def describe_command(kind: str, namespace: str, name: str = "") -> str:

@@ -37,6 +37,7 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
     rule: Annotated[str, doc("The admission rule, such as limit-range-rejected, if `code` does not tell.")] = ""
     next_step: Annotated[str, doc("What to do, if the rule's usual advice does not apply.")] = ""
     unset_in: Annotated[str, doc("The containers that lack `unsetFields`, in words.")] = ""
+    unset_containers: Annotated[list[str], doc("The names of those containers.")] = []
     wording: Annotated[Wording | None, doc("The reason as a diagnostic words it, if `message` does not tell.")] = None
 
     @property
@@ -54,6 +55,7 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
             self.next_step,
             wording=self.wording,
             unset_in=self.unset_in,
+            unset_containers=tuple(self.unset_containers),
         )
 
     def advice(self, increases: Sequence[QuotaIncrease] = (), *, in_rollout: bool = False) -> str:
@@ -93,6 +95,7 @@ def blocked_by(block_reason: BlockReason | None) -> BlockedBy | None:
         next_step=block_reason.next_step,
         wording=block_reason.wording,
         unset_in=block_reason.unset_in,
+        unset_containers=list(block_reason.unset_containers),
     )
 
 
@@ -118,7 +121,12 @@ def wording_of(finding: Caveat) -> Wording | None:
     if not finding.reason:
         return None
     return Wording(
-        finding.reason, tuple(finding.evidence), finding.next_step, tuple(finding.commands), names_workload=True
+        finding.reason,
+        tuple(finding.evidence),
+        finding.next_step,
+        tuple(finding.commands),
+        names_workload=True,
+        asides=tuple(finding.asides),
     )
 
 

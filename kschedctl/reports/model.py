@@ -74,6 +74,11 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     reason: Annotated[str, doc("The first part of `message`, which completes a headline. May be empty.")] = ""
     evidence: Annotated[list[str], doc("The other sentences of `message`.")] = []
     commands: Annotated[list[str], doc("Shell commands for `nextStep`. They were not simulated.")] = []
+    asides: Annotated[list[str], doc("The sentences of `evidence` that the default view leaves out.")] = []
+    alternative: Annotated[str, doc("What to do if the change is meant to stay. May be empty.")] = ""
+    asks_for_edit: Annotated[bool, doc("Whether `nextStep` edits `source`, and `commands` only show the rule.")] = (
+        False
+    )
 
     def __post_init__(self) -> None:
         # Reports of earlier releases have no weight.
@@ -136,6 +141,9 @@ class BlockedCause(ReportObject, frozen=True, kw_only=True):
     next_step: Annotated[str, doc("Advice that cannot be simulated. May be empty.")] = ""
     commands: Annotated[list[str], doc("Shell commands for `nextStep`.")] = []
     next_step_first: Annotated[bool, doc("Whether `nextStep` precedes the fixes, which only work around it.")] = False
+    next_step_stops_pods: Annotated[bool, doc("Whether `nextStep` stops running pods.")] = False
+    alternative: Annotated[str, doc("What to do in place of adding nodes. May be empty.")] = ""
+    stated_changes: Annotated[list[str], doc("The ends of the paths whose earlier values `text` gives.")] = []
 
     def __post_init__(self) -> None:
         # Programs use `code.name` and `is` as well as string operations, and a StrEnum member supports them all.

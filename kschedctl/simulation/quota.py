@@ -115,7 +115,7 @@ class QuotaLedger:
                 unset_in = " and ".join(dict.fromkeys(containers))
                 reason_text = f"{', '.join(missing)} in {unset_in}, which ResourceQuota {quota.full_name} requires"
                 reason = self._over_quota(quota, reason_text, pod, tuple(missing), are_unset=True)
-                return replace(reason, unset_in=unset_in)
+                return replace(reason, unset_in=unset_in, unset_containers=tuple(dict.fromkeys(missing.values())))
             if (shortfall := first_exceeded_entry(quota, self.used(quota), total_usage(quota, [pod]))) is not None:
                 hard_limit, used, requested = shortfall.formatted_amounts
                 amounts = f"{shortfall.name}: {used} of {hard_limit} used, {requested} requested"

@@ -97,6 +97,7 @@ class BlockReason(Struct, frozen=True):
         wording: The words for a diagnostic, if they need facts that only the component has.
         shortages: The limits of a quota that one more pod exceeds.
         unset_in: The containers that lack the `unset_fields`, in words.
+        unset_containers: The names of those containers.
     """
 
     stage: Stage
@@ -113,6 +114,7 @@ class BlockReason(Struct, frozen=True):
     wording: Wording | None = None
     shortages: tuple[QuotaShortage, ...] = ()
     unset_in: str = ""
+    unset_containers: tuple[str, ...] = ()
 
     @property
     def is_waiting(self) -> bool:
@@ -150,11 +152,11 @@ def refusal_reason(rejection: AdmissionRejection) -> BlockReason:
         next_step=error.next_step,
         required_values=error.required_values,
         server_message=error.message if error.rule == "dry-run-pod-rejected" else "",
-        wording=_refusal_wording(error, rejection.explained),
+        wording=_refusal_wording(error, rejection),
     )
 
 
-def _refusal_wording(error: RuleViolation, message: str) -> Wording:
+def _refusal_wording(error: RuleViolation, rejection: AdmissionRejection) -> Wording:
     from kschedctl.admission.refusal_wording import refusal_wording  # only a refusal needs it
 
     kind, namespace, name = error.culprit or ("", "", "")
@@ -163,6 +165,7 @@ def _refusal_wording(error: RuleViolation, message: str) -> Wording:
     if kind in ("PriorityClass", "RuntimeClass") and not error.rule:  # the cluster may have it
         advice = f"Add the manifest of {kind} {name}, or take the snapshot with that kind"
         return Wording(f"it uses {kind} {name}, which is not in the input", advice=advice)
-    wording = refusal_wording(message, name if kind == "Namespace" else namespace)
+    namespace = name if kind == "Namespace" else namespace
+    wording = refusal_wording(rejection.explained, namespace, problems=rejection.errors)
     has_own_advice = error.hint and error.path and not error.rule.endswith("-missing")
     return replace(wording, advice=str(error.hint).rstrip("."), commands=()) if has_own_advice else wording

@@ -504,7 +504,7 @@ def _with_settings(shortfall: Shortfall, session: Session, pod: Pod | None, cont
         text=text,
         settings=error.settings,
         rule="limit-range-rejected",
-        wording=refusal_wording(text, pod.namespace),
+        wording=refusal_wording(str(error), pod.namespace, problems=[error]),
     )
     return replace(shortfall, reason=reason)
 

@@ -63,7 +63,9 @@ def finding_text(finding: GateFinding, scenario: ScenarioResult) -> str:
     workloads = dict.fromkeys(named_workload(part.workload) for part in parts if part.workload)
     if others := [short_name(workload) for workload in workloads if workload != entry.workload]:
         sentences.append(f"{format_names(others)} would also be short of pods.")
-    return " ".join(sentences) + "".join(findings_about(scenario, entry)[0].message.partition(" Event: ")[1:])
+    if event := findings_about(scenario, entry)[0].event:
+        sentences.append(f"Event: {event}")
+    return " ".join(sentences)
 
 
 def diagnosed(report: Gate) -> ReportDocument:

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from kschedctl.admission.refusal_wording import refusal_wording
+from kschedctl.admission.rejection import AdmissionRejection, FieldProblem, LimitBreach
 from kschedctl.causes.suspect import field_label
 from tests.support import kueue
 from tests.support import manifests as m
@@ -39,10 +40,16 @@ def test_job_above_its_quota_and_the_nodes_gets_a_lower_parallelism():
 )
 def test_limit_range_refusal_leads_with_the_worst_container(error, bound, worst):
     amounts = (4, 8, 2)
-    errors = ", ".join(f"forbidden: {error} {amount}" for amount in amounts)
-    origins = "; ".join(f"container c{amount} violates {bound}.cpu of LimitRange shop/sizes" for amount in amounts)
+    problems = tuple(
+        FieldProblem(
+            "",
+            f"forbidden: {error} {amount}",
+            breach=LimitBreach(f"container c{amount}", f"{bound}.cpu", "shop/sizes", "cpu"),
+        )
+        for amount in amounts
+    )
 
-    words = refusal_wording(f"[{errors}]; {origins}", "shop")
+    words = refusal_wording(str(AdmissionRejection(problems)), "shop", problems=problems)
 
     assert f" {worst[1]}" in words.reason
     assert f"container {worst}" in " ".join([words.reason, *words.evidence])

@@ -38,6 +38,7 @@ from kschedctl.simulation.store import Store, pod_key
 from kschedctl.whatif.stuck_revisions import stuck_revision
 from kschedctl.workloads import WorkloadKey, replica_count
 from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.release import is_hook
 from kschedctl.workloads.replica_sets import template_changed
 from kschedctl.workloads.workload import key_of, pod_template
 
@@ -88,13 +89,15 @@ def _from_diagnosis(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[
             )
 
 
-def _release_order(entry: BlockedWorkload, _states: WorkloadStates) -> Iterator[LinkCandidate]:
+def _release_order(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[LinkCandidate]:
     reason = entry.cause.reason if isinstance(entry.cause, StageCause) else None
     if reason and reason.blocker and reason.code in (BlockCode.HELM_HOOK, BlockCode.SYNC_WAVE):
         text = "$waiter is applied only after $awaited, which is in an earlier sync wave or dependency."
-        tool, is_hook, _ = reason.text.rpartition("waits for ")[2].partition(" hook ")
-        if is_hook:
-            text = f"$waiter is applied only after the {tool} hook $awaited has finished."
+        awaited = states.ownership.workload(reason.blocker)
+        if reason.code == BlockCode.HELM_HOOK:
+            text = "$waiter is applied only after the Helm hook $awaited has finished."
+        elif awaited is not None and is_hook(awaited):
+            text = "$waiter is applied only after the sync hook $awaited has finished."
         yield LinkCandidate(reason.blocker, "ReleaseOrder", text)
 
 

@@ -10,6 +10,7 @@ from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import kubectl_command, listed, title
 from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
 from kschedctl.objects.apps import Job
+from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
 from kschedctl.products.gang_kinds import GANG_KINDS
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -38,6 +39,11 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
     def is_certain(self) -> bool:
         """Whether the jobs need all their pods at once. Only its program knows that of a plain Job."""
         return all(job.kind != "Job" for job in self.amounts)
+
+    @property
+    def hint_stops_pods(self) -> bool:
+        """See `BlockCause.hint_stops_pods`."""
+        return True
 
     @property
     def rival(self) -> WorkloadKey:
@@ -206,8 +212,13 @@ class WholeJob(BlockCause, frozen=True, kw_only=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        needs, available, missing, *_ = self._amounts()
-        return f"Add nodes with {missing} more {self.resource}. Or lower the job's total from {needs} to {available}"
+        missing = self._amounts()[2]
+        return f"Add nodes with {missing} more {self.resource}. Or {lower_first(self.alternative())}"
+
+    def alternative(self) -> str:
+        """See `BlockCause.alternative`."""
+        needs, available, *_ = self._amounts()
+        return f"Lower the job's total from {needs} to {available}"
 
 
 def whole_job(facts: PodFacts) -> WholeJob | None:

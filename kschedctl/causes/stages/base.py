@@ -84,7 +84,7 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
 
     def own_words(self) -> Wording:
         """Word a reason that its component has not worded."""
-        return Wording(self.reason.text.replace("not created: waits for", "it waits for", 1))
+        return Wording(self.reason.text)
 
     def exact_message(self) -> str:
         """See `BlockCause.exact_message`."""
@@ -106,6 +106,10 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
     def evidence(self) -> list[str]:
         """See `BlockCause.evidence`."""
         return [*self.words.evidence, *(as_sentence(fact.text) for fact in self.facts()[1:])]
+
+    def asides(self) -> list[str]:
+        """See `BlockCause.asides`."""
+        return [*self.words.asides, *super().asides()]
 
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
-from typing import TYPE_CHECKING, Final, Self
+from typing import TYPE_CHECKING, Self
 
 from msgspec.structs import replace
 
 from kschedctl.admission.quota import QuotaShortage
 from kschedctl.admission.refusal_wording import overhead_evidence
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.causes.base import BlockedWorkload
+from kschedctl.causes.base import BlockedWorkload, Remark
 from kschedctl.causes.refusals import recorded_shortages
 from kschedctl.causes.stages.admission import AdmissionDenied
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import LimitRange
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.units import format_distinct_amounts, format_quantity
@@ -32,8 +32,6 @@ from kschedctl.workloads.readiness import is_ready
 if TYPE_CHECKING:
     from kschedctl.causes.stages.base import SettledState
 
-_TOTAL_OPENING: Final = "Together, the rejected pods need"
-
 
 class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     """A ResourceQuota is too low, or demands requests or limits that the pods lack.
@@ -42,6 +40,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         totals: The limits that are too low, with what all the blocked pods request.
         background: Sentences on why the pods need more than the quota was sized for.
         too_large: The resource of which no node has enough for one pod, so that no quota helps.
+        states_growth: Whether `background` gives the earlier number of replicas.
     """
 
     rule_kind = "ResourceQuota"
@@ -50,6 +49,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     totals: tuple[QuotaShortage, ...] = ()
     background: tuple[str, ...] = ()
     too_large: str = ""
+    states_growth: bool = False
 
     def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
         """Add how much the pods need together, and why."""
@@ -58,7 +58,8 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         shortages = self._shortages or _current_shortages(entry, cluster.session)
         cause = replace(self, reason=replace(self.reason, shortages=shortages))
         totals = cause._totals(entry, cluster)
-        background = list(_demand(entry, cluster))
+        demand = list(_demand(entry, cluster))
+        background = [as_sentence(remark.text) for remark in demand]
         too_large = ""
         if entry.pod is not None:
             ranges = cluster.session.cluster.objects.all(LimitRange).values()
@@ -75,7 +76,10 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
                 admitted = cluster.session.admit(entry.pod)
                 spec = entry.pod.spec if isinstance(admitted, AdmissionRejection) else admitted.spec
                 background += overhead_evidence(totals[0].name, spec)
-        return replace(cause, totals=totals, background=tuple(background), too_large=too_large)
+        states_growth = not too_large and any(remark.code == "Growth" for remark in demand)
+        return replace(
+            cause, totals=totals, background=tuple(background), too_large=too_large, states_growth=states_growth
+        )
 
     @property
     def _shortages(self) -> tuple[QuotaShortage, ...]:
@@ -113,22 +117,23 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         totals = self.totals or shortages
         first = next((limit for limit in shortages if limit.name == f"requests.{self.too_large}"), shortages[0])
         others = []
+        asides = []  # the next step has the amount that the quota needs
         for limit in totals:
             hard, used, requested = limit.formatted_amounts
             if limit.name != first.name:
                 others.append(f"The quota also caps {limit.name} at {hard}, with {used} used.")
             elif limit.requested != first.requested:
-                others.append(f"{_TOTAL_OPENING} {requested} more.")
+                asides.append(f"Together, the rejected pods need {requested} more.")
         advice = increase_advice(self._quota, {limit.name: str(limit.used + limit.requested) for limit in totals})
         if self.too_large:
             advice = (
                 f"Lower the {self.too_large} request. If it is right, the pod needs a larger node and a higher quota"
             )
-        return Wording(self._shortage_text(first), (*self.background, *others), advice)
+        return Wording(self._shortage_text(first), (*self.background, *asides, *others), advice, asides=tuple(asides))
 
-    def asides(self) -> list[str]:
-        """See `BlockCause.asides`. The next step has the amount that the quota needs."""
-        return [sentence for sentence in self.evidence() if sentence.startswith(_TOTAL_OPENING)]
+    def stated_changes(self) -> list[str]:
+        """See `BlockCause.stated_changes`."""
+        return ["/spec/replicas"] if self.states_growth else []
 
     def _shortage_text(self, limit: QuotaShortage) -> str:
         hard, used, requested = limit.formatted_amounts
@@ -145,9 +150,11 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
 
     def _unset_words(self) -> Wording:
         """No limit is high enough for pods that lack a field."""
-        fields = ", ".join(dict.fromkeys(self.reason.unset_fields))
+        names = list(dict.fromkeys(self.reason.unset_fields))
+        fields = ", ".join(names)
+        is_long_list = len(names) > 2
         containers = self.reason.unset_in or "a container"
-        step = f"Set {fields} on every container and init container"
+        step = f"Set {'those fields' if is_long_list else fields} on every container and init container"
         evidence: tuple[str, ...] = ("Every container must specify what a quota counts, however much of it is free.",)
         if container := self._injected_container or self._injected_sidecar():
             containers = f"the injected container {container}"
@@ -156,19 +163,20 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
             if injector := injector_of(container):
                 keys = ", ".join([*injector.request_annotations.values(), *injector.limit_annotations.values()])
                 step = f"Annotate the pod template with {keys}"
-        if len(set(self.reason.unset_fields)) > 2:
+        if is_long_list:
             evidence = (f"Every container must specify {fields}.", *(evidence if container else ()))
-            step = step.replace(fields, "those fields")
-            fields = "requests and limits"
+        required = "requests and limits" if is_long_list else " and ".join(names)
         return Wording(
-            f"{self._quota} requires {fields.replace(', ', ' and ')}, missing in {containers}",
+            f"{self._quota} requires {required}, missing in {containers}",
             evidence,
             f"{step}, or add a LimitRange with defaults to the namespace",
         )
 
     def _injected_sidecar(self) -> str:
         """Return the container that lacks the fields, if it is the only one and a simulated injector adds it."""
-        name = self.reason.unset_in.partition("container ")[2]
+        if len(self.reason.unset_containers) != 1:
+            return ""
+        (name,) = self.reason.unset_containers
         is_own = self.pod is None or any(container.name == name for container in self.pod.spec.all_containers)
         return name if injector_of(name) and not is_own else ""
 
@@ -204,13 +212,13 @@ def _current_shortages(entry: BlockedWorkload, session: Session) -> tuple[QuotaS
     return reason.shortages if reason else tuple(limit for _, limit in session.quotas.exceeded_limits([(admitted, 1)]))
 
 
-def _demand(entry: BlockedWorkload, cluster: SettledState) -> Iterator[str]:
+def _demand(entry: BlockedWorkload, cluster: SettledState) -> Iterator[Remark]:
     """Say why the workload needs a further pod: as a replacement, for more replicas, or for a rollout."""
     result = cluster.result
     key = entry.workload
     origins = {pod.origin for pod in result.unscheduled if pod.workload == key} if result else set()
     if origins == {PodOrigin.DISPLACED}:
-        yield "A quota does not stop running pods, but it rejects their replacements."
+        yield Remark("Replacement", "a quota does not stop running pods, but it rejects their replacements")
         return
     store = result.api_state if result else cluster.records.store
     workload = store.ownership.workload(key)
@@ -220,7 +228,7 @@ def _demand(entry: BlockedWorkload, cluster: SettledState) -> Iterator[str]:
     before = replica_count(loaded) or 0
     replicas = replica_count(workload) or 0
     if replicas > before:
-        yield f"It grows from {before:,} to {plural(replicas, 'replica')}."
+        yield Remark("Growth", f"it grows from {before:,} to {plural(replicas, 'replica')}")
     elif isinstance(workload, Deployment) and not resolve_fenceposts(workload, replicas)[1]:
         is_simulated = entry.during == "rollout" or (
             result and key in {rollout.workload for rollout in result.stuck_rollouts}
@@ -229,9 +237,10 @@ def _demand(entry: BlockedWorkload, cluster: SettledState) -> Iterator[str]:
         is_surging = wanted > replicas and sum(map(is_ready, store.descendant_pods(key))) >= replicas
         is_rolling = not (workload.spec.strategy and workload.spec.strategy.type == "Recreate")
         if is_rolling and (is_simulated or is_surging):
-            yield (
-                "The rollout needs quota for a surge pod, because with maxUnavailable at 0, no old pod stops "
-                "until a new one is ready."
+            yield Remark(
+                "Surge",
+                "the rollout needs quota for a surge pod, because with maxUnavailable at 0, no old pod stops "
+                "until a new one is ready",
             )
 
 

@@ -25,6 +25,7 @@ from kschedctl.findings.subjects import AppliedObjects, CreatedPods, SettledClus
 from kschedctl.findings.wording import kubectl_on, option_reference, title_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import pointer_tokens
+from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import Setting
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
@@ -126,6 +127,7 @@ ADMISSION_POLICY = register(
     "what the input lacks, such as the user.",
     "an admission policy denies {}",
     "Change the object to meet the policy, or ask the policy's owner for an exemption",
+    asks_for_edit=True,
 )
 ADMISSION_DENIED = register(
     "admission-denied",
@@ -290,8 +292,15 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
         commands=commands,
         settings=settings,
     )
-    origin = refusal.origin(words.reason)
+    if _are_immutable(objections):
+        finding = replace(finding, alternative=_recreation_step(subjects))
+    origin = refusal.origin
     return replace(finding, diagnosis=(origin, *finding.evidence)) if origin else finding
+
+
+def _are_immutable(objections: Sequence[_Objection]) -> bool:
+    """Return whether every object is refused for a field that only a new object may set."""
+    return all(any(violation.is_immutable for violation in objection.violations) for objection in objections)
 
 
 def _subjects_with_pods(subjects: Sequence[WorkloadKey], stage: Stage | None) -> list[WorkloadKey]:
@@ -304,8 +313,8 @@ def _next_step(
     """Return the advice for a refusal, or an empty string if the check's own applies."""
     first = objections[0]
     hint = (AdmissionRejection(tuple(first.violations)).hint or "").removesuffix(".")
-    if all(any(violation.is_immutable for violation in objection.violations) for objection in objections):
-        return f"{hint or 'Undo that change'}. {_recreation_step(subjects)}"
+    if _are_immutable(objections):
+        return f"{hint or 'Undo that change'}. Or {lower_first(_recreation_step(subjects))}"
     if next_step := first.violations[0].next_step:
         return next_step
     is_disruption = first.part.endswith(("eviction", "deletion")) or first.subject.kind == "Node"
@@ -357,4 +366,4 @@ def _recreation_step(keys: Sequence[WorkloadKey]) -> str:
     flags = " ".join(f"--delete {quote(option_reference(key))}" for key in keys)
     risks = (text for kinds, text in _DELETION_RISKS if any(key.kind in kinds for key in keys))
     warning = next((f", which {risk}" for risk in risks), "")
-    return f"Or delete the live object first{warning}. To simulate that, add {flags}"
+    return f"Delete the live object first{warning}. To simulate that, add {flags}"

@@ -93,6 +93,7 @@ NAMESPACE_PRUNED = register(
     "Only the base revision has a Namespace that the manifests still use.",
     "pruning would delete {}",
     "Restore the Namespace, or annotate it so that it is not pruned before you remove it",
+    alternative="Annotate the Namespace so that it is not pruned, before you remove it",
 )
 
 

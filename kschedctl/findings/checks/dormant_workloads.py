@@ -84,7 +84,7 @@ def dormant_workloads(settled: SettledCluster) -> Iterator[Finding]:
                 finding = LATER_PODS_PENDING.finding(
                     f"pods would be missing when {starter}", [key], evidence=[f"{_problem(failed)}."]
                 )
-                yield with_pod_cause(finding, failed[0])
+                yield with_pod_cause(finding, failed)
 
 
 @runs_on(SettledCluster)
@@ -120,7 +120,7 @@ def deferred_updates(settled: SettledCluster) -> Iterator[Finding]:
         evidence=evidence,
         next_step=f"Raise {' and '.join(increases)}" if increases else "",
     )
-    yield with_pod_cause(finding, failed[0])
+    yield with_pod_cause(finding, failed)
 
 
 def _deferred_updates(result: SimulationResult) -> Iterator[tuple[Workload, RolloutMode, str]]:

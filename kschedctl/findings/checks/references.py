@@ -46,6 +46,7 @@ PVC_MISSING = register(
     "The release prunes a PVC that a remaining workload uses. Its running pods stay, but cannot be replaced.",
     "{} would be deleted",
     "Restore the PVC in the manifests, or remove its volume from the workload",
+    alternative="Remove that volume from the workload",
 )
 _CHECK_BY_KIND: Final = {
     "ServiceAccount": SERVICE_ACCOUNT_MISSING,

@@ -186,7 +186,7 @@ def unfinished_changes(changes: ChangesBeforeCount) -> Iterator[Finding]:
     for key, problem in problems.items():
         if key not in changes.counted:
             finding = CHANGE_UNFINISHED.finding(problem, [key], blocks=[key], command=["simulate"])
-            pending = next((pod for pod in result.pending if pod.workload == key), None)
+            pending = [pod for pod in result.pending if pod.workload == key]
             yield with_pod_cause(finding, pending) if pending else finding
 
 

@@ -93,6 +93,9 @@ def _cause_in_words(cause: BlockCause) -> BlockedCause:
         key=cause.key(),
         next_step=cause.advice(),
         commands=cause.advice_commands(),
+        alternative=cause.alternative(),
+        next_step_stops_pods=cause.hint_stops_pods,
+        stated_changes=cause.stated_changes(),
         next_step_first=cause.hint_first,
     )
 

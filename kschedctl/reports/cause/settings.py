@@ -203,7 +203,7 @@ def change_sentences(blocked: Sequence[Blocked], said: Sequence[str] = ()) -> li
         for setting in changed[:1]
         if _has_short_history(setting)
         and _change_sentence(setting) not in said
-        and f"from {setting.before} to {setting.value}" not in blocked[0].cause.text  # the cause says so itself
+        and not setting.path.endswith(tuple(blocked[0].cause.stated_changes))
     ]
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Final
 
@@ -37,6 +36,8 @@ class StatedCause(Struct, frozen=True):
         needs_lead: Whether the statement is only a reason, which the command's own failure precedes in a headline.
         step_comes_first: Whether its advice precedes the fixes, which only work around it.
         step_outlasts_fix: Whether its advice is worth giving beside a fix that makes the question pass.
+        asides: The evidence that the default view leaves out.
+        alternative: The part of its advice that is still worth giving beside a fix that does the first part.
     """
 
     statement: Statement
@@ -44,17 +45,14 @@ class StatedCause(Struct, frozen=True):
     needs_lead: bool = False
     step_comes_first: bool = False
     step_outlasts_fix: bool = False
+    asides: Sequence[str] = ()
+    alternative: str = ""
 
     @property
     def workloads(self) -> set[NamedObject]:
         """The blocked workloads, and the one that they wait for."""
         roots = {entry.root.workload for entry in self.entries if entry.root}
         return roots | {entry.workload for entry in self.entries}
-
-    @property
-    def asides(self) -> Sequence[str]:
-        """The evidence that the default view leaves out."""
-        return _root_cause(self.entries[0]).asides if self.entries else ()
 
 
 def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
@@ -71,7 +69,13 @@ def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
             entry for entry in entries if _reason(entry.cause) not in blockers and _follows_from(entry, blocker)
         ]
         entries = [entry for entry in entries if entry not in effects]
-        cause = StatedCause(statement, needs_lead=True, step_outlasts_fix=blocker.stage == "apply")
+        cause = StatedCause(
+            statement,
+            needs_lead=True,
+            step_outlasts_fix=blocker.stage == "apply",
+            asides=blocker.asides,
+            alternative=blocker.alternative,
+        )
         # A blocked workload already leads with the first thing that stops it.
         (late if blocker.workloads and not effects else early).append(cause)
     groups = taking_turns(_with_equal_causes(entries), lambda group: _root_cause(group[0]).type)
@@ -115,22 +119,11 @@ def _with_equal_causes(entries: Sequence[Blocked]) -> list[list[Blocked]]:
 
     def statement_key(group: Sequence[Blocked]) -> Hashable:
         cause = _root_cause(group[0])
-        nodes = {setting.object.name for setting in cause.settings if setting.object and setting.object.kind == "Node"}
-        return cause_key(group[0]) if nodes.isdisjoint(cause.reason.split()) else (cause.reason, group[0].during)
+        nodes = [setting.object for setting in cause.settings if setting.object and setting.object.kind == "Node"]
+        return (_reason(cause), nodes[0], group[0].during) if nodes else cause_key(group[0])
 
     merged = grouped(grouped(entries, cause_key), statement_key)
     return [[entry for group in groups for entry in group] for groups in merged]
-
-
-def _headline(state: str, reason: str) -> str:
-    """Join a state and its reason. A reason speaks of one pod, so its subject changes if the state counts several."""
-    if re.match(r"[\d,]+ pods of ", state):
-        reason = re.sub("^it ", "each pod ", reason)
-        if reason.startswith("its "):
-            reason = re.sub(r"(^|but |and )its ", r"\1their ", reason)
-        if not reason.startswith("each pod "):
-            reason = reason.replace(" it can use", " they can use").replace(" keeps it ", " keeps them ")
-    return f"{state}: {reason}"
 
 
 def _of_workloads(
@@ -143,7 +136,7 @@ def _of_workloads(
     if first.root is not None:
         text, evidence = _through_chain(first, first.root, subject)
     else:
-        text = _reason(cause) if cause.names_workload else _headline(subject.state(first), _reason(cause))
+        text = _reason(cause) if cause.names_workload else f"{subject.state(first)}: {_reason(cause)}"
         evidence = cause.evidence
     blocker = blockers.get(_reason(cause))
     finding = finding_statement(blocker, None) if blocker else None
@@ -162,6 +155,8 @@ def _of_workloads(
         needs_lead=cause.names_workload and first.root is None,
         step_comes_first=cause.next_step_first,
         step_outlasts_fix=first.stage == "apply",
+        asides=cause.asides,
+        alternative=blocker.alternative if blocker else cause.alternative,
     )
 
 

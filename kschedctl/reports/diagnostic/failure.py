@@ -18,7 +18,6 @@ from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.next_step import step_of_fix
 
 _UNDOING_KINDS: Final = frozenset({"revert", "undo"})
-_STOPPING_COMMANDS: Final = ("kubectl delete ", "kubectl patch job ")
 
 
 def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Diagnostic]:
@@ -29,15 +28,13 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
     fixes = answer.shown_fixes
     since = since_sentences(answer.caveats)  # the user has asked for these, so no screen leaves them out
     changes = _history(first, fixes, since)
-    repeats = [sentence for sentence in statement.evidence if _quotes_again(sentence, headline)]
-    evidence = [sentence for sentence in statement.evidence if sentence not in (*repeats, *first.asides)]
+    evidence = [sentence for sentence in statement.evidence if sentence not in first.asides]
     return headline, Diagnostic(
         evidence=[*changes, *evidence, *subject.evidence],
         warnings=[*since, *statement.scope],
         steps=_steps(first, fixes, subject, answer),
         other_causes=[_with_own_step(cause, first, fixes, answer) for cause in others],
         details=[
-            *(("message", sentence) for sentence in repeats),
             *(("context", sentence) for sentence in first.asides),
             *setting_rows(answer.blocked),
         ],
@@ -75,12 +72,6 @@ def _shows_change(fix: FixReport, cause: StatedCause) -> bool:
     )
 
 
-def _quotes_again(sentence: str, headline: str) -> bool:
-    """Return whether a sentence quotes a message whose conclusion already ends the headline."""
-    speaker, _, conclusion = sentence.rstrip(".").rpartition(": ")
-    return bool(speaker) and headline.rstrip('."').endswith(conclusion)
-
-
 def _fixes_for(cause: StatedCause, fixes: Sequence[FixReport]) -> list[FixReport]:
     workloads = cause.workloads
 
@@ -106,16 +97,13 @@ def _steps(
         return [tested[0], own, *tested[1:], *subject.steps]
     if not fixes or _only_works_around(fixes[0], cause):
         return [own, *tested, *subject.steps]
+    alternatives = [NextStep.untested(cause.alternative)] if cause.alternative else []
     if cause.step_outlasts_fix:
-        return [tested[0], *_beside(fixes[0], own), *tested[1:], *subject.steps]
-    return [*tested, *_around_doubtful_nodes(own, fixes[0]), *subject.steps]
-
-
-def _around_doubtful_nodes(advice: NextStep, fix: FixReport) -> list[NextStep]:
-    """Return the part of the advice that avoids new nodes that are expensive, or whose zone may be down."""
-    if fix.kinds != ["new-node"] or fix.risk == "safe":
-        return []
-    return _alternative_in(advice) if advice.actions[0].instruction.startswith("Add ") else [advice]
+        is_undone = not _UNDOING_KINDS.isdisjoint(fixes[0].kinds)
+        advice = alternatives if is_undone and alternatives else [own]
+        return [tested[0], *advice, *tested[1:], *subject.steps]
+    adds_doubtful_nodes = fixes[0].kinds == ["new-node"] and fixes[0].risk != "safe"
+    return [*tested, *(alternatives if adds_doubtful_nodes else ()), *subject.steps]
 
 
 def _without_repeats(steps: Sequence[NextStep]) -> list[NextStep]:
@@ -128,10 +116,8 @@ def _without_repeats(steps: Sequence[NextStep]) -> list[NextStep]:
 
 
 def _spares_running_work(fix: FixReport, cause: StatedCause) -> bool:
-    """Return whether a safe fix ends a deadlock whose own advice is to stop one of the jobs."""
-    deadlocks = (entry.cause for entry in cause.entries if entry.cause.type == "Deadlock")
-    commands = (command for deadlock in deadlocks for command in deadlock.commands)
-    return fix.risk == "safe" and any(command.startswith(_STOPPING_COMMANDS) for command in commands)
+    """Return whether a safe fix removes a cause whose own advice is to stop running pods."""
+    return fix.risk == "safe" and any(entry.cause.next_step_stops_pods for entry in cause.entries)
 
 
 def _starting_at(cause: StatedCause, fix: FixReport) -> FixReport:
@@ -143,19 +129,6 @@ def _starting_at(cause: StatedCause, fix: FixReport) -> FixReport:
         return fix  # a command may depend on an earlier one
     pairs = sorted(zip(changed, fix.steps, strict=True), key=lambda pair: pair[0] not in cause.workloads)
     return replace(fix, steps=[step for _, step in pairs])
-
-
-def _beside(fix: FixReport, advice: NextStep) -> list[NextStep]:
-    """Return what untested advice adds to a fix. If both undo the change, that is only its alternative."""
-    (action,) = advice.actions
-    if _UNDOING_KINDS.isdisjoint(fix.kinds) or not action.instruction.startswith(("Restore ", "Undo ")):
-        return [advice]
-    return _alternative_in(advice)
-
-
-def _alternative_in(advice: NextStep) -> list[NextStep]:
-    alternative = advice.actions[0].instruction.partition(". Or ")[2]
-    return [NextStep.untested(alternative)] if alternative else []
 
 
 def _only_works_around(fix: FixReport, cause: StatedCause) -> bool:

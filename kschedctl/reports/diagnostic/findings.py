@@ -42,7 +42,7 @@ def finding_statement(caveat: Caveat, cluster: ClusterSummary | None) -> Stateme
         caveat.evidence,
         step,
         location,
-        asks_for_edit=caveat.code == "admission-policy",
+        asks_for_edit=caveat.asks_for_edit,
     )
 
 

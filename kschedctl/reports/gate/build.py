@@ -152,9 +152,8 @@ def _with_event_advice(entry: Blocked, verdict: ScenarioVerdict) -> Blocked:
         return replace(entry, cause=replace(entry.cause, next_step="", commands=[]))  # that surge was tested
     if entry.during in ("node-loss", "zone-loss") and entry.cause.type == CauseCode.SPREAD_SKEW:
         for part in (part for finding in verdict.findings if finding.failed for part in finding.parts or [finding]):
-            if part.next_step and part.workload and named_workload(part.workload) == entry.workload:
-                advice = part.next_step.removeprefix(f"{part.workload}: ")  # see `_failed_domain_step`
-                return replace(entry, cause=replace(entry.cause, next_step=advice, commands=[]))
+            if part.advice and part.workload and named_workload(part.workload) == entry.workload:
+                return replace(entry, cause=replace(entry.cause, next_step=part.advice, commands=[]))
     return entry
 
 
@@ -269,6 +268,7 @@ def _finding_report(
     is_obvious = finding.change == "new" and not (finding.drained or finding.failed)
     origin_text = "" if finding.change is None or is_obvious else _ORIGIN_TEXTS[finding.change]
     root_cause = finding.task and cause_of_pod(finding.task)
+    advice = _advice(finding, result)
     return GateFinding(
         message=(f"{'; '.join(facts)}. Event: {finding.task.cause}" if facts and finding.task else finding.message)
         + origin_text,
@@ -287,19 +287,20 @@ def _finding_report(
         workload=None if finding.workload is None else str(finding.workload),
         source=source if location is None else SourcePlace.of(location),
         already_pending=finding.already_pending,
-        next_step=_next_step(finding, result),
+        next_step=f"{finding.task.workload}: {advice}" if advice and finding.task else "",
+        advice=advice,
+        event=finding.task.cause if facts and finding.task else "",
         failed=list(finding.failed),
         drained=list(finding.drained),
         wording=finding.wording,
     )
 
 
-def _next_step(finding: Violation, result: ExpectationResult) -> str:
+def _advice(finding: Violation, result: ExpectationResult) -> str:
     if (tracked_pod := finding.task) is None or (cause := cause_of_pod(tracked_pod)) is None:
         return ""
     failed_keys = _FAILED_TOPOLOGY_KEYS.get(result.field, ())
-    next_step_text = _failed_domain_step(tracked_pod, failed_keys) or cause.advice()
-    return next_step_text and f"{tracked_pod.workload}: {next_step_text}"
+    return _failed_domain_step(tracked_pod, failed_keys) or cause.advice()
 
 
 def _failed_domain_step(tracked_pod: TrackedPod, failed_keys: tuple[str, ...]) -> str:

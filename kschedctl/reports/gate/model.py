@@ -49,6 +49,8 @@ class GateFinding(ReportObject, frozen=True):
     code: Annotated[str, doc("The code of what keeps its pods from the scheduler, if anything does.")] = ""
     drained: Annotated[list[str], doc("The nodes of the first drain that it blocks, if any.")] = []
     wording: Annotated[Wording | None, doc("Its cause and advice. Null if those of a blocked workload apply.")] = None
+    event: Annotated[str, doc("kube-scheduler's message for its first pod. May be empty.")] = ""
+    advice: Annotated[str, doc("`nextStep` without the name of the workload.")] = ""
 
 
 class Expectation(ReportObject, frozen=True):

@@ -113,8 +113,10 @@ def blocked_state(report: Simulation, entry: Blocked) -> str:
         predicate = "get stuck" if sentences.rollout_state(report) == "stuck" else "wait for new nodes"
         state = f"the rollout of {name} would {predicate}"
     elif entry.stage == "schedule" and entry.workload in already_pending_workloads(report):
-        verb = "are" if (entry.pods or 1) > 1 else "is"
-        return f"{pods_phrase(entry)} {verb} {'pending' if is_about_pending_pods(report) else 'already pending'}"
+        pending = "pending" if is_about_pending_pods(report) else "already pending"
+        if entry.pods and entry.pods > 1:
+            return f"{name} has {entry.pods:,} pods {pending}"
+        return f"{pods_phrase(entry)} is {pending}"
     else:
         state = predicted_state(entry)
     condition = _condition(report.changes) if entry.stage != "apply" else ""
