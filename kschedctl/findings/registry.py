@@ -54,6 +54,8 @@ def register(
     *,
     is_mistake: bool = False,
     former_id: str = "",
+    alternative: str = "",
+    asks_for_edit: bool = False,
 ) -> CheckResult:
     """Define a check. See `CheckResult` for the arguments."""
     assert check_id not in _CHECKS, f"check {check_id} is registered twice"
