@@ -60,7 +60,7 @@ def register(
     """Define a check. See `CheckResult` for the arguments."""
     assert check_id not in _CHECKS, f"check {check_id} is registered twice"
     check = _CHECKS[check_id] = CheckResult(
-        check_id, stage, weight, description, summary, next_step, is_mistake, former_id
+        check_id, stage, weight, description, summary, next_step, is_mistake, former_id, alternative, asks_for_edit
     )
     return check
 
