@@ -19,6 +19,7 @@ from msgspec import Struct
 from kschedctl.objects.go_semantics import INT64_MAX, INT64_MIN
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.units import format_resource_amount, format_sums
 from kschedctl.objects.well_known import BETA_ZONE, CORDON_TAINT, NOT_READY_TAINT, UNREACHABLE_TAINT, ZONE
 from kschedctl.scheduler.cache.state import ClusterState
@@ -34,9 +35,6 @@ RACK_KEYS = (
 )
 """Labels for a rack or a similar network domain within a zone, in order of precedence."""
 
-CONTROL_PLANE_ROLES = frozenset(
-    f"node-role.kubernetes.io/{role}" for role in ("control-plane", "master", "controlplane", "etcd")
-)
 _NOT_READY_TAINTS = (NOT_READY_TAINT, UNREACHABLE_TAINT)
 
 
