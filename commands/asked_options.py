@@ -34,7 +34,7 @@ _REPEATED_FLAGS: Final = frozenset(
         *("--scheduler-config", "--kubernetes-version", "--feature-gates", "--plugin", "--ignore-unknown-plugins"),
         *("--platform", "--no-learn-mutations", "--tie-break", "--seed", "--sampling", "--orders"),
         *("--allow-extenders", "--extender-recording", "--autoscale", "--instance-types", "--node-groups"),
-        *("--catalogue", "--survive", "--headroom", "--ignore-pending"),
+        *("--catalogue", "--survive", "--headroom", "--ignore-pending", "--keep", "--max-cost", "--trials"),
     }
 )
 """The options that can change an answer."""

@@ -9,11 +9,14 @@ from typing import Final
 
 from kschedctl.reports.model import Arguments, ClusterSummary
 from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
+from kschedctl.whatif.changes.replace_pool import split_pool_argument
 
 _MANIFEST_FLAGS: Final = frozenset({"-f", "-k", "-R"})
 _CHANGE_FLAGS: Final = frozenset({"--changes", "--fail-mode", "--rollout", *(f"--{kind}" for kind in CHANGE_SYNTAXES)})
 _COMMANDS_BY_FLAG: Final = {
     "--survive": ("plan",),
+    "--max-cost": ("plan",),
+    "--trials": ("plan",),
     "--headroom": ("plan", "capacity"),
     "--ignore-pending": ("plan", "simulate"),
 }
@@ -50,6 +53,8 @@ def follow_up_command(
     """
     options = [["-f", file] for file in manifests] if cluster.arguments is None else cluster.arguments
     options = list(_accepted_by(words[0], options))
+    if "--shrink" not in words:
+        options = [option for option in options if option[0] != "--keep"]
     if is_about_input:
         options = [option for option in options if option[0] not in _MANIFEST_FLAGS | _CHANGE_FLAGS]
     if "--replace-pool" in words and (reopened := _with_open_pool(options, words[-1])) is not None:
@@ -84,7 +89,7 @@ def _accepted_by(command: str, options: Arguments) -> Iterator[list[str]]:
 
 def _with_open_pool(options: Arguments, pool: str) -> Arguments | None:
     """Drop the type and the count from the replacement of a pool, which keeps its place. None if there is none."""
-    own = [option for option in options if option[0] == "--replace-pool" and option[1].partition("=")[0] == pool]
+    own = [option for option in options if option[0] == "--replace-pool" and split_pool_argument(option[1])[0] == pool]
     return [["--replace-pool", pool] if option in own else option for option in options] if own else None
 
 

@@ -29,6 +29,7 @@ class PoolMove(Struct, eq=False):
         members: Its nodes before the move.
         estimates: The uncertain resources of the new nodes.
         changes_type: Whether some members have another type than the new nodes.
+        assumed_labels: The label keys whose values on the new nodes are only assumed.
         kept: The members that stay.
         added: The new nodes.
         has_started: Whether the drains have started.
@@ -41,6 +42,7 @@ class PoolMove(Struct, eq=False):
     members: Sequence[Node]
     estimates: Mapping[str, Estimate]
     changes_type: bool
+    assumed_labels: frozenset[str] = frozenset()
     kept: list[Node] = []
     added: list[Node] = []
     has_started: bool = False

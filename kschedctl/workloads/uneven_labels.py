@@ -40,3 +40,10 @@ def required_labels(spec: PodSpec, node: Node, keys: set[str]) -> set[str]:
     if matches_without(keys) or not matches_without(set()):
         return keys & spread_keys
     return {key for key in keys if not matches_without({key})} or keys.intersection(node.metadata.labels)
+
+
+def selected_label_keys(spec: PodSpec) -> set[str]:
+    """Return the node label keys in a pod's node selector and required node affinity."""
+    affinity = spec.affinity.node_affinity if spec.affinity else None
+    terms = affinity.required.node_selector_terms if affinity and affinity.required else ()
+    return {*(spec.node_selector or ()), *(rule.key for term in terms for rule in term.match_expressions)}

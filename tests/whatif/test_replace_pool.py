@@ -54,7 +54,7 @@ def test_syntax_survives_a_saved_entry(text, fields):
     assert parse_entry("replace-pool", change_entry(change)["replace-pool"], ChangeContext()) == [change]
 
 
-@pytest.mark.parametrize("text", ["=x", "a=", "a=x:", "a=x:-1", "a=-1", "a=1.5", "a=50%", "a=x=3", "a=x:y"])
+@pytest.mark.parametrize("text", ["=x", "a=", "a=x:", "a=x:-1", "a=-1", "a=1.5", "a=50%", "a=x:y"])
 def test_malformed_value_is_rejected(text):
     with pytest.raises(UsageError):
         parse_change("replace-pool", text, ChangeContext())
@@ -63,6 +63,7 @@ def test_malformed_value_is_rejected(text):
 @pytest.mark.parametrize(
     ("change", "message"),
     [
+        (ReplacePool("general=large", count=3), "not found"),
         (ReplacePool("genral", count=1), "not found"),
         (ReplacePool("general", "huge"), "no node has the type"),
         (ReplacePool("general"), "missing node type or count"),

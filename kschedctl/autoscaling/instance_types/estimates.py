@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final, Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from kschedctl.autoscaling.instance_types.from_nodes import INSTANCE_TYPE_LABELS
 from kschedctl.objects.meta import RawQuantity, ResourceList
 from kschedctl.objects.node import Node
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.products.node_types import NodeReservation, Tiers
+from kschedctl.products.node_types import NodeReservation, Tiers, pod_limit_cap
 
 Bound = Literal["low", "likely", "high"]
 
@@ -33,12 +36,14 @@ class Estimate(Struct, frozen=True):
 
 
 def estimate_allocatable(
-    nominal: ResourceList, max_pods: int, reservation: NodeReservation | None, old_node: Node
+    nominal: ResourceList, max_pods: int, reservation: NodeReservation | None, old_node: Node, type_name: str = ""
 ) -> dict[str, Estimate]:
     """Estimate CPU and memory by a platform's formula, or else by the fraction that `old_node` reserves.
 
     If the formula is wrong for `old_node`, its pool may have kubelet settings of its own, so the range grows.
     """
+    reservation = reservation and _for_version_of(old_node, reservation)
+    old_type = old_node.metadata.first_label(INSTANCE_TYPE_LABELS) or ""
     estimates = {}
     for resource in filter(nominal.__contains__, _UNITS):
         size = _amount(nominal, resource)
@@ -46,8 +51,8 @@ def estimate_allocatable(
         old_size = _amount(old_node.status.capacity, resource)
         old_reserved = old_size - _amount(allocatable_of(old_node), resource) if old_size else 0
         if reservation is not None:
-            reserved = _reserved(reservation, resource, size, max_pods)
-            error = old_reserved - _reserved(reservation, resource, old_size / visible, pod_limit(old_node))
+            reserved = _reserved(reservation, resource, size, max_pods, type_name)
+            error = old_reserved - _reserved(reservation, resource, old_size / visible, pod_limit(old_node), old_type)
         elif old_reserved > 0:
             reserved = size * old_reserved / old_size
             error = old_reserved - reserved
@@ -75,6 +80,34 @@ def estimate_pod_limit(default: int, old_limit: int, old_default: int | None) ->
     return Estimate(min(scaled, old_limit), min(default, old_limit), max(scaled, old_limit))
 
 
+def capped_pod_limit(limit: Estimate, resources: ResourceList, old_node: Node) -> Estimate:
+    """Lower the pod limit of a type with some `resources` to the cap of its pool, unless `old_node` exceeds that.
+
+    The high end stays, because a custom image lifts the cap.
+    """
+    labels = old_node.metadata.labels
+    cap = pod_limit_cap(labels, _cpu_count(resources))
+    old_cap = pod_limit_cap(labels, _cpu_count(allocatable_of(old_node)))
+    if cap is None or old_cap is None or pod_limit(old_node) > old_cap:
+        return limit
+    return Estimate(min(int(limit.low), cap), min(int(limit.likely), cap), limit.high)
+
+
+def _cpu_count(resources: ResourceList) -> int:
+    return parse_quantity(resources.get("cpu", 0)).value()
+
+
+def _for_version_of(node: Node, reservation: NodeReservation) -> NodeReservation:
+    """Return the rules for a new pool that has the Kubernetes version of a node."""
+    info = node.status.node_info
+    version = re.match(r"v?(\d+)\.(\d+)", info.kubelet_version if info else "")
+    if reservation.later_memory_by_pods is None or version is None:
+        return reservation
+    since, memory_by_pods = reservation.later_memory_by_pods
+    is_later = (int(version[1]), int(version[2])) >= since
+    return replace(reservation, memory_by_pods=memory_by_pods) if is_later else reservation
+
+
 def allocatable_of(node: Node) -> ResourceList:
     """Return a node's allocatable resources, which default to its capacity."""
     return node.status.allocatable or node.status.capacity
@@ -89,9 +122,9 @@ def _amount(resources: ResourceList, resource: str) -> float:
     return parse_quantity(resources.get(resource, 0)).nano / parse_quantity(f"1{_UNITS[resource]}").nano
 
 
-def _reserved(reservation: NodeReservation, resource: str, size: float, max_pods: int) -> float:
+def _reserved(reservation: NodeReservation, resource: str, size: float, max_pods: int, type_name: str) -> float:
     if resource == "cpu":
-        return _tiered(reservation.cpu, size)
+        return reservation.cpu_by_type.get(type_name) or _tiered(reservation.cpu, size)
     amounts = [_tiered(reservation.memory, size)] if reservation.memory else []
     if reservation.memory_by_pods:
         fixed, per_pod = reservation.memory_by_pods

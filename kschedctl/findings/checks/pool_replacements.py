@@ -93,6 +93,7 @@ def replaced_pools(settled: SettledCluster) -> Iterator[Finding]:
         yield from _new_architecture(move, api_state)
         yield from _autoscaler_settings(move, settled, check.before.api_state)
     yield from _lost_data(check)
+    yield from _assumed_labels(check)
     if check.is_estimated:
         yield _estimate_finding(api_state, _estimate_doubt(check, tries_failures=settled.is_preparation))
     if check.move_problem is None:
@@ -173,6 +174,17 @@ def _lost_labels(move: PoolMove, settled: SettledCluster) -> Iterator[Finding]:
             workloads,
             evidence=[f"Pods of {titles_of(workloads)} require it."],
             next_step=f"Set the label {key} in the settings of the new pool",
+        )
+
+
+def _assumed_labels(check: ReplacementCheck) -> Iterator[Finding]:
+    for key, workloads in check.on_assumed_labels.items():
+        yield UPGRADE_LOSES_LABELS.finding(
+            f"the new node type may have another value for the label {key}",
+            workloads,
+            evidence=[f"Pods of {titles_of(workloads)} select nodes by it, and the old value was assumed."],
+            next_step=f"Set {key} under node.metadata.labels in the catalogue's entry for that type",
+            weight=Weight.UNKNOWN,
         )
 
 

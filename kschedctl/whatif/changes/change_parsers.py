@@ -28,7 +28,7 @@ from kschedctl.whatif.changes.changes import (
     TaintNodes,
 )
 from kschedctl.whatif.changes.object_changes import StrategicPatch
-from kschedctl.whatif.changes.replace_pool import ReplacePool
+from kschedctl.whatif.changes.replace_pool import ReplacePool, split_pool_argument
 from kschedctl.workloads.limits import MAX_ADDED_NODES, MAX_REPLICAS
 
 _TAINT_EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
@@ -84,13 +84,11 @@ def _parse_bounded_int(digits_text: str, max_value: int) -> int:
 
 def parse_replace_pool(argument_text: str, change_context: ChangeContext) -> list[Change]:
     """Parse `POOL`, `POOL=TYPE`, `POOL=TYPE:COUNT`, `POOL=:COUNT` or `POOL=COUNT`."""
-    pool, equals_sign, target = map(str.strip, argument_text.partition("="))
+    pool, equals_sign, target = split_pool_argument(argument_text)
     if not pool:
         raise MalformedChangeError("missing pool name")
     if equals_sign and not target:
         raise MalformedChangeError("missing node type or count")
-    if "=" in target:
-        raise MalformedChangeError("expected only one =")
     if re.fullmatch(r"[-+]?[0-9.]+%?", target):
         target = f":{target}"
     node_type, colon, count_text = map(str.strip, target.partition(":"))

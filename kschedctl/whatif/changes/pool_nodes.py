@@ -15,9 +15,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node, NodeSpec
-from kschedctl.objects.node_pools import pool_or_instance_type
-from kschedctl.objects.node_selection import did_you_mean
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.node_pools import node_pool, pool_or_instance_type
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import ARCH, HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS
 from kschedctl.products.node_types import is_machine_label
@@ -25,6 +23,7 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.attachments import host_data_volume, local_volumes_by_node
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.nodes import add_nodes, daemon_pods, lasting_taints, replace_hardware
+from kschedctl.whatif.changes.pool_names import pool_members
 from kschedctl.whatif.changes.pool_types import PoolType, architecture
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES, unschedulable_reason
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
@@ -45,14 +44,9 @@ class PoolNodes:
     """
 
     def __init__(self, api_state: ApiState, name: str) -> None:
-        nodes = (node for node in api_state.nodes if api_state.loaded.find(Node, node.name))
-        pools = group_pairs((pool, node) for node in nodes if (pool := pool_or_instance_type(node)))
-        if name not in pools:
-            hint = f"The pools are {format_names(sorted(pools), 8)}." if pools else "Label its nodes with pool=NAME."
-            raise UsageError(f"node pool {name!r} not found", hint=did_you_mean(name, sorted(pools)) or hint)
         self._api_state = api_state
         self.name = name
-        self.members = pools[name]
+        self.members = pool_members(api_state, name)
         self._by_zone = group_pairs((zone_of(node), node) for node in self.members)
         # Karpenter chooses the labels of each node for its pods.
         self._uneven_keys = set() if NODE_POOL in self.members[0].metadata.labels else uneven_labels(self.members)
@@ -110,8 +104,7 @@ class PoolNodes:
     def add(self, pool_type: PoolType, zone: str, count: int, bound: Bound) -> list[Node]:
         """Add nodes of a type, with the pool's settings and their DaemonSet pods."""
         api_state = self._api_state
-        peer = min(self._by_zone[zone], key=lambda node: unschedulable_reason(node) is not None)
-        nodes = add_nodes(api_state, self._template(pool_type, peer, bound), count, peer)
+        nodes = add_nodes(api_state, self.new_node(pool_type, zone, bound), count, self._peer(zone))
         replace_hardware(api_state, nodes, pool_type.like, pool_type.csi_node)
         # If a DaemonSet is not in the input, its pod was copied from a node of the old type.
         for pod in daemon_pods(api_state, {node.name for node in nodes}):
@@ -119,8 +112,13 @@ class PoolNodes:
                 api_state.delete_pod(pod)
         return nodes
 
-    def _template(self, pool_type: PoolType, peer: Node, bound: Bound) -> Node:
-        name = node_name(self.name, zone_of(peer))
+    def _peer(self, zone: str) -> Node:
+        return min(self._by_zone[zone], key=lambda node: unschedulable_reason(node) is not None)
+
+    def new_node(self, pool_type: PoolType, zone: str, bound: Bound) -> Node:
+        """Return a node of a type, with the labels and taints that the pool has in one of its zones."""
+        peer = self._peer(zone)
+        name = node_name(pool_or_instance_type(peer) or "node", zone)
         taint_counts = Counter(taint for node in self.members for taint in lasting_taints(node))
         taints = [taint for taint, count in taint_counts.items() if 2 * count > len(self.members)]
         resources = pool_type.allocatable(bound)
@@ -139,7 +137,7 @@ class PoolNodes:
         labels = {key: value for key, value in pool_type.labels.items() if key not in TOPOLOGY_LABELS}
         for key, value in old_labels.items():
             if key == HOSTNAME or (
-                value in (peer.name, old_labels.get(HOSTNAME)) and value not in (self.name, zone_of(peer))
+                value in (peer.name, old_labels.get(HOSTNAME)) and value not in (node_pool(peer), zone_of(peer))
             ):
                 labels[key] = name
             elif not (is_machine_label(key) or key in self._uneven_keys):

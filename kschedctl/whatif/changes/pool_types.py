@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -15,6 +16,7 @@ from kschedctl.autoscaling.instance_types.estimates import (
     Bound,
     Estimate,
     allocatable_of,
+    capped_pod_limit,
     estimate_allocatable,
     estimate_pod_limit,
     pod_limit,
@@ -33,11 +35,12 @@ from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.well_known import ARCH, INSTANCE_TYPE
 from kschedctl.products.accelerators import names_accelerator
-from kschedctl.products.node_types import RESERVATIONS, architecture_of, is_machine_label
+from kschedctl.products.node_types import RESERVATIONS, architecture_of, is_machine_label, machine_label_row
 from kschedctl.products.platforms import EKS
 from kschedctl.scheduler.cache.mutation.platform_admission import detect_platform
 
 _STORAGE: Final = "ephemeral-storage"
+_FROM_KUBELET: Final = (ARCH, f"beta.{ARCH}", *INSTANCE_TYPE_LABELS)
 _NOMINAL: Final = AwsNodeClass(vm_memory_overhead=0)
 
 
@@ -55,6 +58,7 @@ class PoolType(Struct, frozen=True):
         zones: The zones that offer it. Empty if all do.
         price: The hourly price of one node, if it is known.
         max_nodes: The most nodes that can be added, if there is a limit.
+        assumed_labels: The keys in `labels` that have the old type's value, because nothing shows the new one.
     """
 
     name: str
@@ -67,6 +71,7 @@ class PoolType(Struct, frozen=True):
     zones: tuple[str, ...] = ()
     price: float | None = None
     max_nodes: int | None = None
+    assumed_labels: frozenset[str] = frozenset()
 
     def allocatable(self, bound: Bound = "likely") -> ResourceList:
         """Return the allocatable resources of one node."""
@@ -124,7 +129,7 @@ class PoolTypes:
             pool_type = self._from_ec2(name)
         else:
             raise self._not_found(name)
-        return self._with_pool_resources(pool_type)
+        return self._with_machine_labels(self._with_pool_resources(pool_type))
 
     def _not_found(self, name: str) -> UsageError:
         names = sorted({*self.names, *filter(None, self._running)})
@@ -147,7 +152,11 @@ class PoolTypes:
             if self._reservation.memory_by_pods and old_limit != pod_limit(node):
                 estimates = estimate_allocatable(node.status.capacity, old_limit, self._reservation, self._old_node)
         elif (old_default := self._default_pod_limit(self._old_node)) and (default := self._default_pod_limit(node)):
-            estimates = {"pods": estimate_pod_limit(default, old_limit, old_default)}
+            limit = estimate_pod_limit(default, old_limit, old_default)
+            estimates = {"pods": capped_pod_limit(limit, resources, self._old_node)}
+        else:
+            limit = Estimate(pod_limit(node), pod_limit(node), pod_limit(node))
+            estimates = {"pods": capped_pod_limit(limit, resources, self._old_node)}
         return PoolType(name, labels, resources, {} if node is self._old_node else estimates, like=node)
 
     def _from_entry(self, entry: CatalogueEntry) -> PoolType:
@@ -169,21 +178,25 @@ class PoolTypes:
 
     def _estimates_for(self, template: Node) -> dict[str, Estimate]:
         max_pods = pod_limit(template) or pod_limit(self._old_node)
+        resources = allocatable_of(template)
         estimates = {}
         if not template.status.allocatable:
-            estimates = estimate_allocatable(template.status.capacity, max_pods, self._reservation, self._old_node)
-        if "pods" not in allocatable_of(template):
-            # A limit that follows from the type can be four times as high on the next size.
-            factor = 4 if self._reservation and not self._reservation.pool_sets_pod_limit else 1
-            estimates["pods"] = Estimate(max_pods // factor, max_pods, max_pods * factor)
-        return estimates
+            estimates = estimate_allocatable(resources, max_pods, self._reservation, self._old_node, type_of(template))
+        if "pods" in template.status.allocatable:
+            return estimates
+        limit = Estimate(max_pods, max_pods, max_pods)
+        if "pods" not in resources and self._reservation and self._reservation.pod_limit_range:
+            lowest, highest = self._reservation.pod_limit_range
+            limit = Estimate(min(lowest, max_pods), max_pods, max(highest, max_pods))
+        return estimates | {"pods": capped_pod_limit(limit, resources, self._old_node)}
 
     def _from_ec2(self, name: str) -> PoolType:
         machine = aws_instance_type(self._ec2_types[name], _NOMINAL)
         default_limit = int(machine.capacity["pods"])
         estimates = estimate_allocatable(machine.capacity, default_limit, RESERVATIONS[EKS.name], self._old_node)
         old_default = self._default_pod_limit(self._old_node)
-        estimates["pods"] = estimate_pod_limit(default_limit, pod_limit(self._old_node), old_default)
+        limit = estimate_pod_limit(default_limit, pod_limit(self._old_node), old_default)
+        estimates["pods"] = capped_pod_limit(limit, machine.capacity, self._old_node)
         labels = {INSTANCE_TYPE: name, ARCH: machine.labels[ARCH]}
         if f"{aws_labels.PREFIX}family" in self._old_node.metadata.labels:
             labels |= machine.labels
@@ -193,6 +206,26 @@ class PoolTypes:
     def _default_pod_limit(self, node: Node) -> int | None:
         ec2_type = self._ec2_types.get(type_of(node))
         return None if ec2_type is None else int(aws_instance_type(ec2_type, _NOMINAL).capacity["pods"])
+
+    def _with_machine_labels(self, pool_type: PoolType) -> PoolType:
+        """Add the labels that describe the old machines, and for which the new type states no value."""
+        labels = dict(pool_type.labels)
+        assumed = set()
+        for key, old_value in self._old_node.metadata.labels.items():
+            row = machine_label_row(key)
+            if row is None or key in labels or key in _FROM_KUBELET:
+                continue
+            if row.device and not parse_quantity(pool_type.resources.get(row.device, 0)).nano:
+                continue
+            pattern = row.from_type_name.get(key)
+            if row.is_same_on_all_types:
+                labels[key] = old_value
+            elif pattern and (name_part := re.match(pattern, labels.get(INSTANCE_TYPE, ""))):
+                labels[key] = name_part[0]
+            elif pool_type.like is None:
+                labels[key] = old_value
+                assumed.add(key)
+        return replace(pool_type, labels=labels, assumed_labels=frozenset(assumed))
 
     def _with_pool_resources(self, pool_type: PoolType) -> PoolType:
         """Add the pool's disk. Its huge pages and the resources of its device plugins may or may not come back."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, Literal
@@ -25,7 +26,7 @@ class ReplacePool(Change):
     and deleted one by one, as PodDisruptionBudgets allow. Nodes that already have the type stay, up to `count`.
 
     Attributes:
-        pool: The pool's name, or the instance type of nodes that have no pool label.
+        pool: The pool's name, as `capacity` prints it.
         node_type: The type of a running node, or one of the cluster's instance types. Empty keeps the type.
         count: The number of nodes. None keeps it, except that `plan` searches for it.
         bound: Which value to use for allocatable resources that are estimated.
@@ -57,6 +58,7 @@ class ReplacePool(Change):
         suitable = [node for node in pool.members if not self.node_type or pool_type.describes(node)]
         count = len(pool.members) if self.count is None else self.count
         move = PoolMove(self.pool, pool.members, pool_type.estimates, changes_type=len(suitable) < len(pool.members))
+        move.assumed_labels = pool_type.assumed_labels
         for zone, size in pool.spread(count, zones, is_new_pool=not suitable).items():
             kept = pool.hardest_to_drain([node for node in suitable if zone_of(node) == zone], size)
             move.kept += kept
@@ -96,3 +98,12 @@ def merge_replacements(changes: Sequence[Change]) -> list[Change]:
         else:
             merged[change.pool] = change
     return list(merged.values())
+
+
+def split_pool_argument(text: str) -> tuple[str, str, str]:
+    """Split `POOL=TARGET` like `str.partition`. The name of a part of a pool has `=` too, in a label or a taint."""
+    text = re.sub(r"(?i)^(node)?(pool|group)s?/", "", text.strip())
+    if "=" not in text or text.endswith((")", ":NoSchedule", ":NoExecute")):
+        return text, "", ""
+    pool, equals_sign, target = text.rpartition("=")
+    return pool.strip(), equals_sign, target.strip()

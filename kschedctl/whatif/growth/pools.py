@@ -15,8 +15,8 @@ from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.csi_nodes import NO_LIMIT
 from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.pool_names import pool_rows
 from kschedctl.whatif.changes.utilization import PODS, ResourceUsage, Utilization
-from kschedctl.whatif.risks.pool_headroom import pool_rows
 from kschedctl.workloads.workload import WorkloadKey
 
 ATTACHMENTS: Final = "attachments:"

@@ -13,7 +13,8 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types.estimates import Bound
 from kschedctl.errors import UsageError
-from kschedctl.objects.apps import Deployment, StatefulSet
+from kschedctl.objects.apps import CronJob, Deployment, StatefulSet
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -32,8 +33,9 @@ from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
-from kschedctl.workloads.daemon_set import should_run_on
-from kschedctl.workloads.workload import is_scaled_to_zero
+from kschedctl.workloads.daemon_set import matches_node, should_run_on
+from kschedctl.workloads.uneven_labels import selected_label_keys
+from kschedctl.workloads.workload import is_scaled_to_zero, pod_template
 
 _MIN_ORDERS: Final = 3
 _MAX_ORDERS: Final = 12
@@ -243,7 +245,26 @@ class ReplacementCheck:
         """What may suffer although nothing fails."""
         if self.lost_host_data and "host-path-data" not in self._session.admission_inputs.accepted:
             return PoolProblem(f"{self.lost_host_data[0].name} loses hostPath data")
+        if self.on_assumed_labels and "upgrade-loses-labels" not in self._session.admission_inputs.accepted:
+            return PoolProblem(f"needs the label {min(self.on_assumed_labels)}")
         return PoolProblem(f"{self.stranded_at_zero[0].name} cannot scale up") if self.stranded_at_zero else None
+
+    @cached_property
+    def on_assumed_labels(self) -> dict[str, list[WorkloadKey]]:
+        """By label key, the workloads that select the new nodes by a value that is only assumed."""
+        api_state = self.result.api_state
+        workloads: list[Workload] = [*api_state.all(Deployment), *api_state.all(StatefulSet), *api_state.all(CronJob)]
+        pairs = set()
+        for move in api_state.pool_moves:
+            if not (move.assumed_labels and move.added):
+                continue
+            specs = {workload_key(workload): pod_template(workload).spec for workload in workloads}
+            specs |= {api_state.workload_of(pod): pod.spec for pod in move.pods}
+            for workload, spec in specs.items():
+                keys = move.assumed_labels & selected_label_keys(spec)
+                if keys and any(matches_node(spec, node) for node in move.added):
+                    pairs |= {(key, workload) for key in keys}
+        return group_pairs(sorted(pairs))
 
     @cached_property
     def stranded_at_zero(self) -> list[WorkloadKey]:

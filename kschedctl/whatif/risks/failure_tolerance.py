@@ -11,6 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import IN_PROCESS, Workers, parallel_map
@@ -20,7 +21,7 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, tolerates_forever
 from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import Course, Question, slack_of, tightest
@@ -64,12 +65,21 @@ class FatalFailure(Struct, frozen=True):
 
 
 class FailureTolerance(Struct, frozen=True):
-    """How many nodes or zones may fail at once, and how. `is_mode_assumed` is set if the user left that open."""
+    """How many nodes or zones may fail at once, and how.
+
+    Attributes:
+        nodes: The number of nodes.
+        zones: The number of zones.
+        mode: What happens to the nodes that fail.
+        is_mode_assumed: Whether the user left the mode open.
+        accepted: How many pods a workload may lose in one kind of failure, because it already does so today.
+    """
 
     nodes: int = 0
     zones: int = 0
     mode: FailMode = FailMode.GONE
     is_mode_assumed: bool = False
+    accepted: Mapping[tuple[FailureUnit, WorkloadKey], int] = {}
 
     @property
     def is_required(self) -> bool:
@@ -98,6 +108,12 @@ class FailureTolerance(Struct, frozen=True):
                 for failure in self._simulate_failures(simulator, failure_unit, count, observer, workers, on_survived):
                     has_fatal_failure = True
                     yield failure
+
+    def unaccepted(self, failure: FatalFailure, pods: tuple[TrackedPod, ...]) -> tuple[TrackedPod, ...]:
+        """Return those unscheduled pods of a failure whose workloads lose more than is `accepted`."""
+        unit = FailureUnit.ZONES if failure.zones else FailureUnit.NODES
+        lost = {key: pod_count(own) for key, own in group_pairs((pod.workload, pod) for pod in pods).items()}
+        return tuple(pod for pod in pods if lost[pod.workload] > self.accepted.get((unit, pod.workload), -1))
 
     def explain_failure(self, simulator: Simulator, failure: FatalFailure) -> FatalFailure:
         """Repeat a failure to record its pods' reasons, which the search skips for speed."""
@@ -151,9 +167,10 @@ class FailureTolerance(Struct, frozen=True):
                     fork.reporting = ReportingOptions(simulator.reporting.inspect)
                     pending = pending_first(failure.disruption(FailMode.UNREACHABLE).simulate(fork).unscheduled)
                     pending = tuple(pod for pod in pending if workloads is None or pod.workload in workloads)
+                    pending = self.unaccepted(failure, pending)
                     fork.explain(pending[:1] if workloads is None else pending)
                 if pending and not is_survived:
-                    in_both = failure.disruption(FailMode.GONE).unscheduled_pods(simulator)
+                    in_both = self.unaccepted(failure, failure.disruption(FailMode.GONE).unscheduled_pods(simulator))
                     if in_both and workloads is None:
                         return None  # the answer is no in any case
                     pending = tuple(pod for pod in pending if all(pod.workload != other.workload for other in in_both))
@@ -200,7 +217,8 @@ class FailureTolerance(Struct, frozen=True):
         shared_args = simulator, spare_nodes, nodes_by_domain, self.mode, failure_unit, on_survived is not None
         failure_results = parallel_map(_simulate_failure, shared_args, failures, workers)
         worker_failures = []
-        for done_count, failure in enumerate(failure_results):
+        for done_count, trial in enumerate(failure_results):
+            failure = replace(trial, pending=self.unaccepted(trial, trial.pending))
             simulator.api_state.scale_up.add_assumptions(failure.autoscaler_assumptions)
             if done_count % _PROGRESS_INTERVAL == 0:
                 observer.progress("failures", done_count, combination_count)

@@ -7,19 +7,14 @@ from collections.abc import Iterator
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.node_pools import pool_or_instance_type
-from kschedctl.objects.well_known import HOSTNAME, OS
 from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.simulation.nodes import lasting_taints
+from kschedctl.whatif.changes.pool_names import pool_rows
 from kschedctl.whatif.changes.utilization import (
     PODS,
     ResourceUsage,
     Utilization,
-    is_tainted_control_plane,
-    unschedulable_reason,
 )
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 
 class PoolResource(Struct, frozen=True):
@@ -54,32 +49,6 @@ def pool_usages(cluster: ClusterState) -> Iterator[PoolResource]:
                 worst = int(np.argmax(sizes - own))
                 after = ResourceUsage(now.requested - int(own[worst]), now.allocatable - int(sizes[worst]))
                 yield PoolResource(pool, len(rows), resource, now, usage.nodes[rows[worst]].name, after)
-
-
-def pool_rows(cluster: ClusterState) -> list[tuple[str, list[int]]]:
-    """Return each set of nodes that the same ordinary pods can use, with its name. Both are sorted by name."""
-    nodes = sorted(enumerate(cluster.nodes.objects), key=lambda item: item[1].name)
-    rows_by_pool = group_pairs(
-        (pool_or_instance_type(node) or "", row)
-        for row, node in nodes
-        if cluster.present.mask[row] and unschedulable_reason(node) is None and not is_tainted_control_plane(node)
-    )
-    return sorted(part for whole in rows_by_pool.items() for part in _parts(cluster, *whole))
-
-
-def _parts(cluster: ClusterState, pool: str, rows: list[int]) -> Iterator[tuple[str, list[int]]]:
-    """Split a pool by what keeps its pods from some of its nodes: taints, the OS, and the labels that all select."""
-    records = (cluster.pods.records[pod] for row in rows for pod in cluster.usage.pods[row])
-    selectors = [set(record.pod.spec.node_selector or ()) for record in records if is_recreated(record.pod)]
-    keys = (set.intersection(*selectors) if selectors else set()) - {HOSTNAME} | {OS}
-    traits = {}
-    for row in rows:
-        node = cluster.nodes.objects[row]
-        labels = (f"{key}={value}" for key, value in node.metadata.labels.items() if key in keys)
-        traits[row] = {*labels, *(str(taint) for taint in lasting_taints(node) if taint.is_hard)}
-    common = set.intersection(*traits.values())
-    for own, part in group_pairs((", ".join(sorted(traits[row] - common)), row) for row in rows).items():
-        yield f"{pool} ({own})" if pool and own else pool or own, part
 
 
 def _requests_of_node_pods(cluster: ClusterState) -> np.typing.NDArray[np.int64]:
