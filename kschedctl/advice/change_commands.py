@@ -191,6 +191,8 @@ class Definitions(Struct, frozen=True, dict=True):
                 return [self._saving_bare_pod(target, kubectl.kubectl("delete", target, "--wait=false"))]
             case Delete() if target.kind == "Pod":
                 return [self._saving_bare_pod(target, kubectl.delete_pending(target), "--ignore-not-found")]
+            case Delete() if target.kind == "NodeClaim":  # Karpenter creates the next one, so no copy is saved
+                return [kubectl.kubectl("delete", target, "--wait=false")]
             case Delete(reference):
                 # Waiting can hang if a controller recreates the object under the same name.
                 is_replaced = any(

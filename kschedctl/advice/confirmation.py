@@ -23,6 +23,7 @@ from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.pod_requests import host_ports
 from kschedctl.simulation.apply import with_live_state
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes
 from kschedctl.whatif.changes.object_changes import manifest_index
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count
@@ -89,7 +90,20 @@ class Confirmation:
             retried = self._tried(replace(fix, steps=(*fix.steps, strategy)))
             if retried is not None and retried.verification.unscheduled_replicas == 0:
                 return retried
-        return None if evicts or pod_patches(fix.steps) or not fix.verification.node else tried
+        if not fix.verification.node:
+            return self._with_scale_up(fix)
+        return None if evicts or pod_patches(fix.steps) else tried
+
+    def _with_scale_up(self, fix: Fix) -> Fix | None:
+        """Return a candidate of the cause with the nodes that an autoscaler adds after it, if those are enough."""
+        session = self._trials.question.session
+        if session.autoscaling.enabled or not session.has_autoscaler or fix.steps[0] not in self.blocked.own_steps:
+            return None
+        step = ChangeStep(
+            FixKind.AUTOSCALE, changes=(CountNewNodes(),), consequence="Pass --autoscale to count new nodes."
+        )
+        retried = self._tried(replace(fix, steps=(*fix.steps, step)))
+        return retried if retried is not None and retried.verification.unscheduled_replicas == 0 else None
 
     def in_all_orders(self, fix: Fix) -> Fix:
         """Mark a fix that schedules all replicas in the order of the input only."""

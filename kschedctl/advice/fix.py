@@ -177,7 +177,7 @@ class Fix(Struct, frozen=True):
 def joined_instructions(instructions: Sequence[str]) -> str:
     """Join instructions into one sentence."""
     first, *others = instructions
-    return " and ".join([first, *map(lower_first, others)])
+    return " and ".join([first, *map(lower_first, filter(None, others))])
 
 
 def placed_on(nodes: Iterable[str], unscheduled_replicas: int | None = None) -> Verification:

@@ -11,7 +11,7 @@ from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.screen import Screen
-from kschedctl.causes.pools.lost_groups import failed_zones
+from kschedctl.causes.pools.lost_groups import zones_without_new_nodes
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.suspect import Suspect
@@ -274,7 +274,7 @@ class Failures(Struct, frozen=True, dict=True):
         failed = {
             change.value for change in self.spec.changes if isinstance(change, FailDomain) and change.key in ZONE_KEYS
         }
-        failed |= failed_zones(self.session.cluster.nodes.objects)
+        failed |= zones_without_new_nodes(self.session)
         return {*failed, *filter(None, [self.emptied(lambda node: node.metadata.labels.get(ZONE))])}
 
     def improves_on(self, earlier: Failures, step: ChangeStep) -> bool:

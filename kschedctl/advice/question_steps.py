@@ -15,7 +15,7 @@ from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
 from kschedctl.autoscaling.results import AutoscalerName, pool_title
 from kschedctl.autoscaling.settings import AutoscalingSettings
-from kschedctl.causes.pools.lost_groups import retired_pools
+from kschedctl.causes.pools.lost_groups import nodes_of_failing_groups, retired_pools
 from kschedctl.causes.rollouts import without_surge
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk, StepLoss
@@ -322,9 +322,11 @@ def headroom_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 
 
 def _node_types(failures: Failures, nodes: Sequence[Node]) -> list[NodeType]:
-    """Return the types that can be added by hand, outside a zone or pool that is being emptied."""
+    """Return the types that can be added by hand, outside a zone or pool that fails or is being emptied."""
     if failures.session.has_autoscaler:  # Karpenter decides how many nodes its pools have
         nodes = [node for node in nodes if NODE_POOL not in node.metadata.labels]
+    failing = nodes_of_failing_groups(failures.session)
+    nodes = [node for node in nodes if node.name not in failing]
     closed_pools = {*retired_pools(failures.session.cluster.nodes.objects), failures.emptied(node_pool)} - {None}
     nodes = [node for node in nodes if node_pool(node) not in closed_pools]
     replaced = {change.pool for change in failures.spec.changes if isinstance(change, ReplacePool)}

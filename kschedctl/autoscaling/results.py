@@ -114,6 +114,20 @@ class AutoscalerOutage(Struct, frozen=True):
     is_stuck_starting: bool = False
 
 
+class DeadZoneLaunch(Struct, frozen=True):
+    """A NodeClaim that Karpenter counts on, in a zone that is down. Its `age` is in seconds, if known."""
+
+    claim: str
+    zone: str
+    age: float | None
+
+
+class GroupBackoff(Struct, frozen=True):
+    """Cluster Autoscaler pauses a group after a failed scale-up. `error` is what it recorded, if anything."""
+
+    error: str = ""
+
+
 class NoScaleUpReason(Struct, frozen=True):
     """Why one pool adds no node for a pod.
 
@@ -132,6 +146,8 @@ class NoScaleUpReason(Struct, frozen=True):
         is_too_small: Whether the pod suits the pool's labels and taints, but fits on none of its node types.
         shortages: If so, each resource of which a new node has too little, with the most that is free on one.
         template_labels: The labels of an empty group, if only they keep the pod off its nodes.
+        dead_zone_launch: The node that is meant for the pod, if its zone is down.
+        backoff: The failure of the group's last scale-up, unless the pod is known not to suit the group.
     """
 
     autoscaler: AutoscalerName
@@ -148,6 +164,8 @@ class NoScaleUpReason(Struct, frozen=True):
     outage: AutoscalerOutage | None = None
     shortages: tuple[tuple[str, int], ...] = ()
     template_labels: tuple[tuple[str, str], ...] = ()
+    dead_zone_launch: DeadZoneLaunch | None = None
+    backoff: GroupBackoff | None = None
 
     def __str__(self) -> str:
         return f"{pool_title(self.autoscaler, self.pool)}: {self.message}"

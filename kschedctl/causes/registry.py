@@ -11,7 +11,7 @@ from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
 from kschedctl.causes.nodes import cordons, node_agents, node_selection
 from kschedctl.causes.pods import awaited_pods, jobs, other_pods, preemptors
-from kschedctl.causes.pools import autoscalers, scale_up
+from kschedctl.causes.pools import autoscalers, failed_launches, scale_up
 from kschedctl.causes.resources import default_requests, shortages
 from kschedctl.causes.volumes import claims, provisioning
 from kschedctl.scheduler.cache.object_store import ObjectStore
@@ -26,6 +26,7 @@ DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
     jobs.job_deadlock,
     node_agents.missing_agent,
     autoscalers.unusable_new_node,
+    failed_launches.dead_zone_launch,
     jobs.whole_job,
 ]
 """Find a cause behind what the filters show. A new cause is registered here."""

@@ -28,6 +28,8 @@ class NodeGroupStatus(KubeObject, frozen=True):
     long_unregistered: Int32 = 0
     unhealthy: bool = False
     backoff: bool = False
+    backoff_code: str = ""
+    backoff_message: str = ""
 
 
 class AutoscalerStatus(KubeObject, frozen=True):

@@ -115,9 +115,10 @@ class NodePoolSpec(KubeObject, frozen=True):
 
 
 class NodePoolStatus(KubeObject, frozen=True):
-    """`status` of a NodePool."""
+    """`status` of a NodePool. `kschedctl_changed_at` is when its template or limits were last written."""
 
     conditions: tuple[Condition, ...] = ()
+    kschedctl_changed_at: str | None = None
 
 
 class NodePool(TopLevel, frozen=True):

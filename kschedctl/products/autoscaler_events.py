@@ -36,7 +36,7 @@ def may_concern_new_nodes(reason: str) -> bool:
 
 
 class ScaleUpEvent(ProductFact, frozen=True):
-    """The Event that announces a node for a pod, and a pattern for what its message names."""
+    """An Event that announces or refuses a node for a pod, and a pattern for what its message names."""
 
     reason: str
     pattern: str
@@ -55,6 +55,12 @@ TRIGGERED_SCALE_UP: Final = ScaleUpEvent(
     "TriggeredScaleUp",
     r"\{([^\s{]+) ([0-9]{1,9})->([0-9]{1,9})",
     source="kubernetes/autoscaler d7b4c2b58a: cluster-autoscaler/processors/nodegroupset/nodegroup_set_processor.go",
+)
+
+GROUPS_AT_MAXIMUM: Final = ScaleUpEvent(
+    "NotTriggerScaleUp",
+    r"([0-9]{1,9}) max node group size reached",
+    source="kubernetes/autoscaler 1d61950922: cluster-autoscaler/core/scaleup/orchestrator/skippedreasons.go",
 )
 
 
@@ -86,13 +92,14 @@ class InstanceTypeRefusal(ProductFact, frozen=True):
 
 _SCHEDULING: Final = "kubernetes-sigs/karpenter 226646810: pkg/controllers/provisioning/scheduling"
 _REQUIREMENTS: Final = "spec.template.spec.requirements of NodePool {pool}"
+EXCEEDS_LIMITS: Final = InstanceTypeRefusal(
+    "instance types exceed limits",
+    "every instance type exceeds the NodePool's limits",
+    "Raise spec.limits of NodePool {pool}",
+    source=f"{_SCHEDULING}/scheduler.go",
+)
 INSTANCE_TYPE_REFUSALS: Final = (
-    InstanceTypeRefusal(
-        "instance types exceed limits",
-        "every instance type exceeds the NodePool's limits",
-        "Raise spec.limits of NodePool {pool}",
-        source=f"{_SCHEDULING}/scheduler.go",
-    ),
+    EXCEEDS_LIMITS,
     InstanceTypeRefusal(
         "no instance type has enough resources|offering had the required resources",
         "no instance type has enough resources for the pod and the DaemonSets",

@@ -25,6 +25,7 @@ from kschedctl.objects.karpenter import CONTROLLER_IMAGE
 from kschedctl.objects.meta import Int32, KubeObject, TopLevel
 from kschedctl.sources.content import Input
 from kschedctl.sources.document import read_documents
+from kschedctl.sources.evidence import bounded
 from kschedctl.sources.line_map import path_text
 from kschedctl.sources.typed_decoding import FieldMismatch, SchemaMismatchError, decode
 
@@ -59,8 +60,14 @@ class _GroupHealth(KubeObject, frozen=True):
     node_counts: _NodeCounts = _NodeCounts()
 
 
+class _BackoffInfo(KubeObject, frozen=True):
+    error_code: str | int = ""
+    error_message: str = ""
+
+
 class _GroupScaleUp(KubeObject, frozen=True):
     status: str = ""
+    backoff_info: _BackoffInfo = _BackoffInfo()
 
 
 class _StatusGroup(KubeObject, frozen=True):
@@ -139,6 +146,8 @@ def _parse_status(status_text: str) -> AutoscalerStatus:
                 long_unregistered=group.health.node_counts.long_unregistered,
                 unhealthy=group.health.status == "Unhealthy",
                 backoff=group.scale_up.status == "Backoff",
+                backoff_code=bounded(str(group.scale_up.backoff_info.error_code)),
+                backoff_message=bounded(group.scale_up.backoff_info.error_message),
             )
             for group in decode(raw_status, _StatusDocument).node_groups
         ),

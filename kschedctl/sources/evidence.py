@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.events import PREEMPTED, ROUTINE_REASONS, CoreEvent, InvolvedObject
 from kschedctl.objects.extensions import CustomResourceDefinition
+from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, LEASES, kind_of
 from kschedctl.objects.leases import CONTROL_PLANE_LEASES, Lease
 from kschedctl.objects.meta import ObjectMeta, TopLevel
@@ -191,8 +192,8 @@ def custom_owner_types(objects: Iterable[TopLevel]) -> list[tuple[str, str]]:
 
 
 def with_change_time(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
-    """Return a workload with the time at which its `managedFields` last show a write by an owner of the template."""
-    if not isinstance(obj, Deployment | StatefulSet | DaemonSet):
+    """Return a workload or NodePool with the time of the last write by an owner of its template or limits."""
+    if not isinstance(obj, Deployment | StatefulSet | DaemonSet | NodePool):
         return obj
     try:
         managed = msgspec.convert(source, _Managed) if isinstance(source, Mapping) else _MANAGED_DECODER.decode(source)
@@ -201,7 +202,7 @@ def with_change_time(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryvi
     times = [
         entry.time
         for entry in managed.metadata.managed_fields
-        if epoch_seconds(entry.time) and "f:template" in entry.fields_v1.get("f:spec", ())
+        if epoch_seconds(entry.time) and not {"f:template", "f:limits"}.isdisjoint(entry.fields_v1.get("f:spec", ()))
     ]
     if not times:
         return obj

@@ -317,6 +317,7 @@ class Contradictions:
     @cached_property
     def _declined_scale_ups(self) -> dict[str, Record]:
         """For each pool that the simulation would grow for a pending pod, the autoscaler's refusal."""
+        from kschedctl.simulation.outdated_refusals import is_outdated_refusal
         from kschedctl.whatif.scale_up.single_pod import scale_up_for_pod
 
         records_by_pool: dict[str, Record] = {}
@@ -330,7 +331,8 @@ class Contradictions:
             simulated_classes.add(pod_record.pod_class.index)
             settings = replace(self._session.autoscaling, enabled=True, obeys_records=False)
             for node in scale_up_for_pod(self._present, pod_record, (), settings).scale_up.nodes:
-                records_by_pool.setdefault(node.pool, record)
+                if not is_outdated_refusal(self.records, record, node.pool):
+                    records_by_pool.setdefault(node.pool, record)
         return records_by_pool
 
     @cached_property

@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.cluster_autoscaler.detection import AutoscalerObjects, autoscaler_objects
+from kschedctl.autoscaling.cluster_autoscaler.gke_pools import groups_of_gke_pool
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import (
     AutoscaledGroup,
     ClusterAutoscaler,
@@ -18,6 +19,7 @@ from kschedctl.autoscaling.cluster_autoscaler.node_groups import (
 from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import GroupEntry, NodeGroupFile
 from kschedctl.autoscaling.cluster_autoscaler.node_templates import group_templates
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.autoscaling.results import GroupBackoff
 from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.objects.autoscaler_flags import FLAG_FIELDS, AutoscalerFlags
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand, NodeGroupStatus, resolve_priorities
@@ -131,8 +133,8 @@ class _GroupFinder:
         }
         membership = GroupMembership(tuple(sorted({*self._status_by_group, *self._entry_by_group})), selectors)
         nodes_by_group = membership.nodes_by_group(self._nodes)
-        # A group in the file replaces the discovered groups whose nodes it takes over.
-        taken_over = {self._group_matcher.group_for_node(node) for name in selectors for node in nodes_by_group[name]}
+        replaced = {name: self._replaced_groups(name, nodes_by_group) for name in self._entry_by_group}
+        taken_over = {group for groups in replaced.values() for group in groups}
         group_names = [
             name
             for name, nodes in nodes_by_group.items()
@@ -140,7 +142,18 @@ class _GroupFinder:
         ]
         priorities = self._priorities(group_names)
         groups = {name: self._build_group(name, nodes_by_group[name], priorities.get(name)) for name in group_names}
+        for name, replaced_names in replaced.items():
+            groups[name] = _with_health(
+                groups[name], {other: self._status_by_group[other] for other in replaced_names}
+            )
         return groups, GroupMembership(tuple(group_names), selectors)
+
+    def _replaced_groups(self, name: str, nodes_by_group: Mapping[str, Sequence[Node]]) -> list[str]:
+        """Return the discovered groups that a group in the file stands for: those of its nodes and of its pool."""
+        empty_groups = [group for group in self._status_by_group if not nodes_by_group[group]]
+        groups = set(groups_of_gke_pool(name, empty_groups, self._nodes))
+        groups.update(filter(None, map(self._group_matcher.group_for_node, nodes_by_group[name])))
+        return sorted(groups - self._entry_by_group.keys())
 
     def _node_selector(self, name: str) -> Mapping[str, str] | None:
         if self._entry_by_group[name].node_selector is not None or name in self._status_by_group:
@@ -181,7 +194,8 @@ class _GroupFinder:
             loaded_size=target_size - upcoming_count,
             instances_without_node=target_size - upcoming_count - len(member_nodes),
             upcoming_nodes=upcoming_count,
-            unavailable_reason=NOT_READY if status.unhealthy else _BACKOFF if status.backoff else "",
+            unavailable_reason=_unavailable_reason(status),
+            backoff=_backoff(status),
             priority=priority if entry.priority is None else entry.priority,
             assumptions=tuple(_group_assumptions(name, status, member_nodes, copied_nodes)),
             members={} if entry.like else {node.name: node for node in member_nodes},
@@ -201,6 +215,32 @@ class _GroupFinder:
         if entry.max_size is None and not is_discovered:
             message = f"maxSize is required, because the autoscaler's status does not list {entry.name!r}"
             raise self._groups_file.error(entry, message, groups_hint.strip() or None)
+
+
+def _with_health(group: AutoscaledGroup, replaced: Mapping[str, NodeGroupStatus]) -> AutoscaledGroup:
+    """Keep a group of the file from growing where the discovered groups that it replaces cannot."""
+    failing = {name: status for name, status in replaced.items() if _unavailable_reason(status)}
+    if not failing:
+        return group
+    matcher = GroupMatcher(failing)
+    failing_zones = {name.partition("/")[0] for name in failing}  # GCE's groups are known as ZONE/NAME
+    failing_zones.update(node_zone(node) for node in group.members.values() if matcher.group_for_node(node))
+    templates = tuple(template for template in group.templates if template.zone not in failing_zones)
+    if templates and len(failing) < len(replaced):
+        return replace(group, templates=templates)
+    status = next(iter(failing.values()))
+    return replace(group, unavailable_reason=_unavailable_reason(status), backoff=_backoff(status))
+
+
+def _unavailable_reason(status: NodeGroupStatus) -> str:
+    if status.unhealthy:
+        return NOT_READY
+    return _BACKOFF if status.backoff else ""
+
+
+def _backoff(status: NodeGroupStatus) -> GroupBackoff | None:
+    error = ": ".join(filter(None, [status.backoff_code, status.backoff_message]))
+    return GroupBackoff(error) if status.backoff else None
 
 
 def _group_assumptions(

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.autoscaling.results import NewNode
+from kschedctl.autoscaling.results import GroupBackoff, NewNode
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.cluster_autoscaler import AutoscalerStatus
 from kschedctl.objects.meta import ResourceList
@@ -38,6 +38,7 @@ class AutoscaledGroup(Struct, frozen=True, eq=False):
         instances_without_node: The instances that count toward its size but have no Node in the input.
         upcoming_nodes: The nodes that were already requested but had not registered.
         unavailable_reason: Why the autoscaler skips it, in upstream's words.
+        backoff: The failure of its last scale-up, if that is why.
         priority: Its priority for the priority expander.
         assumptions: What is uncertain about it. These become caveats if it grows.
         members: The loaded nodes that its templates follow, by name. Empty if `--node-groups` names a node to copy.
@@ -59,6 +60,7 @@ class AutoscaledGroup(Struct, frozen=True, eq=False):
     members: Mapping[str, Node] = {}
     declares_taints: bool = False
     declared_labels: frozenset[str] = frozenset()
+    backoff: GroupBackoff | None = None
 
 
 class GroupMembership(Struct, frozen=True, dict=True):

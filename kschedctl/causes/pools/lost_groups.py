@@ -1,33 +1,44 @@
-"""The zones and pools that the input shows to be going away. No fix adds a node to them."""
+"""The zones and pools that the input shows to be failing or going away. No fix adds a node to them."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from difflib import get_close_matches
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from kschedctl.autoscaling.cluster_autoscaler.detection import autoscaler_objects
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.well_known import UNREACHABLE_TAINT, ZONE
+from kschedctl.objects.well_known import ZONE
 from kschedctl.simulation.node_edits import has_simulated_cordon
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.zone_outages import failed_zones, zones_down_in
 from kschedctl.whatif.node_planning.own_node_types import own_node_types, selectable_zones
 
 if TYPE_CHECKING:
     from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
 
 
-def failed_zones(nodes: Sequence[Node]) -> set[str]:
-    """Return the zones whose nodes are all unreachable."""
-    return _whole_groups(
-        nodes,
-        lambda node: node.metadata.labels.get(ZONE),
-        lambda node: any(taint.key == UNREACHABLE_TAINT for taint in node.spec.taints),
-    )
+def zones_without_new_nodes(session: Session) -> set[str]:
+    """Return the zones that are down, in the input or after the question's changes."""
+    return failed_zones(session.cluster.nodes.objects) | zones_down_in(session.autoscaling.loaded)
+
+
+def nodes_of_failing_groups(session: Session) -> set[str]:
+    """Return the nodes of the groups that are in backoff. A resize by hand would fail as the autoscaler's has."""
+    status = autoscaler_objects(session.autoscaling).status
+    groups = status.node_groups if status else ()
+    if not (failing := {group.name for group in groups if group.backoff}):
+        return set()
+    from kschedctl.objects.node_group_members import GroupMatcher  # few clusters have a group in backoff
+
+    matcher = GroupMatcher(group.name for group in groups)
+    return {node.name for node in session.cluster.nodes.objects if matcher.group_for_node(node) in failing}
 
 
 def retired_pools(nodes: Sequence[Node]) -> dict[str, str]:
@@ -35,7 +46,7 @@ def retired_pools(nodes: Sequence[Node]) -> dict[str, str]:
 
     Without such a pool, the cordons may be left over from maintenance.
     """
-    pools = _whole_groups(nodes, node_pool, lambda node: node.spec.unschedulable)
+    pools = _cordoned_pools(nodes)
     pools &= {node_pool(node) for node in nodes if pools and not has_simulated_cordon(node)}
     if not pools:
         return {}
@@ -67,10 +78,8 @@ def lasting_node_types(nodes: Sequence[Node], pods: Iterable[Pod]) -> NodeTypeCa
     return replace(catalog, shapes=tuple(node_types))
 
 
-def _whole_groups(
-    nodes: Sequence[Node], group_of: Callable[[Node], str | None], is_out: Callable[[Node], bool]
-) -> set[str]:
-    """Return the groups whose nodes are all out. One node says nothing about its group, and nor do all nodes."""
-    out_counts = Counter(group_of(node) for node in nodes if is_out(node))
-    others = {group_of(node) for node in nodes if not is_out(node)} if out_counts else set()
-    return {group for group, count in out_counts.items() if group and count > 1 and others and group not in others}
+def _cordoned_pools(nodes: Sequence[Node]) -> set[str]:
+    """Return the pools whose nodes are all cordoned. One node says nothing about its pool, and nor do all nodes."""
+    counts = Counter(node_pool(node) for node in nodes if node.spec.unschedulable)
+    open_pools = {node_pool(node) for node in nodes if not node.spec.unschedulable} if counts else set()
+    return {pool for pool, count in counts.items() if pool and count > 1 and open_pools and pool not in open_pools}

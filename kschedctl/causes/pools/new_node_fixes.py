@@ -11,7 +11,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from kschedctl.causes.nodes.taint_fixes import untolerated_taints
-from kschedctl.causes.pools.lost_groups import failed_zones, retired_pools
+from kschedctl.causes.pools.lost_groups import nodes_of_failing_groups, retired_pools, zones_without_new_nodes
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectCreation
 from kschedctl.causes.steps.kinds import FixKind, Risk
@@ -59,7 +59,7 @@ def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> I
     nodes = context.cluster.nodes.objects
     spec = context.spec
     node_rows = _suitable_rows(context, np.arange(len(nodes)))
-    evacuated_zones = _evacuated_zones(nodes, node_rows, closed_nodes) | failed_zones(nodes)
+    evacuated_zones = _evacuated_zones(nodes, node_rows, closed_nodes) | zones_without_new_nodes(context.session)
     type_rows = _distinct_node_types(context, [row for row in node_rows if _zone(nodes[row]) not in evacuated_zones])
     topology = _volume_topology(context)
     volume_conflict = _rejected_mask(context, *_STORAGE_PLUGINS)
@@ -249,8 +249,8 @@ def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
         suitable_mask &= np.array([NODE_POOL not in node.metadata.labels for node in nodes], bool)
     if retired := retired_pools(nodes):
         suitable_mask &= np.array([node_pool(node) not in retired for node in nodes], bool)
-    if faults := shared_faults(nodes):
-        suitable_mask &= np.array([node.name not in faults for node in nodes], bool)
+    if failing := nodes_of_failing_groups(context.session).union(shared_faults(nodes)):
+        suitable_mask &= np.array([node.name not in failing for node in nodes], bool)
     constraint_masks = [mask for name, mask in context.rejected_by_plugin.items() if name != "NodeResourcesFit"]
     node_rows = node_rows[suitable_mask[node_rows]]
     distance_from_fit = sum(constraint_masks) + context.shortfall() / 2

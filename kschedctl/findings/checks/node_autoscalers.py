@@ -93,9 +93,14 @@ def scale_up(autoscaling: NodeAutoscaling) -> Iterator[Finding]:
 
 
 def _may_scale_up(pods: Iterable[TrackedPod]) -> Finding:
-    """Name the pools whose new nodes are not known."""
-    reasons = (reason for pod in pods for reason in pod.no_scale_up_reasons)
-    pools = sorted({reason.pool for reason in reasons if reason.pool and reason.code is NoScaleUpCode.UNKNOWN})
+    """Name the pools whose new nodes are not known. One that only its limits hold back is the pod's own."""
+    reasons = [reason for pod in pods for reason in pod.no_scale_up_reasons if reason.code is NoScaleUpCode.UNKNOWN]
+    if limited := sorted({reason.pool for reason in reasons if reason.limits}):
+        return SCALE_UP_UNKNOWN.finding(
+            f"NodePool {format_names(limited, 1)} may have a smaller instance type that fits within its limits",
+            evidence=["Only the instance types of existing nodes are known."],
+        )
+    pools = sorted({reason.pool for reason in reasons if reason.pool})
     target = f"to pool {format_names(pools, 1)}" if pools else "for the pending pods"
     return SCALE_UP_UNKNOWN.finding(
         f"the input does not show whether an autoscaler would add a node {target}",

@@ -32,7 +32,7 @@ from kschedctl.workloads.readiness import is_ready
 
 if TYPE_CHECKING:
     from kschedctl.simulation.futile_launches import FutileLaunch
-    from kschedctl.simulation.records import Records
+    from kschedctl.simulation.records import Record, Records
 
 _MAX_SILENCE: Final = 900
 """For how many seconds Cluster Autoscaler's status may stay the same. By default, it is written every 10."""
@@ -186,15 +186,19 @@ def _with_bounds(obj: TopLevel, bounds: dict[str, NodeGroupStatus]) -> TopLevel:
     return replace(obj, kschedctl_status=replace(status, node_groups=groups))
 
 
-def recorded_refusal(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod) -> str:
-    """Return an autoscaler's current refusal of a pod or an equivalent replica, if it answers the same question.
+def recorded_refusal(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod, pool: str) -> str:
+    """Return an autoscaler's current refusal to grow a pool for a pod or its like, if it answers the same question.
 
     After a change or with a description of the node groups, the simulation decides. A record that it does not
     reproduce on the unchanged cluster then makes the result uncertain (`recorded-scale-up-failure`).
     """
     refusals = api_state.autoscaling.loaded.cached(_refusals, lambda: _refusals(api_state))[autoscaler]
-    refused_pod, text = refusals.get(_replica_key(pod), (None, "")) if refusals else (None, "")
-    if refused_pod is None or api_state.autoscaling.node_groups:
+    if not refusals or _replica_key(pod) not in refusals or api_state.autoscaling.node_groups:
+        return ""
+    from kschedctl.simulation.outdated_refusals import is_outdated_refusal  # few clusters have a refusal
+
+    refused_pod, record = refusals[_replica_key(pod)]
+    if is_outdated_refusal(_records(api_state), record, pool):
         return ""
     affinity = pod.spec.affinity
     has_pod_rules = pod.spec.topology_spread_constraints or (
@@ -202,7 +206,7 @@ def recorded_refusal(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod) 
     )
     if has_pod_rules and any(tracked_pod.node for tracked_pod in api_state.tracked_by_key.values()):
         return ""
-    return text if _is_same_question(api_state, autoscaler, refused_pod, pod) else ""
+    return record.text if _is_same_question(api_state, autoscaler, refused_pod, pod) else ""
 
 
 def recorded_launch(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod) -> FutileLaunch | None:
@@ -259,11 +263,11 @@ def is_recorded_empty(api_state: ApiState, pool: NodePool) -> bool:
     return any(event.reason == "NoCompatibleInstanceTypes" for event in records.events_of(loaded_pool))
 
 
-def _refusals(api_state: ApiState) -> dict[AutoscalerName, dict[object, tuple[Pod, str]]]:
+def _refusals(api_state: ApiState) -> dict[AutoscalerName, dict[object, tuple[Pod, Record]]]:
     records = _records(api_state)
     return {
         autoscaler: {
-            _replica_key(pod): (pod, record.text)
+            _replica_key(pod): (pod, record)
             for pod in records.objects
             if type(pod) is Pod and not pod.spec.node_name
             for record in reversed(records.of_unbound_pod(pod))

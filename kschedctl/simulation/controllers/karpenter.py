@@ -23,7 +23,14 @@ from kschedctl.autoscaling.karpenter.provisioner import Provisioner
 from kschedctl.autoscaling.karpenter.reasons import PoolDiagnosis
 from kschedctl.autoscaling.karpenter.resources import NANOS_PER_UNIT, NODES, scheduler_unit
 from kschedctl.autoscaling.karpenter.settings import KarpenterSettings
-from kschedctl.autoscaling.results import AutoscalerName, NewNode, NoScaleUpCode, NoScaleUpReason, ScaleUp
+from kschedctl.autoscaling.results import (
+    AutoscalerName,
+    DeadZoneLaunch,
+    NewNode,
+    NoScaleUpCode,
+    NoScaleUpReason,
+    ScaleUp,
+)
 from kschedctl.objects.karpenter import DISRUPTED_TAINT, Ec2NodeClass, NodeClaim, NodeClassReference, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node, Taint
@@ -35,6 +42,7 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.autoscaler_health import is_recorded_empty
 from kschedctl.simulation.store import Key, Store
 from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.zone_outages import zones_down_in
 
 _STARTUP_TIMEOUT: Final = 900
 """The seconds that Karpenter gives a node to register. It waits for initialization without a limit."""
@@ -127,7 +135,9 @@ class _KarpenterPass:
 
     def _use_existing_host(self, existing_host: ExistingHost) -> None:
         state_node = existing_host.state
-        if reason := _stuck_claim_reason(self._api_state, state_node):
+        if reason := _dead_zone_reason(self._api_state, state_node) or _stuck_claim_reason(
+            self._api_state, state_node
+        ):
             self._record_no_scale_up(existing_host.pods, reason)
         elif state_node.node is None and state_node.claim is not None:
             new_node = node_from_launched_claim(
@@ -222,6 +232,28 @@ def _no_node_reason(code: NoScaleUpCode, message: str, pool: str = "") -> NoScal
     return NoScaleUpReason(AutoscalerName.KARPENTER, pool, code, message)
 
 
+def _dead_zone_reason(api_state: ApiState, state_node: StateNode) -> NoScaleUpReason | None:
+    """Name a NodeClaim in a zone that is down. While its NodePool allows that zone, the next one may go there too."""
+    claim = state_node.claim
+    zone = state_node.labels.get(ZONE, "")
+    loaded = api_state.autoscaling.loaded
+    if claim is None or state_node.node is not None or zone not in zones_down_in(loaded):
+        return None
+    pool = api_state.find(NodePool, state_node.labels.get(NODE_POOL, ""))
+    if pool is None or _excludes_zone(pool, zone):
+        return None
+    from kschedctl.simulation.records import loaded_records
+
+    launch = DeadZoneLaunch(claim.name, zone, loaded_records(loaded).age(claim.metadata.creation_timestamp))
+    message = f"it waits for NodeClaim {claim.name} in zone {zone}, which is down"
+    return replace(_no_node_reason(NoScaleUpCode.UNAVAILABLE, message, pool.name), dead_zone_launch=launch)
+
+
+def _excludes_zone(pool: NodePool, zone: str) -> bool:
+    rules = (rule for rule in pool.spec.template.spec.requirements if rule.key == ZONE)
+    return any(rule.operator == ("NotIn" if zone in rule.values else "In") for rule in rules)
+
+
 def _stuck_claim_reason(api_state: ApiState, state_node: StateNode) -> NoScaleUpReason | None:
     """Quote the condition of a NodeClaim that is overdue. Karpenter still counts on it, and launches no other."""
     from kschedctl.simulation.records import Records
@@ -310,10 +342,10 @@ def _state_nodes_with_usage(api_state: ApiState) -> list[StateNode]:
             if state_node.node.spec.unschedulable:  # a handwritten node may lack the taint
                 state_node.taints += (Taint(key=CORDON_TAINT, effect="NoSchedule"),)
             nodes.append(state_node)
-        elif state_node.name in launching_claim_names and not api_state.autoscaling.is_in_failed_domain(
-            state_node.labels
-        ):
-            nodes.append(state_node)
+        elif state_node.name in launching_claim_names:
+            is_lost = api_state.autoscaling.is_in_failed_domain(state_node.labels)
+            if not is_lost or _dead_zone_reason(api_state, state_node):
+                nodes.append(state_node)
     return nodes
 
 

@@ -20,7 +20,8 @@ from kschedctl.autoscaling.results import (
 )
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.phrases import format_names
-from kschedctl.products.autoscaler_events import instance_type_refusal
+from kschedctl.objects.well_known import ZONE
+from kschedctl.products.autoscaler_events import EXCEEDS_LIMITS, instance_type_refusal
 from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.volumes.claims import claim_uses
@@ -38,6 +39,7 @@ from kschedctl.simulation.controllers.node_boot import MAX_NEW_NODES, MAX_RETRIE
 from kschedctl.simulation.nodes import launch_nodes
 from kschedctl.simulation.store import Key
 from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.zone_outages import zones_down_in
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 ScaleUpPass = Callable[[ApiState, Sequence[TrackedPod]], ScaleUp]
@@ -109,6 +111,8 @@ class NodeAutoscalers(Controller):
             tracked_pod.no_scale_up_reasons = ()
         self._unschedulable_pods = unschedulable_pods(api_state)
         _override_limits(api_state)
+        if self._unschedulable_pods:
+            api_state.fail_domains((ZONE, zone) for zone in zones_down_in(api_state.autoscaling.loaded))
         unrelated = [pod for pod in self._unschedulable_pods if pod.key in api_state.autoscaling.unrelated_pods]
         if len(unrelated) == len(self._unschedulable_pods):
             self._unschedulable_pods = []  # so that the answer rests on no assumption about their nodes
@@ -199,8 +203,10 @@ def _pass_without_refused_pods(
     for pod in pods:
         pod_reasons = result.reasons.get(pod.key, ())
         if any(reason.lacks_types for reason in pod_reasons):
-            text = recorded_refusal(api_state, autoscaler, pod.pod)
-            reasons[pod.key] = tuple(_as_refused(reason, text) for reason in pod_reasons)
+            reasons[pod.key] = tuple(
+                _as_refused(reason, recorded_refusal(api_state, autoscaler, pod.pod, reason.pool))
+                for reason in pod_reasons
+            )
     result.reasons.update(reasons)
     return result
 
@@ -215,7 +221,9 @@ def _recorded_reason(
     if launch and (autoscaler is AutoscalerName.KARPENTER or pool in (None, launch.pool)):
         message = f"its new node {launch.node.name} did not help"
         return NoScaleUpReason(autoscaler, launch.pool, code, message, unusable_node=launch.node)
-    if pool is not None and (text := recorded_refusal(api_state, autoscaler, pod.pod)):
+    if pool is not None and (text := recorded_refusal(api_state, autoscaler, pod.pod, pool)):
+        if instance_type_refusal(text, pool) is EXCEEDS_LIMITS:
+            return None  # the limits allow a node now, so the record only makes the result uncertain
         message = f"{autoscaler} recorded {shorten(text, _MAX_QUOTE, placeholder=' [...]')}"
         return NoScaleUpReason(autoscaler, pool, code, message, remedy=REFUSAL_STEPS[autoscaler])
     return None

@@ -176,6 +176,7 @@ KEPT: Final = MappingProxyType(
         dra.NodeAllocatableMapping: ("capacity_key",),
         dra.DeviceTaintSelector: ("driver", "device"),
         cluster_autoscaler.AutoscalerStatus: ("time",),
+        karpenter.NodePoolStatus: ("kschedctl_changed_at",),
         workload_autoscalers.AutoscalerTarget: ("kind",),
         workload_autoscalers.ResourceMetric: ("name",),
         workload_autoscalers.ScalingRules: ("select_policy",),
@@ -291,6 +292,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, FieldRule]]] = MappingProxyType(
     {
         m.LabelSelector: {"match_labels": labels},
         m.Condition: {"message": _cleared},
+        cluster_autoscaler.NodeGroupStatus: dict.fromkeys(("backoff_code", "backoff_message"), _cleared),
         m.TimedCondition: {"message": _cleared},
         extensions.Webhook: {"name": lambda name, scope: name if is_catch_all(name) else scope.names.text(name)},
         admission_policies.NamedExpression: {"name": _cleared, "expression": _cleared},

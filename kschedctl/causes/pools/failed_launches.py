@@ -1,0 +1,66 @@
+"""New nodes that an autoscaler has tried to add for a pod, and that are unlikely to come."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kschedctl.autoscaling.results import DeadZoneLaunch
+from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.pools.scale_up import NODE_CHANGES
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.objects.json_patch import add_with_parents, to_document
+from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.phrases import duration_phrase
+from kschedctl.objects.well_known import ZONE
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+
+
+class LaunchesIntoDeadZone(BlockCause, frozen=True, kw_only=True):
+    """Karpenter counts on a node in a zone that is down, and so launches no other."""
+
+    code: str = "NodePool"
+    field: str = "spec.template.spec.requirements"
+    is_decisive: bool = True
+    rules_out: frozenset[str] = NODE_CHANGES | {FixKind.NODE_REPAIR}
+    pool: NodePool
+    launch: DeadZoneLaunch
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        return f"zone {self.launch.zone} is down, and Karpenter has launched the new node there"
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        wait = f" after {duration_phrase(self.launch.age)}" if self.launch.age else ""
+        yield Remark("ZoneDown", "every node in that zone is unreachable, and no other node can take the pod")
+        yield Remark("NoScaleUp", f"NodeClaim {self.launch.claim} has not registered{wait}")
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        return f"Wait for zone {self.launch.zone} to recover, or let the pod and NodePool {self.pool.name} use another"
+
+    def candidates(self) -> Iterator[ChangeStep]:
+        """See `BlockCause.candidates`."""
+        from kschedctl.whatif.changes.changes import Delete  # a diagnosis without fixes needs no changes
+        from kschedctl.whatif.changes.object_changes import JsonPatch
+
+        exclusion = {"key": ZONE, "operator": "NotIn", "values": [self.launch.zone]}
+        operation = add_with_parents(to_document(self.pool), exclusion, *self.field.split("."), "-")
+        yield ChangeStep(
+            FixKind.SETTING,
+            f"Exclude {self.launch.zone} in NodePool {self.pool.name}, and delete its NodeClaim there",
+            changes=(JsonPatch(f"NodePool/{self.pool.name}", (operation,)), Delete(f"NodeClaim/{self.launch.claim}")),
+            consequence="Karpenter then replaces the pool's nodes in that zone.",
+        )
+
+
+def dead_zone_launch(facts: PodFacts) -> LaunchesIntoDeadZone | None:
+    """Detect a launch in a zone that is down. If a volume ties the pod to that zone, the volume is the cause."""
+    if any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in facts.reasons):
+        return None
+    for reason in facts.pool_reasons:
+        if reason.dead_zone_launch and (pool := facts.session.cluster.objects.find(NodePool, reason.pool)):
+            return LaunchesIntoDeadZone(owner=named(pool), pool=pool, launch=reason.dead_zone_launch)
+    return None
