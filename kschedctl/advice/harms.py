@@ -13,7 +13,7 @@ from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
 from kschedctl.advice.change_commands import change_target
 from kschedctl.causes.comparisons.nodes import compare_labels
 from kschedctl.causes.nodes.managed_labels import is_managed_label
-from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, StepLoss
+from kschedctl.causes.steps.kinds import RESERVED_NODES, FixKind, Harm, Risk, StepLoss
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -191,7 +191,7 @@ def _placement_harms(pod: Pod, key: WorkloadKey, new_pods: Sequence[TrackedPod],
     known_taints = {ARCH, *(taint.key for node in former for taint in node.spec.taints)}
     for node in _nodes(state, (node.name for node in opened)) if former else ():
         if any(taint.key not in known_taints for taint in _closing_taints(node, pod)):
-            yield Harm.RESERVED_NODES, "it moves onto nodes that are reserved for other workloads"
+            yield Harm.RESERVED_NODES, RESERVED_NODES
 
 
 def _weakened_rules(targets: Iterable[WorkloadKey], before: Store, after: Store) -> _Harms:

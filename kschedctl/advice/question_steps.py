@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.question import Failures
-from kschedctl.advice.trials import Trials
+from kschedctl.advice.trials import RUNS_FOR_ORDERS, Trials
 from kschedctl.autoscaling.results import AutoscalerName, pool_title
 from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.causes.pools.lost_groups import nodes_of_failing_groups, retired_pools
@@ -121,7 +121,7 @@ def autoscaler_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     outcome = ScaleUpOutcome.from_simulation(result)
     if raised := raise_limits(replace(session.autoscaling, enabled=True), outcome, rerun):
         limits_by_pool = group_pairs(((limit.autoscaler, limit.pool), limit) for limit in raised[0])
-        steps = tuple(map(_pool_limit_step, limits_by_pool.values()))
+        steps = tuple(_pool_limit_step(limits, failures.steps) for limits in limits_by_pool.values())
         note = f"That adds the cost of {plural(len(raised[1].scale_up.nodes), 'node')}."
         if not session.autoscaling.enabled:
             note += " Pass --autoscale to count new nodes."
@@ -141,11 +141,14 @@ def autoscale_step(outcome: ScaleUpOutcome) -> ChangeStep:
     return replace(step, risk=Risk.TRADE_OFF, consequence=note) if outcome.scale_up.unmodeled else step
 
 
-def _pool_limit_step(limits: Sequence[RaisedLimit]) -> ChangeStep:
+def _pool_limit_step(limits: Sequence[RaisedLimit], earlier: Steps) -> ChangeStep:
     """Return the step that raises the limits of one pool. Only a NodePool has several."""
     first = limits[0]
     values = {raised.limit.resource: raised.new_value for raised in limits}
     text = f"Raise {first.description}"
+    subject = " ".join([first.pool, *values])
+    if any(step.subject == subject for step in earlier):  # the old value is that step's, and not the cluster's
+        text = f"Raise {first.title} to {format_quantity(first.limit.resource, first.new_value)}"
     if limits[1:]:
         amounts = " and ".join(f"{format_quantity(name, value)} {name}" for name, value in values.items())
         text = f"Raise the limits of {pool_title(first.autoscaler, first.pool)} to {amounts}"
@@ -154,7 +157,7 @@ def _pool_limit_step(limits: Sequence[RaisedLimit]) -> ChangeStep:
         if first.autoscaler is AutoscalerName.KARPENTER
         else SetPoolLimit(first.pool, int(first.new_value))
     )
-    return ChangeStep(FixKind.POOL_LIMIT, text, changes=(change,), subject=" ".join([first.pool, *values]))
+    return ChangeStep(FixKind.POOL_LIMIT, text, changes=(change,), subject=subject)
 
 
 def uncordon_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
@@ -183,7 +186,6 @@ def uncordon_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
                 if len(used) < 3
                 else f"Uncordon {len(used)}{' empty' * former_nodes.isdisjoint(used)} nodes ({format_names(used, 2)})",
                 changes=tuple(Cordon(name, cordoned=False) for name in used),
-                consequence="First make sure that the maintenance is over.",
             ),
         )
 
@@ -302,7 +304,24 @@ def _fewest_nodes(trials: Trials, failures: Failures, node_types: Sequence[NodeT
         if count
     ]
     if additions:
-        yield (_add_nodes_step(failures, additions),)
+        yield (_without_spare_nodes(trials, failures, additions),)
+
+
+def _without_spare_nodes(
+    trials: Trials, failures: Failures, additions: Sequence[tuple[NodeType, str, int]]
+) -> ChangeStep:
+    """Return the step that adds nodes. A plan has one for each pending pod, but a rollout deletes the old ones."""
+    step = _add_nodes_step(failures, additions)
+    revisions = {(pod.workload, owner.name) for pod in failures.pods if (owner := pod.pod.metadata.controller)}
+    if len(revisions) == len({workload for workload, _ in revisions}):
+        return step
+    *fewer, (node_type, zone, count) = additions
+    if count > 1:
+        fewer.append((node_type, zone, count - 1))
+    if not fewer or trials.runs_left <= RUNS_FOR_ORDERS:
+        return step
+    trial = trials.attempt(failures.parts, (*failures.steps, _add_nodes_step(failures, fewer)))
+    return step if trial is None or trial.any_left else _without_spare_nodes(trials, failures, fewer)
 
 
 def headroom_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:

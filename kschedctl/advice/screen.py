@@ -169,7 +169,8 @@ class Screen:
         fix_kind = fix.steps[0].kind
         is_cheaper = not self._search_limits.allow_disruptive and other_fix.cost < fix.cost
         if is_cheaper and (
-            fix_kind in (FixKind.SPREAD_DROP, FixKind.POD_LIMIT)
+            fix_kind == FixKind.SPREAD_DROP
+            or (fix_kind == FixKind.POD_LIMIT and other_fix.steps[0].kind != FixKind.UNCORDON)
             or fix_kind == other_fix.steps[0].kind == FixKind.SPREAD_RELAX
             or (fix_kind == FixKind.LABEL_NODE and other_fix.steps[0].dedup_key == "idle")
         ):

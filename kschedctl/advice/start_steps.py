@@ -70,7 +70,6 @@ def old_revision_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
                 FixKind.MOVE,
                 f"Delete {'pods' if pods[1:] else 'pod'} {names}{timing}",
                 changes=tuple(pod_deletions(pods)),
-                consequence="the rollout continues if the current template's containers start",
                 risk=Risk.SAFE,
                 is_assumed=True,
                 workloads=frozenset([key]),

@@ -58,6 +58,8 @@ def culprits(
         with suppress(UsageError):  # two values may be valid only together
             trial = trials.failures([part], steps)
             result = trial.results[0]
+            if _undoes_repair(suspect, trial):
+                return None
             own_pods = [pod for pod in result.tasks if pod.workload == key]
             has_pods = own_pods or key.kind == "Pod" or result.api_state.descendant_pods(key)
             if has_pods and key not in trial.blocked and not any(pod.victims for pod in own_pods):
@@ -72,6 +74,13 @@ def culprits(
     for culprit in passing_suspects(trials, key, suspects, lambda suspect: passing_trial(suspect) is not None, slips):
         if (result := passing_trial(culprit)) is not None:
             yield suspect_step(culprit, key, question), result
+
+
+def _undoes_repair(suspect: Suspect, trial: Failures) -> bool:
+    """Return whether a suspect is the release's change to a workload whose pods are pending without it."""
+    definitions = trial.definitions
+    owners = (Reference(*field.owner) for field in suspect.evidence if field.owner in trial.blocked)
+    return any(definitions.file_of(owner) and definitions.pending_pods(owner) for owner in owners)
 
 
 def _is_blocked_at_any_count(failures: Failures, key: WorkloadKey) -> bool:

@@ -18,6 +18,7 @@ ZONE_SEPARATOR: Final = "__"
 
 CORDON_TAINT: Final = "node.kubernetes.io/unschedulable"
 NOT_READY_TAINT: Final = "node.kubernetes.io/not-ready"
+OUT_OF_SERVICE_TAINT: Final = "node.kubernetes.io/out-of-service"
 UNREACHABLE_TAINT: Final = "node.kubernetes.io/unreachable"
 TRANSIENT_TAINTS: Final = (
     "node.kubernetes.io/",

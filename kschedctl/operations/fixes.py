@@ -85,15 +85,17 @@ def whole_question(
         pod_templates=cluster.pod_templates,
         review=review,
         blocked_pod=blocked_pod,
-        misconfigured=frozenset(
-            key
-            for key, pod in causes.items()
-            if (cause := cause_of_pod(pod)) and cause.is_decisive and not cause.hint_first
-        ),
+        misconfigured=frozenset(key for key, pod in causes.items() if _is_misconfigured(pod)),
         closed_nodes=cluster.closed,
         restorations=cluster.restorations,
         mismatches={pod.workload: _mismatches(pod) for pod in reversed(first.unscheduled)},
     )
+
+
+def _is_misconfigured(pod: TrackedPod) -> bool:
+    """Return whether more nodes would only work around a pod's cause, or would have the same fault."""
+    cause = cause_of_pod(pod)
+    return cause is not None and cause.is_decisive and (not cause.hint_first or FixKind.NEW_NODE in cause.rules_out)
 
 
 def _mismatches(pod: TrackedPod) -> Sequence[Mismatch]:

@@ -40,8 +40,7 @@ def fixes_by_deletion(cluster: Cluster, workload: WorkloadKey, pod: WorkloadKey,
         spec = SimulationSpec(changes=[change], pending_of=frozenset())
         result = simulate(cluster.session, trial_options(cluster.options), spec)
         if result.tasks and result.succeeds:
-            assumption = "The test assumes that the new containers start."
-            step = ChangeStep(FixKind.MOVE, text, changes=(change,), risk=Risk.SAFE, consequence=assumption)
+            step = ChangeStep(FixKind.MOVE, text, changes=(change,), risk=Risk.SAFE)
             admission = FixAdmission(cluster.session, ManifestSet())
             definitions = Definitions(ManifestSet(), cluster.records.store, admission=admission)
             answer = CommandAnswer(passes=True, is_assumed=True)

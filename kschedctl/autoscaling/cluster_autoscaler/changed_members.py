@@ -8,7 +8,6 @@ takes a member's new taints and loses its removed labels, but never the reverse.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -22,9 +21,8 @@ from kschedctl.autoscaling.cluster_autoscaler.node_templates import is_transient
 from kschedctl.autoscaling.results import NewNode
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.node import Node
-from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.objects.well_known import HOSTNAME, OUT_OF_SERVICE_TAINT
 
-_OUT_OF_SERVICE: Final = "node.kubernetes.io/out-of-service"
 """It is set on a node that is already down, and that the autoscaler therefore no longer copies."""
 
 
@@ -69,7 +67,7 @@ def _restricted(template: Node, group: AutoscaledGroup, loaded: Node, current: N
     new_taints = [
         taint
         for taint in (() if group.declares_taints else current.spec.taints)
-        if taint not in template.spec.taints and taint.key != _OUT_OF_SERVICE and not is_transient(taint, flags)
+        if taint not in template.spec.taints and taint.key != OUT_OF_SERVICE_TAINT and not is_transient(taint, flags)
     ]
     lost_keys = {key for key, _ in loaded.metadata.labels.items() - current.metadata.labels.items()}
     lost_keys -= {HOSTNAME, *group.declared_labels}

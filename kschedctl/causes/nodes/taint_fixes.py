@@ -14,18 +14,21 @@ from kschedctl.causes.nodes.node_affinity_fixes import selects_pool, selects_val
 from kschedctl.causes.pools.lost_groups import retired_pools
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
-from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.kinds import RESERVED_NODES, FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.json_patch import Operation, add_with_parents, remove_op, replace_op
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.taint_roles import is_removal_taint, is_status_taint, is_system_taint
 from kschedctl.objects.tolerations import is_tolerated, tolerates
-from kschedctl.objects.well_known import CORDON_TAINT, NOT_READY_TAINT, UNREACHABLE_TAINT
+from kschedctl.objects.well_known import CORDON_TAINT, NOT_READY_TAINT, OUT_OF_SERVICE_TAINT, UNREACHABLE_TAINT
 from kschedctl.scheduler.cache.arrays import Ints
-from kschedctl.scheduler.plugins.node_affinity import required_node_mask
-from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
+from kschedctl.whatif.own_nodes import OwnNodes, is_system_node, own_nodes
+from kschedctl.whatif.own_pools import is_own_node_pool
+from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _MAX_NODES: Final = 3
 _MAX_TAINTS: Final = 8
@@ -44,18 +47,13 @@ _FAULT_REPAIRS: Final = {
     "karpenter.sh/unregistered": "Have Karpenter register",
 }
 """The fix for each taint that signals a fault. Such taints are never tolerated."""
-_NODE_REMOVAL_TAINTS: Final = (
-    "ToBeDeletedByClusterAutoscaler",
-    "karpenter.sh/disrupt",
-    "node.kubernetes.io/out-of-service",
-    CORDON_TAINT,
-)
-_SYSTEM_TAINTS: Final = CONTROL_PLANE_ROLES | {"CriticalAddonsOnly"}
+_SYSTEM_COST_FACTOR: Final = 2
+"""Even among disruptive fixes, those that put an application on system nodes come last."""
 
 
 def is_reserving_taint(taint: Taint) -> bool:
     """Return whether a taint is known to mark a faulty, departing or reserved node."""
-    is_known = taint.key in _FAULT_REPAIRS or taint.key in _SYSTEM_TAINTS or taint.key.startswith(_NODE_REMOVAL_TAINTS)
+    is_known = is_status_taint(taint.key) or is_system_taint(taint.key)
     return is_known or is_managed_label(taint.key) or taint.key.endswith(("dedicated", "not-ready"))
 
 
@@ -86,7 +84,7 @@ def taint_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
     rows_by_taints: dict[tuple[Taint, ...], list[int]] = {}
     for node_row in node_rows.tolist():
         blocking_taints = untolerated_taints(context, context.cluster.nodes.objects[node_row])
-        if not any(taint.key.startswith(_NODE_REMOVAL_TAINTS) for taint in blocking_taints):
+        if not any(is_removal_taint(taint.key) or taint.key == OUT_OF_SERVICE_TAINT for taint in blocking_taints):
             rows_by_taints.setdefault(blocking_taints, []).append(node_row)
     for blocking_taints, tainted_rows in sorted(
         rows_by_taints.items(), key=lambda item: (len(item[0]), -len(item[1]))
@@ -124,9 +122,11 @@ def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -
             step = msgspec.structs.replace(
                 step, risk=Risk.DISRUPTIVE, consequence="The nodes may be about to go down."
             )
-        elif not _is_own_pool(context, taint):
-            note = "Those nodes are reserved for other workloads."
-            step = msgspec.structs.replace(step, risk=Risk.DISRUPTIVE, consequence=note)
+        elif not _belongs_behind(context, taint):
+            note = RESERVED_NODES
+            step = msgspec.structs.replace(
+                step, risk=Risk.DISRUPTIVE, consequence=note, cost_factor=_cost_factor(taint)
+            )
         yield step
 
 
@@ -143,25 +143,44 @@ def _is_meant_for(toleration: Toleration, taint: Taint, context: FixContext) -> 
     return not is_other_pool and not any(tolerates(toleration, other) for other in taints)
 
 
-def _is_own_pool(context: FixContext, taint: Taint) -> bool:
-    """Return whether the pod asks for the tainted nodes by label, device or volume, or the cluster has no others."""
-    is_device = any(taint.key in node.status.allocatable for node in context.cluster.nodes.objects)
-    if taint.key in _SYSTEM_TAINTS or (is_device and taint.key not in context.requests):
+def _belongs_behind(context: FixContext, taint: Taint) -> bool:
+    """Return whether all nodes that the pod is likely meant for have a taint, so that only the toleration is missing."""
+    all_nodes = context.cluster.nodes.objects
+    if taint.key in context.own.demands.extended_resources:
+        return True
+    if any(taint.key in node.status.allocatable for node in all_nodes):
+        return False  # the taint keeps a device for the pods that request it
+    selects_by_label = selects_pool(context.spec) or selects_value(context.spec, taint.value)
+    if is_system_taint(taint.key) and not selects_by_label:
         return False
-    cluster = context.cluster
-    device_resources = [node_name for node_name in context.requests if "/" in node_name]
-    selected_mask = cluster.present.mask.copy()
-    if selects_pool(context.spec) or selects_value(context.spec, taint.value):
-        selected_mask &= required_node_mask(context.spec, cluster)
-    for node_name in device_resources:
-        selected_mask &= context.allocatable(node_name) > 0
-    if (unreachable := context.rejected_by_plugin.get("VolumeBinding")) is not None and not unreachable.all():
-        selected_mask &= ~unreachable
-    has_taint_per_node = (
-        str(taint) in map(str, cluster.nodes.objects[node_row].spec.taints)
-        for node_row in np.flatnonzero(selected_mask)
-    )
-    return taint.key in device_resources or (bool(selected_mask.any()) and all(has_taint_per_node))
+    own = context.own if selects_by_label else _own_nodes_anywhere(context)
+    nodes = _likeliest_nodes(context, own)
+    return bool(nodes) and all(str(taint) in map(str, node.spec.taints) for node in nodes)
+
+
+def _own_nodes_anywhere(context: FixContext) -> OwnNodes:
+    """Ignore the pod's selectors. One for a zone or a platform gives it no right to the reserved nodes there."""
+    spec = msgspec.structs.replace(context.spec, node_selector={}, affinity=None)
+    return own_nodes(Pod(spec=spec, metadata=context.pod.metadata), context.nodes, context.cluster.objects.find)
+
+
+def _likeliest_nodes(context: FixContext, own: OwnNodes) -> list[Node]:
+    """Narrow down the nodes that the pod selects. Each condition applies only if it leaves a node."""
+    row_of = context.cluster.nodes.row_of
+    nodes = own.selected
+    if (lacks_volume := context.rejected_by_plugin.get("VolumeBinding")) is not None:
+        nodes = [node for node in nodes if not lacks_volume[row_of[node.name]]] or nodes
+    pools = context.cluster.objects.all(NodePool).values()
+    if own.nodes or any(is_own_node_pool(own.demands, pool, context.nodes) for pool in pools):
+        return nodes
+    nodes = [node for node in nodes if not is_system_node(node)] or nodes
+    return [node for node in nodes if _runs_neighbor(context, row_of[node.name])] or nodes
+
+
+def _runs_neighbor(context: FixContext, row: int) -> bool:
+    """Return whether a node runs a pod of the same namespace, other than a DaemonSet's."""
+    records = (context.cluster.pods.records[pod] for pod in context.cluster.usage.pods[row])
+    return any(record.namespace == context.pod.namespace and not is_daemon_set_pod(record.pod) for record in records)
 
 
 def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_row: int) -> Iterator[ChangeStep]:
@@ -179,7 +198,12 @@ def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_ro
         if taint not in blocking_taints or taint.key in _FAULT_REPAIRS:
             continue
         edit = ObjectPatch(_node_reference(node), (remove_op("spec", "taints", taint_index),))
-        yield ChangeStep(FixKind.TAINT, f"Remove taint {taint} from {node.name}", (edit,), node_row=node_row)
+        text = f"Remove taint {taint} from {node.name}"
+        yield ChangeStep(FixKind.TAINT, text, (edit,), node_row=node_row, cost_factor=_cost_factor(taint))
+
+
+def _cost_factor(taint: Taint) -> int:
+    return _SYSTEM_COST_FACTOR if is_system_taint(taint.key) else 1
 
 
 def _taint_removals(node: Node, taint_key: str) -> tuple[Operation, ...]:

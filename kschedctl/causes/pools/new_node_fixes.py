@@ -10,7 +10,6 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.causes.nodes.taint_fixes import untolerated_taints
 from kschedctl.causes.pools.lost_groups import nodes_of_failing_groups, retired_pools, zones_without_new_nodes
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectCreation
@@ -27,19 +26,19 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.units import format_quantity, format_resource_amount
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, UNREACHABLE_TAINT, ZONE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.scheduler.cache.arrays import Ints, Mask
-from kschedctl.scheduler.plugins.node_affinity import required_node_mask
 from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.topology import affinity_terms
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.nodes import add_nodes
 from kschedctl.whatif.changes.changes import AddNode
-from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 from kschedctl.whatif.node_planning.shared_faults import shared_faults
+from kschedctl.whatif.own_nodes import is_system_node, own_nodes
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _MAX_NODE_TYPES: Final = 4
@@ -207,8 +206,7 @@ def _add_nodes_step(
 
 
 def _healthy_zones(context: FixContext) -> set[str | None]:
-    nodes = (context.cluster.nodes.objects[row] for row in np.flatnonzero(context.cluster.present.mask))
-    return {_zone(node) for node in nodes if all(taint.key != UNREACHABLE_TAINT for taint in node.spec.taints)}
+    return {_zone(node) for node in context.nodes if all(taint.key != UNREACHABLE_TAINT for taint in node.spec.taints)}
 
 
 def _needs_devices(context: FixContext) -> bool:
@@ -236,7 +234,8 @@ def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
     """Return the worker nodes whose copies the pod could use without wasting a GPU, closest first."""
     cluster = context.cluster
     nodes = context.cluster.nodes.objects
-    suitable_mask = required_node_mask(context.spec, cluster) & cluster.present.mask
+    own_workers = {node.name for node in _own_workers(context)}
+    suitable_mask = np.array([node.name in own_workers for node in nodes], bool)
     for name, requested_amount in context.requests.items():
         suitable_mask &= context.allocatable(name) >= requested_amount
     if not _needs_devices(context):
@@ -254,12 +253,18 @@ def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
     constraint_masks = [mask for name, mask in context.rejected_by_plugin.items() if name != "NodeResourcesFit"]
     node_rows = node_rows[suitable_mask[node_rows]]
     distance_from_fit = sum(constraint_masks) + context.shortfall() / 2
-    return [
-        row
-        for row in node_rows[distance_from_fit[node_rows].argsort(kind="stable")].tolist()
-        if all(taint.key.startswith("node.kubernetes.io/") for taint in untolerated_taints(context, nodes[row]))
-        and CONTROL_PLANE_ROLES.isdisjoint(nodes[row].metadata.labels)
-    ]
+    return [int(row) for row in node_rows[distance_from_fit[node_rows].argsort(kind="stable")]]
+
+
+def _own_workers(context: FixContext) -> list[Node]:
+    """Return the pod's own nodes in any zone, since a copy can be created where its volumes are.
+
+    A control plane node counts only if it is open to all pods, and the pod has no other nodes.
+    """
+    pod = Pod(metadata=context.pod.metadata, spec=replace(context.spec, volumes=()))
+    nodes = own_nodes(pod, context.nodes, context.cluster.objects.find).nodes
+    workers = [node for node in nodes if CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)]
+    return workers or [node for node in nodes if not is_system_node(node)]
 
 
 def _distinct_node_types(context: FixContext, node_rows: list[int]) -> list[int]:

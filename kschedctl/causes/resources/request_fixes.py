@@ -15,16 +15,21 @@ from kschedctl.causes.steps.kinds import FixKind, Risk, risk_of_reduction
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, apply_patch
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import is_pod_level_resource, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.units import amount_phrase
+from kschedctl.objects.well_known import INSTANCE_TYPE
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.daemon_set import pinned_node
 
 _UNITS = ((2**30, "Gi"), (2**20, "Mi"), (2**10, "Ki"))
 _HUGEPAGES_PREFIXES = ("hugepages-",)
+_DEFAULT_MAX_PODS = 110
+_LOW_POD_LIMIT_COST_FACTOR = 0.34
+"""This ranks a higher maxPods just before a new node."""
 
 
 def resource_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
@@ -120,10 +125,13 @@ def _node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]
     full_node_rows = node_rows[context.rows.pod_count[node_rows] >= nodes.allowed_pods[node_rows]]
     for node_row in context.closest_rows(full_node_rows[nodes.allowed_pods[full_node_rows] > 0], 1).tolist():
         needed_max_pods = int(context.rows.pod_count[node_row]) + 1
+        cost_factor = 1.0
+        if _has_needlessly_low_pod_limit(context, node_row):
+            needed_max_pods = 2 * int(context.rows.pod_count[node_row])
+            cost_factor = _LOW_POD_LIMIT_COST_FACTOR
         fix_text = f"Raise the kubelet's maxPods on {nodes.names[node_row]} to at least {needed_max_pods}"
-        yield (
-            ChangeStep(FixKind.POD_LIMIT, fix_text, allocatable(node_row, "pods", needed_max_pods), node_row=node_row),
-        )
+        edits = allocatable(node_row, "pods", needed_max_pods)
+        yield (ChangeStep(FixKind.POD_LIMIT, fix_text, edits, node_row=node_row, cost_factor=cost_factor),)
     for resource_name, request in context.requests.items():
         if "/" in resource_name and not context.allocatable(resource_name).any():
             node_row = int(node_rows[context.free("cpu")[node_rows].argmax()])
@@ -133,6 +141,15 @@ def _node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]
                     FixKind.DEVICE_PLUGIN, fix_text, allocatable(node_row, resource_name, request), node_row=node_row
                 ),
             )
+
+
+def _has_needlessly_low_pod_limit(context: FixContext, node_row: int) -> bool:
+    """Return whether a node could run twice its pods. In a cloud's pool, the network usually fixes the limit."""
+    node = context.cluster.nodes.objects[node_row]
+    is_in_cloud = bool(node.spec.provider_id) or INSTANCE_TYPE in node.metadata.labels or node_pool(node) is not None
+    if is_in_cloud or 2 * context.rows.pod_count[node_row] > _DEFAULT_MAX_PODS:
+        return False
+    return all(2 * context.free(name)[node_row] >= context.allocatable(name)[node_row] for name in ("cpu", "memory"))
 
 
 def _best_rows(context: FixContext, node_rows: Ints) -> Iterator[tuple[tuple[str, ...], int]]:

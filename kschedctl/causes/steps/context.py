@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from functools import cached_property
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import numpy.typing as npt
@@ -15,6 +15,7 @@ from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.json_patch import to_document
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
@@ -28,6 +29,9 @@ from kschedctl.scheduler.plugins.node_unschedulable import NodeUnschedulable
 from kschedctl.scheduler.plugins.taint_toleration import TaintToleration
 from kschedctl.simulation.session import Session
 from kschedctl.workloads import Ownership, WorkloadKey
+
+if TYPE_CHECKING:
+    from kschedctl.whatif.own_nodes import OwnNodes
 
 _UNSCHEDULABLE_PLUGIN = NodeUnschedulable.spec.name
 _TAINT_PLUGIN = TaintToleration.spec.name
@@ -77,6 +81,18 @@ class FixContext:
     def ownership(self) -> Ownership:
         """The cluster's workloads."""
         return self.session.cluster.objects.ownership
+
+    @cached_property
+    def nodes(self) -> list[Node]:
+        """The nodes that the question has not removed."""
+        return [self.cluster.nodes.objects[row] for row in np.flatnonzero(self.cluster.present.mask)]
+
+    @cached_property
+    def own(self) -> OwnNodes:
+        """The nodes that the pod is meant for."""
+        from kschedctl.whatif.own_nodes import own_nodes  # a pod that fits does not need it
+
+        return own_nodes(self.record.pod, self.nodes, self.cluster.objects.find)
 
     @cached_property
     def _typos(self) -> Steps:

@@ -93,7 +93,7 @@ class FixKind(StrEnum):
         "uncordon",
         1,
         Risk.TRADE_OFF,
-        "First find out why it is cordoned.",
+        "Do so only if no drain or maintenance is still under way there.",
         Trait.CAPACITY,
     )
     CORDON = ("cordon", 1, Risk.DISRUPTIVE, "No new pod can use a cordoned node.")
@@ -118,6 +118,7 @@ class FixKind(StrEnum):
         "The nodes then advertise the resource.",
         Trait.ASSUMED | Trait.MANUAL,
     )
+    NODE_AGENT = ("node-agent", 1.5, Risk.TRADE_OFF, "That restarts the DaemonSet's pods.", Trait.ASSUMED)
     RESERVATION = (
         "reservation",
         1.5,
@@ -200,6 +201,8 @@ class FixKind(StrEnum):
     DATA_LOSS = ("data-loss", 10, Risk.DISRUPTIVE, "Its data is lost.")
 
 
+RESERVED_NODES: Final = "It moves onto nodes that are reserved for other workloads."
+"""The consequence of a toleration for nodes that the pod is not meant for."""
 HOST_PORT_MOVES: Final = "That adds cost, and clients of the host port on the old node lose access."
 """The consequence of new nodes for a rollout whose pods have host ports."""
 

@@ -30,11 +30,16 @@ class RaisedLimit(Struct, frozen=True):
     new_value: str
 
     @property
-    def description(self) -> str:
-        """The limit with its old and new value, to follow "raise"."""
+    def title(self) -> str:
+        """The limit and its pool, to follow "raise"."""
         name = f"{self.limit.resource} limit" if self.autoscaler is AutoscalerName.KARPENTER else "maximum size"
+        return f"the {name} of {pool_title(self.autoscaler, self.pool)}"
+
+    @property
+    def description(self) -> str:
+        """The title with the old and the new value."""
         old, new = (format_quantity(self.limit.resource, value) for value in (self.limit.maximum, self.new_value))
-        return f"the {name} of {pool_title(self.autoscaler, self.pool)} from {old} to {new}"
+        return f"{self.title} from {old} to {new}"
 
 
 def raise_limits(
