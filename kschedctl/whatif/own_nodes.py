@@ -22,6 +22,7 @@ from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import is_extended_resource, pod_requests
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.selectors import NodeTerm, lenient_node_terms, matches_any_term, required_node_affinity
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.taint_roles import is_status_taint, is_system_taint
@@ -155,7 +156,7 @@ def is_system_node(node: Node) -> bool:
 
 def _has_resource(node: Node, resource: str) -> bool:
     amount = node.status.allocatable.get(resource)
-    return amount is not None and amount.value() > 0
+    return amount is not None and parse_quantity(amount).value() > 0
 
 
 def _only_node(pod: Pod | AdmittedPod, find: ObjectLookup) -> str:

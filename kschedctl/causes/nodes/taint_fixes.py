@@ -144,7 +144,7 @@ def _is_meant_for(toleration: Toleration, taint: Taint, context: FixContext) -> 
 
 
 def _belongs_behind(context: FixContext, taint: Taint) -> bool:
-    """Return whether all nodes that the pod is likely meant for have a taint, so that only the toleration is missing."""
+    """Return whether all nodes that the pod is likely meant for have a taint, so that it lacks only a toleration."""
     all_nodes = context.cluster.nodes.objects
     if taint.key in context.own.demands.extended_resources:
         return True
