@@ -75,6 +75,8 @@ class Confirmation:
             return None
         if self.blocked.is_in_group or fix.steps[0].kind == FixKind.GATE:
             return fix
+        if fix.steps[0].kind is FixKind.NODE_AGENT:
+            return self._with_running_agent(fix)
         evicts = any(step.kind in _EVICTING_KINDS for step in fix.steps)
         if not self._can_try(fix):
             return self._unconfirmed(fix, evicts=evicts)
@@ -93,6 +95,16 @@ class Confirmation:
         if not fix.verification.node:
             return self._with_scale_up(fix)
         return None if evicts or pod_patches(fix.steps) else tried
+
+    def _with_running_agent(self, fix: Fix) -> Fix | None:
+        """Return the repair of a DaemonSet if it then gets all its pods. What those do to a node is not simulated."""
+        step = self.step(fix)
+        failures = self._trials.attempt([self.part], (*self._earlier, step)) if step and self._can_try(fix) else None
+        tasks = failures.results[0].tasks if failures else []
+        agent_pods = [pod for pod in tasks if pod.workload in fix.steps[0].workloads]
+        if not agent_pods or not all(pod.placed and not pod.victims for pod in agent_pods):
+            return None
+        return replace(fix, verification=placed_on([], 0))
 
     def _with_scale_up(self, fix: Fix) -> Fix | None:
         """Return a candidate of the cause with the nodes that an autoscaler adds after it, if those are enough."""

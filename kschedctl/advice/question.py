@@ -111,6 +111,8 @@ class Review(Struct, frozen=True):
     """The workloads that a check refuses although the simulation gives them their pods."""
     keeps_cause: bool = False
     """Whether the reason without a part is the one that the search began with."""
+    options: Sequence[Steps] = ()
+    """For each failure without a part, the steps of which one may end it, the smallest first."""
 
     @property
     def passes(self) -> bool:

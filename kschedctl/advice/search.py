@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from itertools import islice, product
 from typing import Final
 
 from msgspec.structs import replace
@@ -98,7 +99,7 @@ class FixSearch:
         if trials.question.review_cycles > MAX_CYCLES or trials.runs_left < MIN_RUNS:
             return []
         if not (review.parts or review.refused):
-            return []
+            return self._from_options(review)
         fix = self._solve(review.parts, _GENERATORS)
         blocked = trials.failures(review.parts).blocked.union(review.refused)
         if not fix.steps or (blocked and blocked <= fix.remaining):
@@ -112,6 +113,16 @@ class FixSearch:
             fixes.sort(key=lambda other: other.risk is not Risk.SAFE or other.depends_on_order)
         fixes.sort(key=lambda other: not _restores_lowered_request(other))
         return [within(self._finished(fix, blocked), answer) for fix in fixes]
+
+    def _from_options(self, review: Review) -> list[Fix]:
+        """Return the first choice of one step for each failure with which the whole question passes."""
+        trials = self.trials
+        for steps in islice(product(*review.options), _MAX_ROUNDS) if review.options else ():
+            with candidate_errors():
+                if trials.runs_left and not trials.refuses(steps) and trials.review(steps).passes:
+                    helped = frozenset(key for step in steps for key in step.workloads)
+                    return [self._finished(Fix(steps, reach=FixReach.QUESTION), helped)]
+        return []
 
     def _finished(self, fix: Fix, blocked: frozenset[WorkloadKey]) -> Fix:
         definitions = self.trials.question.definitions

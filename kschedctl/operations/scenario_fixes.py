@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.answers import CommandAnswer, for_all_failures
 from kschedctl.advice.fix import Fix
+from kschedctl.advice.placement_steps import placement_steps
 from kschedctl.advice.question import FailedPart, Review, TrialInputs
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.phrases import join_sentences
@@ -31,6 +32,7 @@ from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.upgradable import run_upgrade
 from kschedctl.whatif.scenarios.values import Expectations, PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+from kschedctl.whatif.stalled_rollouts import simulate_and_resume
 
 _MAX_TRIALS: Final = 3
 """The failed drains or zones of one expectation that are worked on together. The others come up again if need be."""
@@ -49,7 +51,7 @@ def scenario_advice(
     """
     cluster = baseline.cluster
     expectations = baseline.expectations
-    main = Question()
+    main = Question(simulate_and_resume)
     prepared = PreparedSimulation(cluster, baseline.question, baseline.release)
     # A blocker that these checks do not find comes from elsewhere, so no trial can show that it is gone.
     rechecked = {caveat.code for caveat in cluster.caveats(prepared.settled(first))} if blockers else set()
@@ -79,7 +81,8 @@ def scenario_advice(
         parts = parts or [part for outcome in failed for part in _trial_parts(outcome, expectations, result)]
         parts = parts or [FailedPart(main, headroom=headroom) for headroom in _headrooms(failed, expectations)]
         if failed:
-            return Review(parts, is_blocked=not parts)
+            placements = [] if parts else placement_steps(failed, expectations, result.api_state)
+            return Review(parts, is_blocked=not parts, options=placements)
         if result is first:
             return review_of_checks(blockers, result)
         settled = replace(prepared, release=trial.release).settled(result)

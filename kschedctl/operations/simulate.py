@@ -40,7 +40,7 @@ from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.whatif.simulate import simulate as run_plan
-from kschedctl.whatif.stalled_rollouts import ResumeRollouts, unblocked_rollouts
+from kschedctl.whatif.stalled_rollouts import simulate_and_resume, with_resumed_rollouts
 from kschedctl.workloads.manifest_set import ManifestSet
 
 
@@ -139,10 +139,8 @@ def _diagnose(
     run = partial(
         run_plan, cluster.session, options, inspector=make_inspector, inspect_all=question.detail, observer=observer
     )
-    result = run(spec)
-    if not (spec.ignore_pending or spec.single_pass or spec.replay) and (keys := unblocked_rollouts(result)):
-        spec = replace(spec, changes=(*spec.changes, ResumeRollouts(keys)))
-        result = run(spec)
+    result = with_resumed_rollouts(run, spec)
+    spec = replace(spec, changes=result.spec.changes)
     if repeats and not result.succeeds:
         announce_failure(cluster, observer)
 
@@ -164,7 +162,7 @@ def _diagnose(
         notes = [*report.notes, *uneven_notes, *background_notes]
         return replace(report, notes=notes, background_notes=background_notes)
 
-    main = Question()
+    main = Question(simulate_and_resume)
     simulated = SimulatedQuestion(
         spec=spec,
         main=main,

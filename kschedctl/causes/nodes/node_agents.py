@@ -8,6 +8,8 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, PodFacts
 from kschedctl.causes.naming import kubectl_command, listed
@@ -17,9 +19,10 @@ from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.reasons import only_rejected_by
 from kschedctl.causes.rejection import filter_rejection
 from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.causes.volumes.claims import bound_volume_affinity
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
-from kschedctl.objects.json_patch import add_with_parents, to_document
+from kschedctl.objects.json_patch import Operation, add_with_parents, to_document
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import lower_first, nodes_phrase
 from kschedctl.objects.pod import Pod, PodSpec
@@ -29,6 +32,7 @@ from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.products.node_agents import NODE_LABELERS
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.workloads import workload_key
 from kschedctl.workloads.daemon_set import daemon_pod_spec, matches_node, pinned_node, should_run_on
 
 _STARTUP_TAINT_SUFFIX: Final = "/agent-not-ready"
@@ -44,7 +48,7 @@ class _Fault(NamedTuple):
     """Why a DaemonSet does not serve some nodes. `agent` is the last one of the chain.
 
     `node` is one that it should serve, if the fault is that its pod there is blocked. `state` is the fault as a
-    short predicate, and `commands` go with the `hint`.
+    short predicate, and `commands` go with the `hint`. `repair` is the hint as a patch of the agent, if it is one.
     """
 
     facts: tuple[str, ...]
@@ -55,6 +59,7 @@ class _Fault(NamedTuple):
     node: str = ""
     state: str = "does not run there"
     commands: tuple[str, ...] = ()
+    repair: Operation | None = None
 
 
 class AgentFault(BlockCause, frozen=True, kw_only=True):
@@ -90,7 +95,19 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
 
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""
-        return list(self.fault.commands)
+        if self.fault.repair is None:
+            return list(self.fault.commands)
+        agent = self.fault.agent
+        patch = json.dumps([self.fault.repair], separators=(",", ":"))
+        return [
+            kubectl_command("patch", "daemonset", agent.name, "--type=json", "-p", patch, namespace=agent.namespace)
+        ]
+
+    def candidates(self) -> Iterator[ChangeStep]:
+        """See `BlockCause.candidates`."""
+        if self.is_decisive and self.fault.repair:
+            step = patch_step(FixKind.NODE_AGENT, self.fault.hint, named(self.fault.agent), self.fault.repair)
+            yield replace(step, workloads=frozenset([workload_key(self.fault.agent)]))
 
 
 def missing_agent(facts: PodFacts) -> AgentFault | None:
@@ -195,15 +212,12 @@ def _fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Node], *, fo
         f"Let DaemonSet {agent.full_name} tolerate {taint.key} with operator: Exists and effect: {taint.effect}",
         agent,
         "spec.template.spec.tolerations",
-        commands=(_patch_command(agent, toleration, "tolerations", "-"),),
+        repair=_set_field(agent, toleration, "tolerations", "-"),
     )
 
 
-def _patch_command(agent: DaemonSet, value: object, *path: str) -> str:
-    """Set a field of an agent's pod spec. That cannot be tested, since what its pods do to a node is not simulated."""
-    operation = add_with_parents(to_document(agent), value, "spec", "template", "spec", *path)
-    patch = json.dumps([operation], separators=(",", ":"))
-    return kubectl_command("patch", "daemonset", agent.name, "--type=json", "-p", patch, namespace=agent.namespace)
+def _set_field(agent: DaemonSet, value: object, *path: str) -> Operation:
+    return add_with_parents(to_document(agent), value, "spec", "template", "spec", *path)
 
 
 def _selector_fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Node], *, follow: bool) -> _Fault:
@@ -227,8 +241,8 @@ def _selector_fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Nod
             # Other pods select the value that the nodes have.
             hint = f"Change the nodeSelector of DaemonSet {agent.full_name} from {key}={value} to {key}={similar}"
             text = f"{rule} asks for {key}={value}, but the nodes have {key}={similar}"
-            commands = (_patch_command(agent, similar, "nodeSelector", key),)
-            return _Fault((text,), hint, agent, "spec.template.spec.nodeSelector", is_certain=True, commands=commands)
+            repair = _set_field(agent, similar, "nodeSelector", key)
+            return _Fault((text,), hint, agent, "spec.template.spec.nodeSelector", is_certain=True, repair=repair)
     facts = (text, *islice(_possible_labelers(cluster, agent, nodes), int(follow and bool(labels))))
     return _Fault(facts, hint, agent, f"spec.template.spec.{'affinity' if spec.affinity else 'nodeSelector'}")
 

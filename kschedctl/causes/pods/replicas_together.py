@@ -18,7 +18,7 @@ from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.suspect import value_text
-from kschedctl.objects.apps import Deployment
+from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, to_document
 from kschedctl.objects.phrases import format_names
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
@@ -54,52 +54,57 @@ def with_existing_constraint(entry: BlockedWorkload, ownership: Ownership) -> Bl
     return replace(entry, cause=cause.with_remarks(remark))
 
 
-def spread_candidates(deployment: Deployment, topology_key: str) -> Iterator[ChangeStep]:
+def spread_candidates(workload: Deployment | StatefulSet, topology_key: str) -> Iterator[ChangeStep]:
     """Yield the changes that may spread the replicas over a topology key, the smallest first.
 
     An existing constraint is edited. `kubectl apply` merges constraints by that key, so a second one would be lost.
     """
-    document = to_document(deployment)
-    if (index := _constraint_index(deployment, topology_key)) is None:
+    document = to_document(workload)
+    revision_keys = {"matchLabelKeys": [HASH_LABEL]} if isinstance(workload, Deployment) else {}
+    if (index := _constraint_index(workload, topology_key)) is None:
         new_constraint = {
             "topologyKey": topology_key,
             **_STRICT_FIELDS,
-            "labelSelector": to_builtins(deployment.spec.selector),
-            "matchLabelKeys": [HASH_LABEL],
+            "labelSelector": to_builtins(workload.spec.selector),
+            **revision_keys,
         }
-        fields_text = _fields_text({**_STRICT_FIELDS, "matchLabelKeys": [HASH_LABEL]})
+        fields_text = _fields_text({**_STRICT_FIELDS, **revision_keys})
         text = f"Add a topology spread constraint on {topology_key} with {fields_text}"
-        yield _step(deployment, text, [add_with_parents(document, new_constraint, *_CONSTRAINTS, "-")])
+        yield _step(workload, text, [add_with_parents(document, new_constraint, *_CONSTRAINTS, "-")])
         return
     constraint = document["spec"]["template"]["spec"]["topologySpreadConstraints"][index]
     label_keys = constraint.get("matchLabelKeys", [])
-    per_revision: dict[str, object] = {} if HASH_LABEL in label_keys else {"matchLabelKeys": [*label_keys, HASH_LABEL]}
+    per_revision: dict[str, object] = {}
+    if revision_keys and HASH_LABEL not in label_keys:
+        per_revision["matchLabelKeys"] = [*label_keys, HASH_LABEL]
     stricter = {name: value for name, value in _STRICT_FIELDS.items() if constraint.get(name) != value}
-    if per_revision and is_rolling_update(deployment):
-        step = _edit_step(deployment, index, topology_key, per_revision)
+    if per_revision and isinstance(workload, Deployment) and is_rolling_update(workload):
+        step = _edit_step(workload, index, topology_key, per_revision)
         yield replace(step, consequence="the rollout restarts the pods, and each revision is spread separately")
     if stricter:
-        yield _edit_step(deployment, index, topology_key, {**per_revision, **stricter})
+        yield _edit_step(workload, index, topology_key, {**per_revision, **stricter})
 
 
-def _constraint_index(deployment: Deployment, topology_key: str) -> int | None:
+def _constraint_index(workload: Deployment | StatefulSet, topology_key: str) -> int | None:
     """Return the position of the constraint on a key. Of two, take the one that is enforced."""
-    constraints = deployment.spec.template.spec.topology_spread_constraints
+    constraints = workload.spec.template.spec.topology_spread_constraints
     indexes = (index for index, constraint in enumerate(constraints) if constraint.topology_key == topology_key)
     return max(indexes, key=lambda index: constraints[index].when_unsatisfiable == DO_NOT_SCHEDULE, default=None)
 
 
-def _edit_step(deployment: Deployment, index: int, topology_key: str, fields: dict[str, object]) -> ChangeStep:
+def _edit_step(
+    workload: Deployment | StatefulSet, index: int, topology_key: str, fields: dict[str, object]
+) -> ChangeStep:
     operations = [add_op(value, *_CONSTRAINTS, index, name) for name, value in fields.items()]
-    return _step(deployment, f"Set {_fields_text(fields)} for the spread over {topology_key}", operations)
+    return _step(workload, f"Set {_fields_text(fields)} for the spread over {topology_key}", operations)
 
 
 def _fields_text(fields: dict[str, object]) -> str:
     return format_names([f"{name}: {value_text(value)}" for name, value in fields.items()], len(fields))
 
 
-def _step(deployment: Deployment, text: str, operations: Sequence[Operation]) -> ChangeStep:
-    key = workload_key(deployment)
+def _step(workload: Deployment | StatefulSet, text: str, operations: Sequence[Operation]) -> ChangeStep:
+    key = workload_key(workload)
     patch = JsonPatch(Reference(*key).path, tuple(operations))
     return ChangeStep(
         FixKind.SPREAD_ADD, text, changes=(patch,), subject=str(key), workloads=frozenset([key]), places=(str(key),)

@@ -18,6 +18,7 @@ from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, remove_op
 from kschedctl.objects.meta import LabelSelector
+from kschedctl.objects.selectors import lenient_selector
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE, SCHEDULE_ANYWAY
 from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME, HardConstraintCounts
@@ -94,11 +95,21 @@ def _relax_constraint(
             # It also holds in the next outage, so it ranks above the repair of a node.
             yield ChangeStep(FixKind.SPREAD_RELAX, fix_text, (patch,), cost_factor=0.7)
     needs_hash_key = HASH_LABEL in context.record.pod.labels and HASH_LABEL not in constraint.match_label_keys
-    if needs_hash_key:
+    if needs_hash_key and not _spreads_several_workloads(context, constraint):
         fix_text = f"Set matchLabelKeys: [{HASH_LABEL}] for {spread_description}"
         operation = add_with_parents(context.document, HASH_LABEL, *constraint_path, "matchLabelKeys", "-")
         yield ChangeStep(FixKind.SPREAD_RELAX, fix_text, (PodPatch((operation,)),))
     yield _schedule_anyway(context, [constraint_index])
+
+
+def _spreads_several_workloads(context: FixContext, constraint: TopologySpreadConstraint) -> bool:
+    """Return whether a constraint counts the pods of other workloads, which matchLabelKeys would end unnoticed."""
+    selector = lenient_selector(constraint.label_selector)
+    workload = context.ownership.root_owner(context.pod)
+    pods = (record.pod.source for record in context.cluster.pods.records if record.namespace == context.pod.namespace)
+    counted = (pod for pod in pods if pod and selector.matches(pod.metadata.labels))
+    owners = map(context.ownership.root_owner, counted)
+    return any(owner != workload and owner.kind in ("Deployment", "StatefulSet") for owner in owners)
 
 
 def _schedule_anyway(context: FixContext, constraint_indexes: list[int]) -> ChangeStep:

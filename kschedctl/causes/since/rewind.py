@@ -204,7 +204,18 @@ def _pods_with_template(
         model = _with_template(replicas[0], template, old_template)
         for pod in replicas:
             metadata = replace(pod.metadata, labels=model.metadata.labels)
-            yield replace(pod, metadata=metadata, spec=replace(model.spec, node_name=pod.spec.node_name))
+            if _gets_other_images(pod, model.spec):  # its status is about the images that it no longer has
+                yield replace(pod, metadata=metadata, spec=replace(model.spec, node_name=""), status=Pod().status)
+            else:
+                yield replace(pod, metadata=metadata, spec=replace(model.spec, node_name=pod.spec.node_name))
+
+
+def _gets_other_images(pod: Pod, spec: PodSpec) -> bool:
+    """Return whether a pod cannot pull some images, and another spec has none of those."""
+    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    failing = {status.name for status in statuses if "Image" in status.waiting_reason}
+    images = {container.image for container in pod.spec.all_containers if container.name in failing}
+    return bool(images) and images.isdisjoint(container.image for container in spec.all_containers)
 
 
 def _with_template(obj: _WithSpec, template: PodTemplateSpec, old_template: PodTemplateSpec) -> _WithSpec:

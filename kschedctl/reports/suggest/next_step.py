@@ -23,6 +23,7 @@ _ASSUMPTIONS: Final = {
     FixKind.NODE_REPAIR: "the node recovers",
     FixKind.GATE: "the gate is removed",
     FixKind.DEVICE_PLUGIN: "a node has the hardware",
+    FixKind.NODE_AGENT: "its pods then set up the nodes",
     FixKind.NEW_CLASS: "the new StorageClass can provision volumes",
     FixKind.NEW_NODE: "the pool creates such nodes",
     FixKind.POOL_LIMIT: "the new nodes launch",

@@ -18,21 +18,28 @@ from kschedctl.workloads import WorkloadKey
 _SINGLE_LABEL: Final = re.compile(r"([\w./-]+)==?([\w.-]+)")
 
 
+def single_label(nodes: str) -> tuple[str, str] | None:
+    """Return the key and the value, if a scenario selects nodes by one label."""
+    match = _SINGLE_LABEL.fullmatch(nodes)
+    return (match[1], match[2]) if match else None
+
+
 def misplaced_wording(workload: WorkloadKey, expected_nodes: str, misplaced: Sequence[Pod]) -> Wording:
     """Describe the pods that are not on the expected nodes."""
     name = workload.full_name
     advice = f"Give the nodes {expected_nodes} a label of their own, and add it to the nodeSelector of {name}"
     commands: tuple[str, ...] = ()
     reason = "no nodeSelector or required node affinity keeps it on those nodes"
-    if label := _SINGLE_LABEL.fullmatch(expected_nodes):
-        advice = f'Set "{label[1]}: {label[2]}" in the nodeSelector of {name}'
-        selected = (misplaced[0].spec.node_selector or {}).get(label[1])
-        if selected == label[2]:
+    if label := single_label(expected_nodes):
+        key, value = label
+        advice = f'Make sure that those nodes can take {name}, then set "{key}: {value}" in its nodeSelector'
+        selected = (misplaced[0].spec.node_selector or {}).get(key)
+        if selected == value:
             reason = "Kubernetes does not move running pods when node labels change"
             advice = f"Restart the pods of {name}"
             commands = _restart_commands(workload)
         elif selected:
-            reason = f"its nodeSelector asks for {label[1]}={selected}"
+            reason = f"its nodeSelector asks for {key}={selected}"
     nodes = format_names(sorted({pod.spec.node_name for pod in misplaced}))
     return Wording(
         f"{name} would run outside {expected_nodes}, because {reason}",
@@ -97,25 +104,27 @@ def _spread_cause(
         return f"it has {plural(len(pods), 'scheduled pod')}", f"Run at least {min_domains} replicas"
     constraints = (item for item in pods[0].spec.topology_spread_constraints if item.topology_key == label)
     constraint = min(constraints, key=lambda item: item.when_unsatisfiable != "DoNotSchedule", default=None)
+    # The edits alone are tested as fixes, so this advice is shown when they are not enough.
+    first = f"Make sure that its pods can run in {emptiest}, then"
     if constraint is None:
         return (
             "it has no spread constraint for them",
-            f"Add an entry to topologySpreadConstraints with topologyKey: {label}, maxSkew: {max_skew}, "
+            f"{first} add an entry to topologySpreadConstraints with topologyKey: {label}, maxSkew: {max_skew}, "
             f"whenUnsatisfiable: DoNotSchedule and a labelSelector for {_shared_labels(pods) or 'its pods'}",
         )
     if constraint.when_unsatisfiable != "DoNotSchedule":
         return (
             "its ScheduleAnyway spread constraint is only a preference",
-            f"Set whenUnsatisfiable: DoNotSchedule in that constraint. Pods then stay pending if {emptiest} is full",
+            f"{first} set whenUnsatisfiable: DoNotSchedule in that constraint",
         )
     if constraint.max_skew > max_skew:
         return (
             f"its spread constraint has maxSkew {constraint.max_skew}",
-            f"Set maxSkew: {max_skew} in its topologySpreadConstraints",
+            f"{first} set maxSkew: {max_skew} in its topologySpreadConstraints",
         )
     return (
         "its spread constraint applies only when a pod is scheduled, to nodes that it can use",
-        f"Make sure that its pods can run in {emptiest}, then restart them",
+        f"{first} restart them",
     )
 
 
