@@ -47,7 +47,7 @@ from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.scale_up.pool_limits import RaisedLimit, raise_limits
 from kschedctl.whatif.scenarios.headroom import missing_capacity
 from kschedctl.whatif.simulate import SimulationSpec
-from kschedctl.workloads import replica_count
+from kschedctl.workloads import WorkloadKey, replica_count
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.daemon_set_update import update_limits
 from kschedctl.workloads.pod_template import template_path
@@ -310,10 +310,9 @@ def _fewest_nodes(trials: Trials, failures: Failures, node_types: Sequence[NodeT
 def _without_spare_nodes(
     trials: Trials, failures: Failures, additions: Sequence[tuple[NodeType, str, int]]
 ) -> ChangeStep:
-    """Return the step that adds nodes. A plan has one for each pending pod, but a rollout deletes the old ones."""
+    """Return the step that adds nodes. A plan does not foresee that a rollout then frees those of its old pods."""
     step = _add_nodes_step(failures, additions)
-    revisions = {(pod.workload, owner.name) for pod in failures.pods if (owner := pod.pod.metadata.controller)}
-    if len(revisions) == len({workload for workload, _ in revisions}):
+    if not any(_has_several_revisions(key, failures) for key in failures.workloads):
         return step
     *fewer, (node_type, zone, count) = additions
     if count > 1:
@@ -322,6 +321,11 @@ def _without_spare_nodes(
         return step
     trial = trials.attempt(failures.parts, (*failures.steps, _add_nodes_step(failures, fewer)))
     return step if trial is None or trial.any_left else _without_spare_nodes(trials, failures, fewer)
+
+
+def _has_several_revisions(key: WorkloadKey, failures: Failures) -> bool:
+    owners = (pod.metadata.controller for pod in failures.definitions.cluster.descendant_pods(key))
+    return key.kind == "Deployment" and len({owner.name for owner in owners if owner}) > 1
 
 
 def headroom_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:

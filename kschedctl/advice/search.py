@@ -39,7 +39,7 @@ from kschedctl.advice.reserved_nodes import reserved_node_step
 from kschedctl.advice.start_steps import node_name_steps, old_revision_steps, recreate_steps
 from kschedctl.advice.suspect_steps import culprit_candidates, slip_steps, undo_steps
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, RUNS_FOR_ORDERS, Trials
-from kschedctl.advice.workload_steps import nodes_may_help, workload_repairs, workload_steps
+from kschedctl.advice.workload_steps import nodes_may_help, preemptor_steps, workload_repairs, workload_steps
 from kschedctl.causes.steps.costs import fix_cost
 from kschedctl.causes.steps.edits import ObjectCreation
 from kschedctl.causes.steps.kinds import FixKind, Risk
@@ -74,6 +74,7 @@ _GENERATORS: Final[tuple[_Generator, ...]] = (
     deadlock_steps,
     pool_size_steps,
     node_steps,
+    preemptor_steps,
     undo_steps,
     workload_steps,
     node_name_steps,

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
 
 from kschedctl.advice.confirmation import Confirmation
 from kschedctl.advice.fix import Fix
-from kschedctl.advice.question import Failures
+from kschedctl.advice.question import FailedPart, Failures
 from kschedctl.advice.question_steps import MAX_WORKLOADS
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
@@ -19,8 +20,12 @@ from kschedctl.causes.steps.kinds import FixKind, Risk, Trait
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.json_patch import Operation, to_document, value_at
 from kschedctl.objects.phrases import format_names, join_sentences
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.orders import Question
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import replica_count
 
@@ -60,6 +65,26 @@ def workload_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
                 yield from for_cause(
                     step, key, [] if Trait.CAPACITY in step.kind.traits else keys, failures, alone=True
                 )
+
+
+def preemptor_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
+    """Lower the requests of a DaemonSet until it preempts no pod. It would take the same share of a new node."""
+    for part, result in failures.failing[:1]:
+        preemptors = {pod.workload for pod in result.tasks if pod.victims and pod.workload.kind == "DaemonSet"}
+        if not preemptors:
+            return
+        question = Question(partial(_without_preemption, part.question))
+        if (waiting := trials.attempt([FailedPart(question)], failures.steps)) is None:
+            return
+        for (step,) in workload_steps(trials, waiting):
+            if step.kind is FixKind.REQUEST and step.workloads <= preemptors:
+                yield (replace(step, workloads=frozenset()),)  # it is the victims that it helps
+
+
+def _without_preemption(
+    question: Question, session: Session, options: SchedulingOptions, spec: SimulationSpec
+) -> SimulationResult:
+    return question.run(session, replace(options, preemption=False), spec)
 
 
 def nodes_may_help(trials: Trials, failures: Failures) -> bool:

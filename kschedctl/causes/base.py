@@ -71,6 +71,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         is_decisive: Whether other changes, such as more nodes, would only work around it.
         recurs: Whether the setting would affect other pods too after a fix for these.
         hint_first: Whether its hint precedes verified fixes, which only postpone the problem or pay for it.
+        is_hint_tested: Whether its hint has passed a simulation, although `--changes` cannot express it.
         rules_out: The kinds of fix that would only hide it.
         has_all_fixes: Whether no change to the pod or its nodes is worth trying beside `candidates`.
         needs_pod_deletion: Whether its hint changes a template whose pending pod is not replaced.
@@ -84,6 +85,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
     is_decisive: bool = False
     recurs: bool = False
     hint_first: bool = False
+    is_hint_tested: bool = False
     rules_out: frozenset[str] = frozenset()
     has_all_fixes: bool = False
     needs_pod_deletion: bool = False

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.owners import SettingOwners
 from kschedctl.causes.stages.base import StageCause
-from kschedctl.causes.stages.rollback import is_template_fault, running_replica_set, with_rollback
+from kschedctl.causes.stages.rollback import is_template_fault, rollback_completes, running_replica_set, with_rollback
 from kschedctl.causes.witnesses import Witnesses
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.records import Records
@@ -64,8 +64,11 @@ class BlockedCluster(Struct, frozen=True, dict=True):
             return cause
         key = ("rollback", cause.workload)  # each of its failing pods has a cause
         if key not in self.cache:
-            self.cache[key] = running_replica_set(cause.workload, self.records.store)
+            store = self.records.store
+            running = running_replica_set(cause.workload, store)
+            passes = running is not None and rollback_completes(cause.workload, running, self.session, store)
+            self.cache[key] = running if passes else None
         if (replica_set := self.cache[key]) is None:
             return cause
         words = with_rollback(cause.words, cause.workload, replica_set)
-        return replace(cause, reason=replace(cause.reason, wording=words))
+        return replace(cause, reason=replace(cause.reason, wording=words), is_hint_tested=True)

@@ -83,7 +83,10 @@ def drain(
         UsageError: A node was not found.
         InputError: The manifests are invalid.
     """
-    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    return _drain(PreparedSimulation.read(cluster, question, stdin, observer), question, observer)
+
+
+def _drain(prepared: PreparedSimulation, question: DrainQuestion, observer: Observer = SILENT) -> Drain:
     cluster = prepared.cluster
     header = prepared.head
     options = prepared.scheduling
@@ -169,4 +172,13 @@ def drain(
         # A surge that works fixes the whole upgrade, and other fixes only one step.
         wants_fixes=None if result.succeeds else smallest_surge is None,
     )
-    return answer(prepared, simulated, build_report)
+    report = answer(prepared, simulated, build_report)
+    can_ask_again = cluster.options.fixes and cluster.session.scheduler.transport is None
+    if report.verdict != "no" or question.upgrade is not None or not can_ask_again:
+        return report
+    from kschedctl.operations.drain_flags import with_passing_flags  # only a failure needs it
+
+    def ask_with(flags: dict[str, bool]) -> Drain:
+        return _drain(prepared.for_trial_of(()), replace(question, **flags))
+
+    return with_passing_flags(report, result, question.pod_selector, ask_with)

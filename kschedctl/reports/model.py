@@ -138,9 +138,10 @@ class BlockedCause(ReportObject, frozen=True, kw_only=True):
     evidence: Annotated[list[str], doc("Whole sentences that support it.")] = []
     asides: Annotated[list[str], doc("The sentences of `evidence` that the default view leaves out.")] = []
     key: Annotated[str, doc("Equal for workloads with the same cause. May be empty.")] = ""
-    next_step: Annotated[str, doc("Advice that cannot be simulated. May be empty.")] = ""
+    next_step: Annotated[str, doc("Advice that is not a list of changes. May be empty.")] = ""
     commands: Annotated[list[str], doc("Shell commands for `nextStep`.")] = []
     next_step_first: Annotated[bool, doc("Whether `nextStep` precedes the fixes, which only work around it.")] = False
+    next_step_tested: Annotated[bool, doc("Whether `nextStep` has passed a simulation.")] = False
     next_step_stops_pods: Annotated[bool, doc("Whether `nextStep` stops running pods.")] = False
     alternative: Annotated[str, doc("What to do in place of adding nodes. May be empty.")] = ""
     stated_changes: Annotated[list[str], doc("The ends of the paths whose earlier values `text` gives.")] = []

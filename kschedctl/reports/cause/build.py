@@ -94,6 +94,7 @@ def _cause_in_words(cause: BlockCause) -> BlockedCause:
         next_step=cause.advice(),
         commands=cause.advice_commands(),
         alternative=cause.alternative(),
+        next_step_tested=cause.is_hint_tested,
         next_step_stops_pods=cause.hint_stops_pods,
         stated_changes=cause.stated_changes(),
         next_step_first=cause.hint_first,

@@ -6,6 +6,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_clause, as_sentence, plural
 from kschedctl.objects.report_object import NamedObject
@@ -140,10 +141,11 @@ def _of_workloads(
         evidence = cause.evidence
     blocker = blockers.get(_reason(cause))
     finding = finding_statement(blocker, None) if blocker else None
+    step = untested_step(cause.next_step, cause.commands, answer.cluster)
     statement = Statement(
         text,
         list(dict.fromkeys(evidence)),
-        untested_step(cause.next_step, cause.commands, answer.cluster),
+        replace(step, proof="tested") if step and cause.next_step_tested else step,
         location=finding.location if finding else _location(first),
         asks_for_edit=finding is not None and finding.asks_for_edit,
         workload=short_name(first.workload),

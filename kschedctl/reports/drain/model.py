@@ -105,6 +105,13 @@ class WaitsForRemoval(ReportObject, frozen=True, kw_only=True):
     avoided_by_honor: Annotated[bool, doc("Whether nodeTaintsPolicy: Honor avoids the wait, verified by simulation.")]
 
 
+class PassingDrain(ReportObject, frozen=True, kw_only=True):
+    """The same drain with further flags, with which it was simulated and succeeds."""
+
+    added_flags: Annotated[list[str], doc("The flags that the question lacks, such as --force.")]
+    command: Annotated[str, doc("The whole kubectl command.")]
+
+
 class Drain(DiagnosedReport, frozen=True, kw_only=True):
     """The result of draining nodes."""
 
@@ -163,6 +170,7 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
         list[ScaleDownReport], doc("What keeps the autoscaler, if any, from removing each of the first 20 nodes.")
     ] = []
     pdb_fixes: Annotated[list[FixReport], doc("The fixes for each blocking PDB alone.")] = []
+    passes_with: Annotated[PassingDrain | None, doc("Null unless the drain fails only for lack of flags.")] = None
 
     @property
     def fixes_for_question(self) -> list[FixReport]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import partial
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -16,6 +17,7 @@ from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.drain.scale_down_summary import with_scale_down
 from kschedctl.reports.drain.stored import drain_entries
+from kschedctl.reports.follow_up import with_context
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.plan.warnings import preemption_warnings
@@ -23,6 +25,12 @@ from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.upgrade.subject import with_upgrade_subject
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+
+_FLAG_CONDITIONS: Final = {
+    "--delete-emptydir-data": "the emptyDir data may be lost",
+    "--force": "the pods without a controller may be lost",
+    "--disable-eviction": "the pods may be down until you uncordon the cluster's only node",
+}
 
 
 def drain_answer(report: Drain) -> Answer:
@@ -44,7 +52,16 @@ def drain_answer(report: Drain) -> Answer:
             *(fix for group in report.pending for fix in group.fixes_for_workload),
         ]
     distinct_fixes = [same[0] for same in grouped(fixes, lambda fix: fix.text)]
-    return replace(Answer.of(report, distinct_fixes), blocked=entries)
+    answer = replace(Answer.of(report, distinct_fixes), blocked=entries)
+    return _without_untested_advice(answer) if report.passes_with else answer
+
+
+def _without_untested_advice(answer: Answer) -> Answer:
+    return replace(
+        answer,
+        blocked=[replace(entry, cause=replace(entry.cause, next_step="")) for entry in answer.blocked],
+        caveats=[replace(caveat, next_step="") if caveat.blocks else caveat for caveat in answer.caveats],
+    )
 
 
 def drain_subject(report: Drain, answer: Answer) -> ScreenSubject:
@@ -98,6 +115,8 @@ def _stall_warnings(report: Drain, entries: Sequence[Blocked]) -> Iterator[str]:
     if pdbs := [pdb.budget for pdb in report.deadlocks if stated_pods.isdisjoint(pdb.pods)]:
         noun, verb = ("PDBs", "allow") if pdbs[1:] else ("PDB", "allows")
         yield f"{noun} {join_names(pdbs, 2)} then {verb} no more evictions, so the drain never finishes."
+    if report.pending and not (report.upgrade or report.changes) and len(report.nodes) == report.cluster.nodes:
+        yield "No other node is left, so the pending pods return only after kubectl uncordon."
     if report.waits_for_removal and report.blocked:
         yield "Do not delete a node that still runs blocked pods."
     elif report.waits_for_removal and not (report.cluster.scale_up and report.cluster.scale_up.count):
@@ -114,6 +133,13 @@ def _loss_warnings(report: Drain) -> Iterator[str]:
 
 def _steps(report: Drain) -> Iterator[NextStep]:
     """Yield the advice that is about the drain and not about a workload."""
+    if passing := report.passes_with:
+        flags = " ".join(passing.added_flags)
+        instruction = f"Drain with {flags}"
+        if conditions := [_FLAG_CONDITIONS[flag] for flag in passing.added_flags if flag in _FLAG_CONDITIONS]:
+            instruction = f"If {' and '.join(conditions)}, drain with {flags}"
+        command = with_context(passing.command, report.cluster)
+        yield NextStep([StepAction(instruction, commands=[command])], "tested")
     if report.waits_for_removal and not report.blocked:
         yield NextStep.untested("Delete the drained nodes once they are empty, or uncordon them if they stay")
         is_offered = any(FixKind.SPREAD_RELAX in fix.kinds for fix in report.fixes_for_question)
