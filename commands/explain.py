@@ -41,6 +41,7 @@ app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_com
 EXAMPLES = """
 kschedctl explain pod.yaml -c prod.json.gz
 kschedctl explain web-7 -n shop
+kschedctl explain node/n4 -c prod.json.gz
 kschedctl explain -l app=web -c prod.json.gz -o wide
 kschedctl explain pod.yaml -c prod.json.gz --uncordon n6 --node n6
 kubectl get nodes,pods -A -o yaml | kschedctl explain pod.yaml -c -
@@ -113,7 +114,7 @@ def explain(
         list[str] | None,
         typer.Argument(
             metavar="[FILE | POD | TYPE/NAME]...",
-            help="Pods or workloads, each evaluated separately. Names may start with NAMESPACE/. Defaults to "
+            help="Pods, workloads or nodes, each evaluated separately. Names may start with NAMESPACE/. Defaults to "
             "every workload that is short of pods.",
             show_default=False,
         ),
@@ -127,6 +128,9 @@ def explain(
     recreated. For a workload, its missing pods are explained, and then one additional replica. Without arguments,
     list what is stuck, grouped by cause.
 
+    For node/NAME, show whether the node takes pods, what fills it, and what keeps a drain or its autoscaler from
+    removing it. A node fails if it is unhealthy, or cordoned with pods that cannot be evicted.
+
     Exit codes: 0 all pods are schedulable, 1 a pod is unschedulable or blocked, 2 error. With --strict-caveats, an
     uncertain result also gives 2.
     """
@@ -135,15 +139,28 @@ def explain(
     from kschedctl.operations.scheduler import parse_version_pair
     from kschedctl.reports.explain.pending_overview import explain_headline
 
+    from .inputs import load_cluster
     from .output import observer_for, writer_for
+    from .pod_arguments import named_nodes, split_arguments
     from .pod_selection import print_pod_results, select_pods
     from .progress import progress_observer
+    from .question_scope import QuestionScope
     from .timings import collect_timings
 
     observer = observer_for(report)
     prepared_changes = PreparedChanges.from_options(changes, option_order(context), candidates.namespace)
     versions = parse_version_pair(scheduler.kubernetes_version)
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes and versions is None)
+    paths, references = split_arguments(pods or [])
+    if (node_names := named_nodes(references, candidates.paths(paths), selector)) is not None:
+        from .explain_nodes import print_node_results
+
+        if versions or node_options.selected_nodes() or suggestions != SuggestionOptions():
+            raise UsageError("--node, --versus, --suggest, --costs and a second version apply to pods, not to nodes")
+        scope = QuestionScope(candidates.namespace, has_changes=changes.has_changes, is_cluster_wide=True)
+        with collect_timings(timing) as timings:
+            loaded = load_cluster(cluster, scheduler, observer, timings=timings, allowed=report.allowed, scope=scope)
+            return print_node_results(prepared_changes.apply_to(loaded), node_names, selector, report, fix_file)
     if versions is not None:
         from .pod_selection import explain_with_versions
         from .versions import print_version_comparison

@@ -11,6 +11,7 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.diagnostic.model import Diagnostic
 from kschedctl.reports.diagnostic.paragraphs import step_paragraphs
 from kschedctl.reports.model import Caveat
+from kschedctl.reports.node.model import NodeExplanation
 from kschedctl.reports.overview.model import CapacityOverview, Growth, PoolOverview
 from kschedctl.reports.report_list import ReportList
 from kschedctl.reports.suggest.fixes import FixReport
@@ -32,6 +33,8 @@ def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) 
     findings = list[Caveat]()
     for report in reports:
         answers.append(_part(report, "verdict", "selectedNode", "sets", "message") | _in_words(report))
+        if isinstance(report, NodeExplanation):
+            answers[-1] |= _part(report, "state", "node", "workloads")
         risks += [risk for risk in getattr(report, "risks", ()) if risk.is_open]
         findings += report.findings
         if isinstance(report, CapacityOverview):

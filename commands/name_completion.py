@@ -40,6 +40,8 @@ def _complete(ctx: Context, parameter: Parameter, incomplete: str) -> list[str]:
     else:
         prefixes = {"pod": ""} if "POD" in metavar else {}
         prefixes |= {kind: f"{kind}/" for kind in _WORKLOAD_KINDS if kind.startswith(start)}
+        if ctx.command.name == "explain" and "POD" in metavar and start and "node".startswith(start) and not scope:
+            prefixes["node"] = "node/"
     prefixes = {kind: incomplete.removesuffix(start) + prefix for kind, prefix in prefixes.items()}
     return _words(ctx.params | {"namespace": scope[0]} if scope else ctx.params, prefixes, incomplete)
 

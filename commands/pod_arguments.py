@@ -1,4 +1,4 @@
-"""Tell the files among a command's arguments from the names of pods and workloads."""
+"""Tell the files among a command's arguments from the names of pods, workloads and nodes."""
 
 from __future__ import annotations
 
@@ -6,7 +6,9 @@ import os
 import re
 from collections.abc import Sequence
 
+from kschedctl.errors import UsageError
 from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.node import Node
 
 _REFERENCE = re.compile(r"([A-Za-z0-9][A-Za-z0-9.-]*/){0,2}[a-z0-9]([-.a-z0-9]*[a-z0-9])?")
 _FILE_SUFFIXES = (".yaml", ".yml", ".json", ".gz")
@@ -24,6 +26,33 @@ def split_arguments(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
         return [], [f"{namespace}{slash}{kind}/{name}" for namespace, slash, name in split_names]
     object_references = [argument for argument in arguments if _is_object_reference(argument)]
     return [argument for argument in arguments if argument not in object_references], object_references
+
+
+def named_nodes(references: Sequence[str], paths: Sequence[str], selector: str | None = None) -> list[str] | None:
+    """Return the names in `node/NAME` references, or no names for `nodes -l`. Return None for a question about pods.
+
+    Raises:
+        UsageError: Nodes are named together with pods, manifests or a selector.
+    """
+    if selector and len(references) == 1 and not paths and _is_node_type(references[0]):
+        return []
+    split_references = [reference.rpartition("/") for reference in references]
+    names = [name for type_name, _, name in split_references if _is_node_type(type_name)]
+    if not names:
+        return None
+    if selector:
+        raise UsageError("-l cannot be combined with node names", hint="Use explain nodes -l SELECTOR.")
+    if paths or len(names) < len(references):
+        raise UsageError(
+            "nodes cannot be explained together with pods or manifests",
+            hint=f"For a pod on that node, use --node {names[0]}. To apply manifests first, use drain {names[0]} -f.",
+        )
+    return list(dict.fromkeys(names))
+
+
+def _is_node_type(type_name: str) -> bool:
+    kind = find_kind(type_name)
+    return kind is not None and kind.type is Node
 
 
 def _is_object_reference(argument: str) -> bool:

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from kschedctl.operations.consolidate import ConsolidationQuestion, consolidate
     from kschedctl.operations.drain import DrainQuestion, drain
     from kschedctl.operations.explain import explain, explain_existing, explain_pending, explain_pod
+    from kschedctl.operations.explain_node import explain_node
     from kschedctl.operations.gate import gate
     from kschedctl.operations.overview import OverviewQuestion, capacity_overview
     from kschedctl.operations.plan import PlanQuestion, plan
@@ -123,6 +124,7 @@ __all__ = [
     "drain",
     "explain",
     "explain_existing",
+    "explain_node",
     "explain_pending",
     "explain_pod",
     "explain_stuck",
@@ -154,6 +156,7 @@ _EXPORTS: Final = {
     "operations.drain": ("DrainQuestion", "drain"),
     "operations.shortfalls": ("explain_stuck",),
     "operations.explain": ("explain", "explain_existing", "explain_pending", "explain_pod"),
+    "operations.explain_node": ("explain_node",),
     "operations.gate": ("gate",),
     "operations.plan": ("PlanQuestion", "plan"),
     "operations.preempt": ("preempt", "preempt_existing", "preempt_pending", "preempt_pod"),

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from kschedctl.reports.consolidation.model import Consolidation
     from kschedctl.reports.drain.model import Drain
     from kschedctl.reports.explain.model import Explanation
+    from kschedctl.reports.node.model import NodeExplanation
     from kschedctl.reports.overview.model import CapacityOverview
     from kschedctl.reports.plan.model import NodePlan
     from kschedctl.reports.preempt.model import Preemption
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     _Report = (
         Check
         | Explanation
+        | NodeExplanation
         | Preemption
         | Simulation
         | Drain

@@ -37,7 +37,7 @@ MAX_SUPPLIED_PODS: Final = 2_000
 """Every command pays for scheduling them. Beyond this, their absence is reported instead."""
 _KUBELET_MAX_PODS: Final = "110"
 _PLATFORM_LABELS: Final = {OS: "linux", ARCH: "amd64"}
-_TAINT_BY_CONDITION: Final = {
+TAINT_BY_CONDITION: Final = {
     ("Ready", "False"): NOT_READY_TAINT,
     ("Ready", "Unknown"): UNREACHABLE_TAINT,
     ("MemoryPressure", "True"): "node.kubernetes.io/memory-pressure",
@@ -270,7 +270,7 @@ def _omitted_node_fields(node: Node, stated_by_others: set[str]) -> Iterator[Sup
 
 def _missing_condition_taints(node: Node) -> Iterator[Taint]:
     for condition in node.status.conditions:
-        key = _TAINT_BY_CONDITION.get((condition.type, condition.status))
+        key = TAINT_BY_CONDITION.get((condition.type, condition.status))
         is_covered = any(taint.key == key for taint in node.spec.taints) or (
             condition.type == "Ready" and node.is_down
         )

@@ -11,6 +11,7 @@ import numpy as np
 
 from kschedctl.causes.nodes.managed_labels import is_maintenance_taint, is_managed_label
 from kschedctl.causes.nodes.node_affinity_fixes import selects_pool, selects_value
+from kschedctl.causes.nodes.node_state import FAULT_REPAIRS
 from kschedctl.causes.pools.lost_groups import retired_pools
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
@@ -24,7 +25,7 @@ from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.taint_roles import is_removal_taint, is_status_taint, is_system_taint
 from kschedctl.objects.tolerations import is_tolerated, tolerates
-from kschedctl.objects.well_known import CORDON_TAINT, NOT_READY_TAINT, OUT_OF_SERVICE_TAINT, UNREACHABLE_TAINT
+from kschedctl.objects.well_known import CORDON_TAINT, OUT_OF_SERVICE_TAINT
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.whatif.own_nodes import OwnNodes, is_system_node, own_nodes
 from kschedctl.whatif.own_pools import is_own_node_pool
@@ -32,21 +33,6 @@ from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _MAX_NODES: Final = 3
 _MAX_TAINTS: Final = 8
-_FAULT_REPAIRS: Final = {
-    "node.cloudprovider.kubernetes.io/uninitialized": "Check that the cloud controller manager is running, "
-    "and read its logs to see why it has not initialized",
-    NOT_READY_TAINT: "Repair NotReady node",
-    UNREACHABLE_TAINT: "Restore unreachable node",
-    "node.kubernetes.io/memory-pressure": "Free memory on",
-    "node.kubernetes.io/disk-pressure": "Free disk space on",
-    "node.kubernetes.io/pid-pressure": "Reduce the number of processes on",
-    "node.kubernetes.io/network-unavailable": "Repair the network plugin on",
-    "node.cilium.io/agent-not-ready": "Get the Cilium agent ready on",
-    "ebs.csi.aws.com/agent-not-ready": "Get the EBS CSI driver ready on",
-    "efs.csi.aws.com/agent-not-ready": "Get the EFS CSI driver ready on",
-    "karpenter.sh/unregistered": "Have Karpenter register",
-}
-"""The fix for each taint that signals a fault. Such taints are never tolerated."""
 _SYSTEM_COST_FACTOR: Final = 2
 """Even among disruptive fixes, those that put an application on system nodes come last."""
 
@@ -89,7 +75,7 @@ def taint_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
     for blocking_taints, tainted_rows in sorted(
         rows_by_taints.items(), key=lambda item: (len(item[0]), -len(item[1]))
     )[:_MAX_TAINTS]:
-        if not any(taint.key in _FAULT_REPAIRS for taint in blocking_taints):
+        if not any(taint.key in FAULT_REPAIRS for taint in blocking_taints):
             yield tuple(_toleration_steps(context, blocking_taints))
         for node_row in context.closest_rows(np.array(tainted_rows, np.int64), 2).tolist():
             yield tuple(_taint_removal_steps(context.cluster.nodes.objects[node_row], blocking_taints, node_row))
@@ -184,18 +170,18 @@ def _runs_neighbor(context: FixContext, row: int) -> bool:
 
 
 def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_row: int) -> Iterator[ChangeStep]:
-    for taint_key in dict.fromkeys(taint.key for taint in blocking_taints if taint.key in _FAULT_REPAIRS):
+    for taint_key in dict.fromkeys(taint.key for taint in blocking_taints if taint.key in FAULT_REPAIRS):
         # A fault usually sets a NoSchedule and a NoExecute taint, and one repair removes both.
         edit = ObjectPatch(_node_reference(node), _taint_removals(node, taint_key))
         yield ChangeStep(
             FixKind.NODE_REPAIR,
-            f"{_FAULT_REPAIRS[taint_key]} {node.name}",
+            f"{FAULT_REPAIRS[taint_key]} {node.name}",
             (edit,),
             node_row=node_row,
             dedup_key=taint_key,
         )
     for taint_index, taint in reversed(list(enumerate(node.spec.taints))):
-        if taint not in blocking_taints or taint.key in _FAULT_REPAIRS:
+        if taint not in blocking_taints or taint.key in FAULT_REPAIRS:
             continue
         edit = ObjectPatch(_node_reference(node), (remove_op("spec", "taints", taint_index),))
         text = f"Remove taint {taint} from {node.name}"

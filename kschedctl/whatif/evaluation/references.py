@@ -10,6 +10,7 @@ from kschedctl.objects.core import Service
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import join_with_or
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -40,6 +41,8 @@ def resolve_reference(objects: Sequence[TopLevel], reference_text: str, namespac
     if same_name_objects:
         matches = sorted(f"{obj.namespace}/{_format_reference(obj)}" for obj in same_name_objects)
         hint: str | None = f"Did you mean {join_with_or(matches[:_MAX_NAMES])}?"
+    elif any(type(obj) is Node and name in (obj.name, "node", "nodes") for obj in objects):
+        hint = "To ask about a node, use explain node/NAME."
     else:
         names = [obj.name for obj in objects if isinstance(obj, Pod) and obj.namespace == pod_reference.namespace]
         hint = _similar_names_hint(name, names)

@@ -1,0 +1,84 @@
+"""What a node's conditions and taints say about it: it has a fault, or something is about to remove it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from kschedctl.causes.naming import kubectl_command
+from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import as_sentence, duration_phrase
+from kschedctl.objects.taint_roles import is_removal_taint
+from kschedctl.objects.well_known import CORDON_TAINT, NOT_READY_TAINT, UNREACHABLE_TAINT
+from kschedctl.objects.wording import Wording
+from kschedctl.simulation.handwritten import TAINT_BY_CONDITION
+from kschedctl.simulation.records import SILENT_GRACE, Record, Records
+from kschedctl.workloads.controllers import is_recreated
+
+FAULT_REPAIRS: Final = {
+    "node.cloudprovider.kubernetes.io/uninitialized": "Check that the cloud controller manager is running, "
+    "and read its logs to see why it has not initialized",
+    NOT_READY_TAINT: "Repair NotReady node",
+    UNREACHABLE_TAINT: "Restore unreachable node",
+    "node.kubernetes.io/memory-pressure": "Free memory on",
+    "node.kubernetes.io/disk-pressure": "Free disk space on",
+    "node.kubernetes.io/pid-pressure": "Reduce the number of processes on",
+    "node.kubernetes.io/network-unavailable": "Repair the network plugin on",
+    "node.cilium.io/agent-not-ready": "Get the Cilium agent ready on",
+    "ebs.csi.aws.com/agent-not-ready": "Get the EBS CSI driver ready on",
+    "efs.csi.aws.com/agent-not-ready": "Get the EFS CSI driver ready on",
+    "karpenter.sh/unregistered": "Have Karpenter register",
+}
+"""The fix for each taint that signals a fault. Such taints are never tolerated."""
+_FAULT_REASONS: Final = {
+    NOT_READY_TAINT: "it is NotReady",
+    UNREACHABLE_TAINT: "its kubelet has stopped reporting",
+    "node.kubernetes.io/memory-pressure": "it is low on memory",
+    "node.kubernetes.io/disk-pressure": "it is low on disk space",
+    "node.kubernetes.io/pid-pressure": "it is low on process IDs",
+    "node.kubernetes.io/network-unavailable": "its network is unavailable",
+}
+
+
+def is_being_removed(node: Node) -> bool:
+    """Return whether a node is being deleted, or a controller has tainted it for removal. A cordon does not count."""
+    taints = (taint for taint in node.spec.taints if taint.is_hard and taint.key != CORDON_TAINT)
+    return node.metadata.deletion_timestamp is not None or any(map(is_removal_taint, taints))
+
+
+def is_starting(node: Node, records: Records) -> bool:
+    """Return whether a node's fault may only mean that it is new. It is NotReady or tainted until its agents run."""
+    age = records.age(node.metadata.creation_timestamp)
+    if not records.time.is_known or age is None or age > SILENT_GRACE:
+        return False
+    if any(taint.key == UNREACHABLE_TAINT or taint.key.endswith("-pressure") for taint in node.spec.taints):
+        return False
+    # A node that has received a workload's pod was ready before.
+    return not any(map(is_recreated, records.store.pods_on([node.name])))
+
+
+def node_fault(node: Node, records: Records) -> Wording | None:
+    """Word the first fault that a node's conditions or taints show. Return None for a healthy node."""
+    condition_by_taint = {
+        taint_key: records.condition(node, condition_type, status)
+        for (condition_type, status), taint_key in TAINT_BY_CONDITION.items()
+    }
+    taint_keys = {taint.key for taint in node.spec.taints if taint.is_hard}
+    for key, repair in FAULT_REPAIRS.items():
+        condition = condition_by_taint.get(key)
+        if condition is not None or key in taint_keys:
+            return Wording(
+                _FAULT_REASONS.get(key, f"it still has the startup taint {key}"),
+                _condition_evidence(condition, records) if condition else (),
+                f"{repair} {node.name}. Start with its conditions and Events",
+                (kubectl_command("describe", "node", node.name),),
+            )
+    return None
+
+
+def _condition_evidence(condition: Record, records: Records) -> tuple[str, ...]:
+    sentences = []
+    if condition.message:
+        sentences.append(as_sentence(f"Its status says: {condition.message}"))
+    if records.is_older(60, condition.time):
+        sentences.append(f"That has lasted for {duration_phrase(records.age(condition.time) or 0)}.")
+    return tuple(sentences)

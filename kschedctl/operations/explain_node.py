@@ -1,0 +1,44 @@
+"""The Python API of `explain node/NAME`: whether a node takes pods, what fills it, and what keeps it.
+
+    from kschedctl import Cluster, explain_node
+
+    answer = explain_node(Cluster.load("prod.json.gz"), "n4")
+    print(answer.state, answer.drain.possible)
+
+What keeps a node is the answer of `drain`, so the two cannot disagree. The result is a
+`kschedctl.reports.node.model.NodeExplanation`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from kschedctl.objects.node import Node
+from kschedctl.objects.node_selection import select_nodes
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.drain import DrainQuestion, drain
+from kschedctl.reports.node.build import node_explanation
+from kschedctl.reports.node.model import NodeExplanation
+from kschedctl.reports.node.subject import keeping_settings
+
+
+def explain_node(cluster: Cluster, name: str) -> NodeExplanation:
+    """Explain one node. Its name may lack the DNS suffix, as in reports.
+
+    Raises:
+        UsageError: The node was not found.
+        InputError: The input has no Nodes.
+    """
+    cluster.require_nodes()
+    node = select_nodes(cluster.records.store.nodes, f"node/{name}")[0]
+    # Most nodes need no next step, and a drain that only lacks capacity would start a long search for one.
+    report = _explain(cluster.with_options(replace(cluster.options, fixes=False)), node)
+    if not cluster.options.fixes or not (report.blocks_evictions or keeping_settings(report)):
+        return report
+    report = _explain(cluster, node)
+    return replace(report, fixes=report.drain.fixes)
+
+
+def _explain(cluster: Cluster, node: Node) -> NodeExplanation:
+    drain_report = drain(cluster, DrainQuestion(nodes=[node.name]))
+    return node_explanation(node, cluster.session.cluster, cluster.records, cluster.summary, drain_report)

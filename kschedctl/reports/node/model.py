@@ -1,0 +1,74 @@
+"""The data model of `explain node/NAME`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Annotated, Literal
+
+from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.reports.blocked import DiagnosedReport
+from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.drain.scale_down import ScaleDownReport
+from kschedctl.reports.free_capacity.model import NodeRoom
+from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary, SimulatedAnswer
+from kschedctl.reports.suggest.fixes import FixReport
+
+NodeStateName = Literal["schedulable", "tainted", "full", "cordoned", "removing", "starting", "unhealthy"]
+
+
+class WorkloadOnNode(ReportObject, frozen=True, kw_only=True):
+    """The pods that one workload has on the node."""
+
+    workload: Annotated[NamedObject, doc("The workload, or a pod without a controller.")]
+    pods: Annotated[list[str], doc("The names of its pods.")]
+    requests: Annotated[dict[str, int], doc("Their total requests: cpu in millicores, memory in bytes.")]
+
+
+class NodeExplanation(DiagnosedReport, frozen=True, kw_only=True):
+    """Whether a node takes pods, what fills it, and what keeps it.
+
+    The verdict is no if the node is unhealthy, or if it is cordoned or being removed and its pods cannot be evicted.
+    """
+
+    kind: Annotated[Literal["NodeExplanation"], doc("The report kind.")] = "NodeExplanation"
+    scheduler: SchedulerSummary
+    cluster: ClusterSummary
+    node: Annotated[NodeRoom, doc("The node. Its `after` has the present requests.")]
+    state: Annotated[NodeStateName, doc("Whether it takes pods. If several states apply, the last of these.")]
+    departing: Annotated[bool, doc("Whether it is cordoned or being removed, so that its drain counts.")]
+    taints: Annotated[list[str], doc("Its NoSchedule and NoExecute taints, as kubectl prints them.")]
+    exhausted: Annotated[list[str], doc("The resources of which nothing is free.")]
+    fault: Annotated[Caveat | None, doc("What makes it unhealthy, or has not cleared yet if it is starting.")]
+    workloads: Annotated[list[WorkloadOnNode], doc("What runs on it, the largest share of a resource first.")]
+    unused_local_volumes: Annotated[list[str], doc("Bound PersistentVolumes on it that no pod uses now.")]
+    drain: Annotated[Drain, doc("What `drain` reports for it. Its `scaleDown` says why an autoscaler keeps it.")]
+    fixes: Annotated[list[FixReport], doc("The changes that let it be drained, or its autoscaler remove it.")] = []
+
+    @property
+    def blocks_evictions(self) -> bool:
+        """Whether a drain of the node would never finish."""
+        return self.drain.verdict == "no" and (self.drain.blocked or self.drain.has_eviction_blocker)
+
+    @property
+    def has_stuck_drain(self) -> bool:
+        """Whether the node's pods are meant to leave, and cannot."""
+        return self.departing and self.blocks_evictions
+
+    @property
+    def scale_down(self) -> ScaleDownReport | None:
+        """What the node's autoscaler does with it. None if no autoscaler manages the node."""
+        for report in self.drain.scale_down:
+            if all(blocker.code != "not-managed" for blocker in report.blockers):
+                return report
+        return None
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `Report.simulated_answer`."""
+        return "no" if self.state == "unhealthy" or self.has_stuck_drain else "yes"
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        if self.has_stuck_drain and not self.drain.possible:
+            yield from self.drain.failures()
+        if self.fault is not None and self.state == "unhealthy":
+            yield self.fault

@@ -1,0 +1,234 @@
+"""Word the report on a node.
+
+The headline says whether the node takes pods. If a blocked eviction or a setting keeps the node, the headline names
+that too, and the next step removes it. A node that is simply in use gets no next step.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.objects.units import format_sum
+from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
+from kschedctl.reports.diagnostic.model import Diagnostic, Statement
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
+from kschedctl.reports.drain.scale_down import ScaleDownReason
+from kschedctl.reports.drain.scale_down_wording import is_setting, reason_text, scale_down_step
+from kschedctl.reports.drain.subject import drain_answer, drain_subject
+from kschedctl.reports.model import Blocked
+from kschedctl.reports.node.model import NodeExplanation
+
+
+def node_answer(report: NodeExplanation) -> Answer:
+    """Return the causes and fixes of a stuck drain. Otherwise, `node_subject` chooses the next step."""
+    return drain_answer(report.drain) if report.has_stuck_drain else Answer.of(report, fixes=[])
+
+
+def node_subject(report: NodeExplanation) -> ScreenSubject:
+    """Return the question and the result."""
+    name = report.node.name
+    if report.has_stuck_drain:
+        return replace(_blocked_drain_subject(report), failures=list(_faults(report)))
+    subject = ScreenSubject(
+        result=f"{name} {_state_text(report)}",
+        question=f"whether {name} {'can be drained' if report.departing else 'takes pods'}",
+        is_qualified=report.state not in ("schedulable", "tainted"),
+        warnings=list(_warnings(report)),
+    )
+    if report.state == "unhealthy":
+        return replace(subject, failures=list(_faults(report)), evidence=list(_drain_evidence(report)))
+    if report.fault is not None:
+        return replace(subject, result=f"{subject.result}: {report.fault.reason}", evidence=report.fault.evidence)
+    if report.blocks_evictions:
+        return _with_blocked_drain(subject, report)
+    if settings := keeping_settings(report):
+        return _with_keeping_setting(subject, report, settings[0])
+    if report.state == "schedulable":
+        subject = replace(subject, result=f"{subject.result}: {_free_text(report)}")
+    evidence = [*_state_evidence(report), *_autoscaler_evidence(report), *_drain_evidence(report)]
+    return replace(subject, evidence=evidence)
+
+
+def keeping_settings(report: NodeExplanation) -> list[ScaleDownReason]:
+    """Return the settings that keep the autoscaler from removing a node, unless the node is needed anyway."""
+    if report.scale_down is None or report.state == "removing":
+        return []
+    blockers = report.scale_down.blockers
+    settings = [blocker for blocker in blockers if is_setting(blocker) or blocker.next_step]
+    return settings if len(settings) == len(blockers) else []
+
+
+def _state_text(report: NodeExplanation) -> str:
+    """Return the predicate that follows the node's name."""
+    match report.state:
+        case "tainted":
+            return f"takes only pods that tolerate {format_names(report.taints, 2)}"
+        case "full" if "pods" in report.exhausted:
+            return f"is at its limit of {plural(report.node.allocatable['pods'], 'pod')}"
+        case "full":
+            return f"has no {' and no '.join(report.exhausted)} left for new pods"
+        case "cordoned":
+            return "is cordoned and takes no new pods"
+        case "removing":
+            return "is being removed"
+        case "starting":
+            return "has just joined and takes no pods yet"
+        case "unhealthy":
+            return "is unhealthy"
+    return "takes pods"
+
+
+def _free_text(report: NodeExplanation) -> str:
+    cpu = format_sum("cpu", report.node.free("cpu"))
+    memory = format_sum("memory", report.node.free("memory"))
+    return f"{cpu} cpu, {memory} of memory and {plural(report.node.free('pods'), 'pod slot')} are free"
+
+
+def _faults(report: NodeExplanation) -> Iterator[Statement]:
+    if report.state == "unhealthy" and (fault := report.fault) is not None:
+        yield Statement(fault.message, fault.evidence, untested_step(fault.next_step, fault.commands, report.cluster))
+
+
+def _blocked_drain_subject(report: NodeExplanation) -> ScreenSubject:
+    """Return the subject of `drain`, with the node's state in front of the blocked eviction."""
+    subject = drain_subject(report.drain, drain_answer(report.drain))
+    if report.departing and report.state != "removing":
+        state = "is cordoned" if report.node.closed == "cordoned" else "is being removed"
+    else:
+        state = _short_state_text(report)
+    failure = f"{report.node.name} {state}, but cannot be drained"
+
+    def workload_state(entry: Blocked) -> str:
+        return failure if entry.stage == "evict" else subject.state(entry)
+
+    return replace(subject, failure=failure, state=workload_state)
+
+
+def _short_state_text(report: NodeExplanation) -> str:
+    """Return a predicate that leaves room for a cause in the headline."""
+    return f"is {report.state}" if report.state in ("tainted", "full", "cordoned") else _state_text(report)
+
+
+def _drain_failure(report: NodeExplanation, subject: ScreenSubject) -> tuple[str, Diagnostic]:
+    from kschedctl.reports.diagnostic.failure import failure_diagnostic  # only a failure needs it
+
+    return failure_diagnostic(subject, drain_answer(report.drain))
+
+
+def _with_blocked_drain(subject: ScreenSubject, report: NodeExplanation) -> ScreenSubject:
+    """Give the cause and the steps of `drain`, although nothing has tried to drain the node yet."""
+    drained = _blocked_drain_subject(report)
+    headline, diagnostic = _drain_failure(report, drained)
+    # The drain's cause already names these.
+    stated = ("pdb", "several-pdbs", "bare-pod")
+    blockers = report.scale_down.blockers if report.scale_down else []
+    others = [blocker for blocker in blockers if blocker.code not in stated]
+    evidence = [*diagnostic.evidence[:1], *_further_blockers(report, others), *_taint_evidence(report)]
+    if not any(entry.stage == "evict" for entry in report.drain.blocked_workloads) and report.drain.blocked:
+        # The cause is about a replacement pod, so its sentence does not say what state the node is in.
+        evidence = [as_sentence(headline), *evidence]
+        headline = drained.failure
+    return replace(
+        subject,
+        result=headline,
+        evidence=evidence,
+        warnings=[*drained.warnings, *subject.warnings],
+        steps=diagnostic.steps,
+        failures=diagnostic.other_causes,
+        is_qualified=True,
+    )
+
+
+def _with_keeping_setting(subject: ScreenSubject, report: NodeExplanation, setting: ScaleDownReason) -> ScreenSubject:
+    scale_down = report.scale_down
+    assert scale_down is not None
+    state = f"{report.node.name} {_short_state_text(report)}"
+    others = [blocker for blocker in scale_down.blockers if blocker != setting]
+    step = scale_down_step(setting, report.node.name, report.cluster)
+    return replace(
+        subject,
+        result=f"{state}, and {scale_down.autoscaler} keeps it because {reason_text(setting)}",
+        evidence=[*_further_blockers(report, others), *_taint_evidence(report), *_drain_evidence(report)],
+        steps=[step] if step else [],
+        is_qualified=True,
+    )
+
+
+def _further_blockers(report: NodeExplanation, blockers: list[ScaleDownReason]) -> Iterator[str]:
+    if report.scale_down is not None and blockers:
+        yield f"{report.scale_down.autoscaler} also keeps it because {_reasons_text(blockers)}."
+
+
+def _reasons_text(blockers: list[ScaleDownReason]) -> str:
+    """Join the first two reasons, and count the rest."""
+    reasons = list(dict.fromkeys(map(reason_text, blockers)))
+    text = ", and because ".join(reasons[:2])
+    return f"{text} (and for {plural(len(reasons) - 2, 'more reason')})" if reasons[2:] else text
+
+
+def _taint_evidence(report: NodeExplanation) -> Iterator[str]:
+    if report.taints and report.state in ("tainted", "full"):
+        yield f"It takes only pods that tolerate {format_names(report.taints, 2)}."
+
+
+def _state_evidence(report: NodeExplanation) -> Iterator[str]:
+    if report.state == "full":
+        yield from _taint_evidence(report)
+    elif report.state == "removing" and report.taints:
+        yield f"It is tainted {format_names(report.taints, 2)}."
+    elif report.exhausted and not report.departing:
+        yield f"It has no {' and no '.join(report.exhausted)} left."
+
+
+def _autoscaler_evidence(report: NodeExplanation) -> Iterator[str]:
+    scale_down = report.scale_down
+    if scale_down is None:
+        yield from (f"{other.autoscaler} does not manage it." for other in report.drain.scale_down)
+        return
+    if report.state == "removing":
+        return
+    autoscaler = scale_down.autoscaler
+    if scale_down.blockers:
+        # The need for its capacity comes first, since no setting changes that.
+        yield f"{autoscaler} keeps it because {_reasons_text(sorted(scale_down.blockers, key=is_setting))}."
+    elif scale_down.recorded:
+        event = "its Event from before the change" if scale_down.recorded_before_change else "its Event"
+        yield as_sentence(f"The simulation lets {autoscaler} remove it, but {event} says {scale_down.recorded}")
+    elif scale_down.replacement:
+        yield f"{autoscaler} can replace it with a cheaper {scale_down.replacement}."
+    elif scale_down.pool:
+        yield f"{autoscaler} can remove it, because {scale_down.allowed_by}."
+    else:
+        yield f"{autoscaler} can remove it, unless its node group is at its minimum size (see --node-groups)."
+
+
+def _drain_evidence(report: NodeExplanation) -> Iterator[str]:
+    """Say in one sentence what `drain` answers."""
+    drain = report.drain
+    if drain.verdict == "no":
+        headline, _ = _drain_failure(report, drain_subject(drain, drain_answer(drain)))
+        yield as_sentence(headline)
+    elif doubts := ranked_doubts(drain.cluster.caveats):
+        if doubts[0] not in report.cluster.caveats:
+            yield f"A drain is uncertain: {doubts[0].reason or doubts[0].message}."
+    elif drain.evicted:
+        yield f"A drain would succeed, and evict {plural(len(drain.evicted), 'pod')}."
+    else:
+        yield "A drain would have no pods to evict."
+
+
+def _warnings(report: NodeExplanation) -> Iterator[str]:
+    """Say what the table of requests does not show: pods that count for nothing, and data on the node."""
+    unmeasured_count = sum(
+        len(workload.pods)
+        for workload in report.workloads
+        if not (workload.requests.get("cpu") or workload.requests.get("memory"))
+        and workload.workload.kind != "DaemonSet"
+    )
+    if unmeasured_count:
+        yield f"It runs {plural(unmeasured_count, 'pod')} without requests, so it may be busier than it looks."
+    if report.unused_local_volumes:
+        yield f"Removing it loses the data of PersistentVolume {format_names(report.unused_local_volumes, 2)}."
