@@ -152,7 +152,8 @@ def explain(
     versions = parse_version_pair(scheduler.kubernetes_version)
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes and versions is None)
     paths, references = split_arguments(pods or [])
-    if (node_names := named_nodes(references, candidates.paths(paths), selector)) is not None:
+    paths += [*(candidates.filename or ()), *(candidates.kustomize or ())]
+    if (node_names := named_nodes(references, paths, selector)) is not None:
         from .explain_nodes import print_node_results
 
         if versions or node_options.selected_nodes() or suggestions != SuggestionOptions():

@@ -41,8 +41,8 @@ _FAULT_REASONS: Final = {
 
 def is_being_removed(node: Node) -> bool:
     """Return whether a node is being deleted, or a controller has tainted it for removal. A cordon does not count."""
-    taints = (taint for taint in node.spec.taints if taint.is_hard and taint.key != CORDON_TAINT)
-    return node.metadata.deletion_timestamp is not None or any(map(is_removal_taint, taints))
+    keys = (taint.key for taint in node.spec.taints if taint.is_hard and taint.key != CORDON_TAINT)
+    return node.metadata.deletion_timestamp is not None or any(map(is_removal_taint, keys))
 
 
 def is_starting(node: Node, records: Records) -> bool:

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
 
+from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import format_sum
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.document import Block, DocumentContext, FactList, KeyFigure, ReportDocument
 from kschedctl.reports.drain.scale_down import assumption_facts, scale_down_facts
 from kschedctl.reports.free_capacity.model import NodeRoom
+from kschedctl.reports.grouping import grouped
 from kschedctl.reports.header import header_line
 from kschedctl.reports.node.model import NodeExplanation, WorkloadOnNode
 from kschedctl.reports.node.subject import node_answer, node_subject
 from kschedctl.reports.table import CellKind, Column, Row, Table
+
+_NOTABLE_SHARE: Final = 0.25
 
 
 def documents(reports: Iterable[NodeExplanation], context: DocumentContext) -> Iterator[ReportDocument]:
@@ -29,14 +34,13 @@ def names(reports: Iterable[NodeExplanation]) -> Iterator[str]:
 def document(report: NodeExplanation, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
     node = report.node
-    table = _requests_table(report)
     report_document = ReportDocument(
         header_line=header_line(report, context.now),
         nodes=[node],
         changes=report.cluster.changes,
         key_figures=[KeyFigure(resource, _total_text(node, resource)) for resource in _shown_resources(node)],
-        blocks=[*_details(report), table],
-        screen_blocks=[table],
+        blocks=[*_details(report), _requests_table(node, [[workload] for workload in report.workloads])],
+        screen_blocks=[_requests_table(node, _with_daemon_sets_together(report.workloads))],
     )
     return with_diagnostic(report_document, node_subject(report), node_answer(report), context)
 
@@ -50,27 +54,31 @@ def _details(report: NodeExplanation) -> Iterator[Block]:
 
 
 def _shown_resources(node: NodeRoom) -> list[str]:
-    """Return pods, cpu and memory, then the node's devices and whatever else its pods request."""
-    others = [resource for resource in node.allocatable if node.share(resource) or "/" in resource]
+    """Return pods, cpu and memory, then the node's devices and any other resource that may run out."""
+    others = [
+        resource for resource in node.allocatable if (node.share(resource) or 0) >= _NOTABLE_SHARE or "/" in resource
+    ]
     return list(dict.fromkeys(["pods", "cpu", "memory", *others]))
 
 
-def _requests_table(report: NodeExplanation) -> Table:
-    """Tabulate the requests by workload. The total comes first, because a screen may cut the table short."""
-    resources = _shown_resources(report.node)
+def _with_daemon_sets_together(workloads: Sequence[WorkloadOnNode]) -> list[list[WorkloadOnNode]]:
+    """Give all DaemonSets one row, at the place of the largest. Every node has them, and none of their pods moves."""
+    return grouped(workloads, lambda entry: None if entry.workload.kind == "DaemonSet" else entry.workload)
+
+
+def _requests_table(node: NodeRoom, groups: Sequence[Sequence[WorkloadOnNode]]) -> Table:
+    """Tabulate the requests of groups of workloads. The total comes first, because a screen may cut the table short."""
+    resources = _shown_resources(node)
     columns = [Column("requested by", CellKind.NAME_CUT)]
     columns += (Column(resource, CellKind.NUMBER, keep_title_case="/" in resource) for resource in resources)
-    totals = [_total_text(report.node, resource) for resource in resources]
+    totals = [_total_text(node, resource) for resource in resources]
     rows = [Row(["All pods", *totals])]
-    for workload in report.workloads:
-        amounts = [format_sum(resource, workload.requests.get(resource, 0)) for resource in resources]
-        rows.append(Row([_workload_text(workload), *amounts]))
-    return Table(columns, rows, row_noun="workload", min_rows=2)
-
-
-def _workload_text(workload: WorkloadOnNode) -> str:
-    name = short_name(workload.workload)
-    return f"{name} (DaemonSet)" if workload.workload.kind == "DaemonSet" else name
+    for group in groups:
+        cells = [plural(len(group), group[0].workload.kind) if group[1:] else short_name(group[0].workload)]
+        for resource in resources:
+            cells.append(format_sum(resource, sum(workload.requests.get(resource, 0) for workload in group)))
+        rows.append(Row(cells))
+    return Table(columns, rows, row_noun="row")
 
 
 def _total_text(node: NodeRoom, resource: str) -> str:

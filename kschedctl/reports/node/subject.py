@@ -163,10 +163,9 @@ def _further_blockers(report: NodeExplanation, blockers: list[ScaleDownReason]) 
 
 
 def _reasons_text(blockers: list[ScaleDownReason]) -> str:
-    """Join the first two reasons, and count the rest."""
-    reasons = list(dict.fromkeys(map(reason_text, blockers)))
-    text = ", and because ".join(reasons[:2])
-    return f"{text} (and for {plural(len(reasons) - 2, 'more reason')})" if reasons[2:] else text
+    """Give the first reason, and count the rest."""
+    first, *others = dict.fromkeys(map(reason_text, blockers))
+    return f"{first} (-o wide has {plural(len(others), 'more reason')})" if others else first
 
 
 def _taint_evidence(report: NodeExplanation) -> Iterator[str]:
@@ -179,6 +178,8 @@ def _state_evidence(report: NodeExplanation) -> Iterator[str]:
         yield from _taint_evidence(report)
     elif report.state == "removing" and report.taints:
         yield f"It is tainted {format_names(report.taints, 2)}."
+    elif report.state == "cordoned" and (pending := report.drain.cluster.already_pending):
+        yield f"Meanwhile, {format_names(pending, 2)} {'are' if pending[1:] else 'is'} pending."
     elif report.exhausted and not report.departing:
         yield f"It has no {' and no '.join(report.exhausted)} left."
 
