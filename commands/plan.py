@@ -11,10 +11,12 @@ from msgspec import Struct
 
 from kschedctl.errors import UsageError
 from kschedctl.simulation.modes import FailMode
+from kschedctl.writers.formats import Format
 from kschedctl.writers.report_kinds import REPORT_KINDS
 
 from .base_command import HELP_SETTINGS
 from .change_options import ChangeOptions, SimulationFields
+from .messages import print_stderr
 from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
 from .options import (
@@ -46,6 +48,8 @@ kschedctl plan release/ --catalogue shapes.yaml --survive zones=1
 kschedctl plan --shrink -c prod.json.gz
 kschedctl plan --shrink --catalogue shapes.yaml --keep pool=db
 """
+_FOR_READERS: Final = (Format.TABLE, Format.WIDE, Format.MARKDOWN, Format.HTML)
+"""These formats lead with the safe plan. All others have the bare minimum."""
 _MAX_MIXES: Final = 200
 _SURVIVE_PATTERN = re.compile(r"(?P<kind>nodes|zones)=(?P<count>[1-9][0-9]{0,3})", re.ASCII)
 
@@ -84,19 +88,30 @@ class SpareCapacityOptions(Struct, frozen=True):
         list[str] | None,
         typer.Option(
             "--survive",
-            metavar="nodes=N|zones=N",
-            help="Number of simultaneous node or zone failures to survive; repeatable.",
+            metavar="nodes=N|zones=N|today",
+            help="Number of simultaneous node or zone failures to survive; repeatable. "
+            "With --shrink or --replace-pool, today keeps the present tolerance of a node loss.",
         ),
     ] = None
     headroom: Headrooms = None
 
+    @property
+    def survives_as_today(self) -> bool:
+        """Whether `--survive today` is set."""
+        values = set(self.survive or ())
+        if "today" in values and len(values) > 1:
+            raise UsageError("--survive today cannot be combined with nodes=N or zones=N")
+        return "today" in values
+
     def failures_to_survive(self, kind: str) -> int:
         """Return the `--survive` count for `nodes` or `zones`, or 0 if it is not set."""
+        if self.survives_as_today:
+            return 0
         failure_count = 0
         for argument_text in self.survive or ():
             survive_match = _SURVIVE_PATTERN.fullmatch(argument_text)
             if survive_match is None:
-                raise UsageError(f"--survive expects nodes=N or zones=N, got {argument_text!r}")
+                raise UsageError(f"--survive expects nodes=N, zones=N or today, got {argument_text!r}")
             failure_count = int(survive_match["count"]) if survive_match["kind"] == kind else failure_count
         return failure_count
 
@@ -137,7 +152,8 @@ def plan(
     Reports the cheapest node mix found that schedules all pending pods and manifests, and a lower bound on the
     cost. With --shrink, reports the nodes that can be drained one by one without leaving pods pending or
     violating a PodDisruptionBudget. With --replace-pool POOL, compares node types for that pool; with POOL=TYPE,
-    finds the number of nodes.
+    finds the number of nodes. Both recommend a plan that survives a node loss as well as today; to get that plan
+    from -o name, -o json or --save-fix, add --survive today.
 
     Exit codes: 0 a plan was found, 1 none was found (within --max-cost, if set), 2 error. With --strict-caveats, an
     uncertain result also gives 2.
@@ -174,6 +190,7 @@ def plan(
             "headroom": [parse_headroom(argument_text) for argument_text in spare.headroom or []],
             "survive_nodes": failure_counts["nodes"],
             "survive_zones": failure_counts["zones"],
+            "survive_as_today": spare.survives_as_today,
             "fail_mode": changes.fail_mode or FailMode.GONE,
             "is_fail_mode_assumed": changes.fail_mode is None,
         }
@@ -192,12 +209,26 @@ def plan(
                 max_cost=prices.max_cost,
                 most_trials=prices.trials or _MAX_MIXES,
                 ignore_pending=ignore_pending,
+                prefers_safe_plan=report.output in _FOR_READERS and not (fix_file or report.strict_caveats),
                 **shared_args,
             )
             plan_report = plan_nodes(loaded_cluster, plan_request, stdin=sys.stdin.buffer, observer=observer)
     print_report(REPORT_KINDS[plan_report.kind].writers, plan_report, report)
     save_first_fix(fix_file, plan_report.fixes)
+    if report.output is Format.NAME:
+        _warn_of_bare_minimum(plan_report, "-o name prints")
+    if fix_file and plan_report.fixes and not shrink_options.shrink:
+        _warn_of_bare_minimum(plan_report, f"{fix_file.path} has")
     return exit_code(plan_report, report)
+
+
+def _warn_of_bare_minimum(report: NodePlan | Consolidation, output_text: str) -> None:
+    """Say that an output has another plan than the one that the screen recommends."""
+    from kschedctl.reports.plan_safety import exposure_text
+
+    if report.safe_plan and (minimum := report.safe_plan.safety.minimum):
+        risk = f"{output_text} the bare minimum, with which {exposure_text(minimum)}"
+        print_stderr(f"{risk}. Add --survive today for the recommended plan.", "warning")
 
 
 class _SharedRequestArgs(SimulationFields):
@@ -206,6 +237,7 @@ class _SharedRequestArgs(SimulationFields):
     headroom: list[Headroom]
     survive_nodes: int
     survive_zones: int
+    survive_as_today: bool
     fail_mode: FailMode
     is_fail_mode_assumed: bool
 

@@ -25,18 +25,19 @@ def pool_size_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     for change in changes:
         if not isinstance(change, ReplacePool) or trials.runs_left <= _RUNS_FOR_SEARCH:
             continue
+        from kschedctl.whatif.node_planning.pool_options import PoolOptions
         from kschedctl.whatif.node_planning.replacement_search import ReplacementSearch  # slow to import
 
         request = replace_change(change, count=None)
         spec = replace(failures.spec, changes=[request if other is change else other for other in changes])
-        search = ReplacementSearch(failures.session, trials.question.options, spec, request, FailureTolerance())
-        result = search.fewest_nodes(change.node_type)
+        options = PoolOptions(failures.session, trials.question.options, spec, request)
+        result = ReplacementSearch(options, FailureTolerance()).fewest_nodes(change.node_type)
         trials.spend(_RUNS_FOR_SEARCH)
-        current = len(search.members) if change.count is None else change.count
+        current = len(options.members) if change.count is None else change.count
         needed = result.change.count or 0
-        spares = (0, 1, 2, len(search.pool.zones_for(result.pool_type)))
+        spares = (0, 1, 2, len(options.pool.zones_for(result.pool_type)))
         counts = {max(needed, current) + spare for spare in spares} - {current}
         for count in sorted(counts) if result.fits else ():
-            if count <= search.max_count(result.pool_type):
+            if count <= options.max_count(result.pool_type):
                 text = f"Give pool {change.pool} {plural(count, f'{change.node_type} node'.strip())}"
                 yield (ChangeStep(FixKind.NEW_NODE, text, changes=(replace_change(change, count=count),)),)

@@ -281,6 +281,7 @@ class SettledCluster(Subject, frozen=True):
         release: The manifests that it applied.
         further: What the command does in addition to applying manifests and changes.
         is_preparation: Whether it only prepares the cluster in which other pods are evaluated.
+        known_replacement: The trials of its pool replacements, if a plan has already run them.
     """
 
     cluster: ClusterInput
@@ -288,6 +289,7 @@ class SettledCluster(Subject, frozen=True):
     release: ManifestSet | None = None
     further: Effects = Effects()
     is_preparation: bool = False
+    known_replacement: ReplacementCheck | None = None
 
     @cached_property
     def unevaluated(self) -> Mapping[str, str]:
@@ -305,7 +307,7 @@ class SettledCluster(Subject, frozen=True):
             return None
         from kschedctl.whatif.node_planning.replacement_check import ReplacementCheck
 
-        return ReplacementCheck.of(self.result)
+        return self.known_replacement or ReplacementCheck.of(self.result)
 
     @cached_property
     def guessed(self) -> list[TrackedPod]:

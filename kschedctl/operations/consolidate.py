@@ -74,6 +74,7 @@ class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
         most_walks: The maximum number of removal orders to try.
         fail_mode: What happens to the nodes that fail.
         is_fail_mode_assumed: Report it if the result does not hold in the other fail mode.
+        survive_as_today: Require that no node loss does more harm than today.
     """
 
     catalogue: str | None = None
@@ -84,6 +85,7 @@ class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
     most_walks: int = DEFAULT_MAX_REMOVAL_ORDERS
     fail_mode: FailMode = FailMode.GONE
     is_fail_mode_assumed: bool = False
+    survive_as_today: bool = False
 
 
 def consolidate(

@@ -61,6 +61,9 @@ class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
         most_trials: The maximum number of node mixes to simulate.
         fail_mode: What happens to the nodes that fail.
         is_fail_mode_assumed: Report it if the result does not hold in the other fail mode.
+        survive_as_today: With a `ReplacePool`, require that no node loss does more harm than today.
+        prefers_safe_plan: Return what would be the report's `safe_plan`, if there is one. That saves verifying the
+            bare minimum.
     """
 
     catalogue: str = ""
@@ -71,6 +74,8 @@ class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
     most_trials: int = 200
     fail_mode: FailMode = FailMode.GONE
     is_fail_mode_assumed: bool = False
+    survive_as_today: bool = False
+    prefers_safe_plan: bool = False
 
 
 def plan(
@@ -89,25 +94,28 @@ def plan(
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
     if any(isinstance(change, ReplacePool) for change in question.changes):
         return _plan_pool(prepared, question, type_file, observer)
+    if question.survive_as_today:
+        raise UsageError("--survive today requires --shrink or --replace-pool", hint="Use --survive nodes=1.")
     return _plan(prepared, question, type_file, observer)
 
 
 def _plan_pool(
     prepared: PreparedSimulation, question: PlanQuestion, type_file: InstanceTypeFile | None, observer: Observer
 ) -> NodePlan:
-    from kschedctl.operations.pool_plan import plan_replacement
+    from kschedctl.operations.pool_plan import PoolRequirements, plan_replacement
 
     cluster = prepared.cluster.with_autoscaling(False, instance_types=type_file)
     if prepared.cluster.autoscales:
         observer.warning("--autoscale is ignored: a plan with --replace-pool counts all the nodes that the pool needs")
-    return plan_replacement(
-        replace(prepared, cluster=cluster),
-        _failure_tolerance(question),
-        question.headroom,
-        question.max_cost,
-        question.most_trials,
-        observer,
+    requirements = PoolRequirements(
+        survival=_failure_tolerance(question),
+        survive_as_today=question.survive_as_today,
+        prefers_safe_plan=question.prefers_safe_plan,
+        headroom=question.headroom,
+        max_cost=question.max_cost,
+        max_trials=question.most_trials,
     )
+    return plan_replacement(replace(prepared, cluster=cluster), requirements, observer)
 
 
 def _plan(

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from typing import Final
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice.answers import CommandAnswer, answered
@@ -16,30 +17,34 @@ from kschedctl.errors import UsageError
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.findings.checks.pool_replacements import ALLOCATABLE_ESTIMATED
 from kschedctl.findings.finding import Finding
-from kschedctl.findings.subjects import Disruptions, RepeatedQuestion
+from kschedctl.findings.subjects import Disruptions
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.answer import answer, planned_question
 from kschedctl.operations.inspectors import inspector
 from kschedctl.operations.prepared import PreparedSimulation
-from kschedctl.reports.blocked import short_title
 from kschedctl.reports.plan.build import bought_nodes, plan_report
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, PoolOption, PoolReplacement
 from kschedctl.reports.plan.replacement import action_text
+from kschedctl.reports.plan_safety import BareMinimum, PlanSafety, named_workloads
 from kschedctl.reports.suggest.build import fix_report
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.pool_move import PoolMove
 from kschedctl.whatif.capacity.headroom import Headroom, ReserveHeadroom, check_resources
 from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.pool_names import pool_members, pool_rows
 from kschedctl.whatif.changes.pool_nodes import zone_of
 from kschedctl.whatif.changes.pool_types import type_of
 from kschedctl.whatif.changes.replace_pool import ReplacePool, merge_replacements
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
+from kschedctl.whatif.node_planning.pool_options import PoolOptions
+from kschedctl.whatif.node_planning.present_safety import accepting_present_losses, already_failing, present_tolerance
 from kschedctl.whatif.node_planning.replacement_check import PoolProblem, ReplacementCheck
 from kschedctl.whatif.node_planning.replacement_search import ReplacementSearch, TypeResult
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
+from kschedctl.whatif.node_planning.survival_check import SurvivalCheck
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.new_risks import gathered_on_one_node, worsened_losses
@@ -61,72 +66,172 @@ _LIMIT_BY_REASON: Final = {
 """By a part of kube-scheduler's own message, since the trials inspect no decision."""
 
 
-def plan_replacement(
-    prepared: PreparedSimulation,
-    survival: FailureTolerance,
-    headroom: Sequence[Headroom],
-    max_cost: float | None,
-    max_trials: int,
-    observer: Observer,
-) -> NodePlan:
+class PoolRequirements(Struct, frozen=True, kw_only=True):
+    """What the plan for a pool must meet. See `PlanQuestion` for the fields."""
+
+    survival: FailureTolerance
+    survive_as_today: bool
+    prefers_safe_plan: bool
+    headroom: Sequence[Headroom]
+    max_cost: float | None
+    max_trials: int
+
+
+def plan_replacement(prepared: PreparedSimulation, requirements: PoolRequirements, observer: Observer) -> NodePlan:
     """Complete the request's `ReplacePool`. As with `--shrink`, pods that were already pending do not count.
 
     Raises:
         UsageError: The pool or the type was not found, or several replacements have no count.
     """
-    cluster = prepared.cluster
-    check_resources(headroom, cluster.session.cluster.nodes.objects)
-    changes = merge_replacements(prepared.plan().changes)
-    request = _request_among(changes)
-    spec = prepared.plan(changes=[*changes, ReserveHeadroom(headroom)], ignore_pending=True)
-    search = ReplacementSearch(cluster.session, prepared.scheduling, spec, request, survival)
-    results = search.run(max_trials, observer)
-    if max_cost is not None:
-        results = _affordable_first(results, max_cost, request.pool)
-    best = results[0]
-    check = search.check(best.change)
-    planned = simulate(cluster.session, prepared.scheduling, check.spec, inspector=inspector(cluster, prepared.head))
+    planner = _PoolPlanner(prepared, requirements, observer)
+    if (as_today := planner.tolerance_to_keep()) is None:
+        return planner.report(*planner.search(planner.asked_tolerance()))
+    safe_search, safe_results = planner.search(as_today)
+    safe = safe_results[0]
+    is_usable = safe.fits and planner.is_affordable(safe) and not _lost_failure(safe_search, safe)
+    if requirements.survive_as_today or (is_usable and requirements.prefers_safe_plan):
+        report = planner.safe_report(safe_search, safe_results, planner.estimated_minimum())
+        if requirements.survive_as_today or report.verdict != "no":
+            return report
+    search, results = planner.search(requirements.survival)
+    report = planner.report(search, results)
+    if not is_usable or report.verdict == "no":
+        return report
+    safe_plan = planner.safe_report(safe_search, safe_results, results[0])
+    return report if safe_plan.verdict == "no" else replace(report, safe_plan=safe_plan)
 
-    def build_report(_: RepeatedQuestion) -> NodePlan:
-        report = _report(prepared, planned, check, survival, headroom)
-        move = next(move for move in planned.api_state.pool_moves if move.pool == request.pool)
-        pool = _pool_report(search, results, move, planned, is_searched=request.count is None)
-        is_undecided = not report.possible and (best.fits or check.fits_only_if_larger)
-        pool = replace(pool, gives_up=list(_lost_margins(check, survival)), undecided=is_undecided)
+
+class _PoolPlanner:
+    """The searches and the reports for one pool. They share their simulations."""
+
+    def __init__(self, prepared: PreparedSimulation, requirements: PoolRequirements, observer: Observer) -> None:
+        session = prepared.cluster.session
+        check_resources(requirements.headroom, session.cluster.nodes.objects)
+        names = {name for name, _ in pool_rows(session.cluster)}
+        changes = merge_replacements([_with_whole_name(change, names) for change in prepared.plan().changes])
+        spec = prepared.plan(changes=[*changes, ReserveHeadroom(requirements.headroom)], ignore_pending=True)
+        self._prepared = prepared
+        self._requirements = requirements
+        self._observer = observer
+        self._options = PoolOptions(session, prepared.scheduling, spec, _request_among(changes))
+        self._is_searched = self._options.request.count is None
+        pools = [change.pool for change in changes if isinstance(change, ReplacePool)]
+        today = self._options.before.api_state
+        self._changed_nodes = [node.name for pool in pools for node in pool_members(today, pool)]
+
+    def asked_tolerance(self) -> FailureTolerance:
+        """Return the failures that the user wants survived, without what already fails in other pools."""
+        return accepting_present_losses(self._requirements.survival, self._options.before, self._changed_nodes)
+
+    def tolerance_to_keep(self) -> FailureTolerance | None:
+        """Return what a safe plan must survive, or None if no such plan is sought."""
+        survival = self._requirements.survival
+        today = self._options.before
+        is_open = self._is_searched and not is_too_large(today)
+        if survival.is_required or not (is_open or self._requirements.survive_as_today):
+            return None
+        return present_tolerance(today, self._changed_nodes, survival.mode)
+
+    def search(self, survival: FailureTolerance) -> tuple[ReplacementSearch, list[TypeResult]]:
+        """Return a finished search and its results, the best first."""
+        search = ReplacementSearch(self._options, survival, self._requirements.max_cost)
+        results = search.run(self._requirements.max_trials, self._observer)
+        if self._requirements.max_cost is not None and results[0].cost is None:
+            pool = self._options.request.pool
+            raise UsageError(f"--max-cost requires the price of pool {pool}", hint="Add it to the catalogue.")
+        return search, results
+
+    def estimated_minimum(self) -> TypeResult | None:
+        """Return the cheapest estimate without a spare node, unless the count is given."""
+        if not self._is_searched:
+            return None
+        search = ReplacementSearch(self._options, self._requirements.survival, self._requirements.max_cost)
+        return search.estimates(self._requirements.max_trials, self._observer, min_types=1)[0]
+
+    def is_affordable(self, result: TypeResult) -> bool:
+        """Return whether a result keeps to `--max-cost`."""
+        return self._requirements.max_cost is None or (result.cost or 0) <= self._requirements.max_cost
+
+    def safe_report(
+        self, search: ReplacementSearch, results: Sequence[TypeResult], minimum: TypeResult | None
+    ) -> NodePlan:
+        """Report the plan that keeps today's safety, with the bare `minimum` if that is less safe."""
+        report = self.report(search, results)
+        bare = None
+        if minimum and minimum.fits and (problem := _lost_failure(search, minimum)):
+            bare = BareMinimum(
+                nodes=minimum.count,
+                node_type=minimum.change.node_type,
+                cost=minimum.cost,
+                verified=minimum.is_verified,
+                exposed=named_workloads(pod.workload for pod in problem.pods),
+            )
+        return replace(report, safety=replace(report.safety, as_today=True, minimum=bare))
+
+    def report(self, search: ReplacementSearch, results: Sequence[TypeResult]) -> NodePlan:
+        """Simulate the best result again with its reasons, and report it like any other change."""
+        prepared = self._prepared
+        cluster = prepared.cluster
+        check = search.check(results[0].change.node_type, results[0].count)
+        spec = check.replacement.spec
+        planned = simulate(cluster.session, prepared.scheduling, spec, inspector=inspector(cluster, prepared.head))
+        simulated = replace(
+            planned_question(prepared, planned, check.problem.failed if check.problem else (), search.survival.mode),
+            ask_again=lambda changed: plan_replacement(changed, self._requirements, SILENT),
+            supplies_nodes=self._is_searched,
+        )
+        return answer(prepared, simulated, lambda _: self._build_report(search, results, check, planned))
+
+    def _build_report(
+        self, search: ReplacementSearch, results: Sequence[TypeResult], check: SurvivalCheck, planned: SimulationResult
+    ) -> NodePlan:
+        requirements = self._requirements
+        best = results[0]
+        # A plan that only keeps today's safety does not answer for what a failure does today in other respects.
+        asked = replace(requirements.survival, accepted=search.survival.accepted)
+        report = _report(self._prepared, planned, check, asked, requirements.headroom)
+        move = next(move for move in planned.api_state.pool_moves if move.pool == best.change.pool)
+        pool = replace(
+            _pool_report(search, results, move, planned, is_searched=self._is_searched),
+            gives_up=list(_lost_margins(check.replacement, search.survival)),
+            undecided=not report.possible and (best.fits or check.replacement.fits_only_if_larger),
+        )
         price = _new_node_price(search, best, move)
         report = replace(
             report,
             replacement=pool,
+            safety=PlanSafety(already_failing=named_workloads(already_failing(search.survival))),
             nodes=_added_by_zone(planned, move, best.pool_type.name, price),
             cost=round(price * len(move.added), 6),
             priced=best.cost is not None,
-            max_cost=max_cost,
-            possible=report.possible and (max_cost is None or (best.cost or 0) <= max_cost),
+            max_cost=requirements.max_cost,
+            possible=report.possible and self.is_affordable(best),
             trials=search.trials,
-            all_tried=search.trials < max_trials or not search.skipped,
+            all_tried=search.trials < requirements.max_trials or not search.skipped,
         )
         is_usable = report.possible and report.verdict != "no"
         return replace(report, fixes=[_fix(best.change, report, pool, planned)] if is_usable else [])
 
-    simulated = replace(
-        planned_question(prepared, planned, check.problem.failed if check.problem else (), survival.mode),
-        ask_again=lambda changed: plan_replacement(changed, survival, headroom, max_cost, max_trials, SILENT),
-        supplies_nodes=request.count is None,
-    )
-    return answer(prepared, simulated, build_report)
+
+def _lost_failure(search: ReplacementSearch, result: TypeResult) -> PoolProblem | None:
+    """Return a failure that a result may not survive, among those that a search requires."""
+    check = search.check(result.change.node_type, result.count)
+    problem = check.low.problem_in_any_order or check.problem_in_any_order
+    return problem if problem and problem.failed else None
 
 
-def _affordable_first(results: Sequence[TypeResult], max_cost: float, pool: str) -> list[TypeResult]:
-    if results[0].cost is None:
-        raise UsageError(f"--max-cost requires the price of pool {pool}", hint="Add it to the catalogue.")
-    return sorted(results, key=lambda result: not result.fits or (result.cost or 0) > max_cost)
+def _with_whole_name(change: Change, pool_names: Container[str]) -> Change:
+    """Read `disk=ssd` as a name, and not as a pool and a type, if the overview names a pool after that label."""
+    if isinstance(change, ReplacePool) and (name := f"{change.pool}={change.node_type}") in pool_names:
+        return ReplacePool(name, count=change.count)
+    return change
 
 
 def _new_node_price(search: ReplacementSearch, best: TypeResult, move: PoolMove) -> float:
     """Return the hourly price of one new node. Without prices, each node counts as 1."""
     if best.cost is None or not move.added:
         return 1.0
-    return best.pool_type.price or search.price_of(move.added[0]) or 0
+    return best.pool_type.price or search.options.price_of(move.added[0]) or 0
 
 
 def _added_by_zone(planned: SimulationResult, move: PoolMove, type_name: str, price: float) -> list[BoughtNodes]:
@@ -147,14 +252,15 @@ def _request_among(changes: Sequence[Change]) -> ReplacePool:
 def _report(
     prepared: PreparedSimulation,
     planned: SimulationResult,
-    check: ReplacementCheck,
+    check: SurvivalCheck,
     survival: FailureTolerance,
     headroom: Sequence[Headroom],
 ) -> NodePlan:
     """Report the simulation. A broken restart is a finding, as in every other command."""
     cluster = prepared.cluster
-    header = prepared.checked(prepared.settled(planned), Disruptions(cluster.input, planned, survival))
-    doubts = (caveat_of(finding, cluster.allowed_caveats) for finding in _further_doubts(check, survival))
+    settled = replace(prepared.settled(planned), known_replacement=check.replacement)
+    header = prepared.checked(settled, Disruptions(cluster.input, planned, survival))
+    doubts = (caveat_of(finding, cluster.allowed_caveats) for finding in _further_doubts(check))
     header = replace(header, cluster=with_caveats(header.cluster, *doubts))
     problem = check.problem
     failed = problem.failed if problem else ()
@@ -171,13 +277,11 @@ def _report(
     )
 
 
-def _further_doubts(check: ReplacementCheck, survival: FailureTolerance) -> Iterator[Finding]:
+def _further_doubts(check: SurvivalCheck) -> Iterator[Finding]:
     """Report what the checks of a settled cluster leave to the command: a no in only some orders, and `--survive`."""
-    if check.move_problem is not None and not check.fails_in_every_order:
+    if check.replacement.move_problem is not None and not check.replacement.fails_in_every_order:
         yield ORDER_DEPENDENT.finding("the pods fit if the nodes are drained in another order")
-    if not survival.is_required:
-        return
-    if (problem := check.at("low").problem) and problem.failed and not check.at("high").problem:
+    if (problem := check.low.problem) and problem.failed and not check.high.problem:
         yield ALLOCATABLE_ESTIMATED.finding(f"at the low end of the estimate, {problem.text}")
     elif not check.problem and (problem := check.problem_in_any_order) and problem.failed:
         yield ORDER_DEPENDENT.finding(f"depending on the order in which the nodes are drained, {problem.text}")
@@ -196,8 +300,8 @@ def _pool_report(
     targets = [task.node for task in planned.tasks if task.running_on in removed and task.node]
     return PoolReplacement(
         pool=move.pool,
-        types_before=dict(Counter(map(type_of, search.members)).most_common()),
-        cost_before=search.cost_of(search.members),
+        types_before=dict(Counter(map(type_of, search.options.members)).most_common()),
+        cost_before=search.options.cost_of(search.options.members),
         options=[_option(result, is_searched=is_searched) for result in results],
         searched=is_searched,
         not_compared=search.skipped,
@@ -221,6 +325,7 @@ def _option(result: TypeResult, *, is_searched: bool) -> PoolOption:
         reason=result.limit.text if result.limit else "",
         uncertain=result.doubt,
         estimated=list(result.pool_type.estimates),
+        verified=result.is_verified,
     )
 
 
@@ -248,14 +353,16 @@ def _lost_margins(check: ReplacementCheck, survival: FailureTolerance) -> Iterat
         yield "Node and zone failures were not compared in a cluster of this size (see --survive)"
         return
     after = check.result.simulator
-    losses_by_unit = {unit: worsened_losses(check.before, after, unit, survival.mode) for unit in FailureUnit}
+    required = {FailureUnit.NODES: survival.nodes, FailureUnit.ZONES: survival.zones}
+    open_units = [unit for unit, count in required.items() if not count]
+    losses_by_unit = {unit: worsened_losses(check.before, after, unit, survival.mode) for unit in open_units}
     if exposed := {unit: sorted(losses) for unit, losses in losses_by_unit.items() if losses}:
         units = " or ".join(unit.singular for unit in exposed)
-        names = format_names(sorted({short_title(str(key)) for keys in exposed.values() for key in keys}), 1)
-        yield f"{names} would no longer survive the loss of a {units} (see --survive)"
+        names = format_names(sorted({key.full_name for keys in exposed.values() for key in keys}), 1)
+        yield f"The loss of a {units} would leave more pods of {names} pending than today (see --survive)"
     moved = {task.workload for task in check.result.tasks if task.running_on}
     if workloads := gathered_on_one_node(check.before.api_state, after.api_state, moved):
-        yield f"All replicas of {format_names([short_title(str(key)) for key in workloads], 1)} would share one node"
+        yield f"All replicas of {format_names([key.full_name for key in workloads], 1)} would share one node"
 
 
 def _fix(change: ReplacePool, report: NodePlan, pool: PoolReplacement, planned: SimulationResult) -> FixReport:

@@ -20,6 +20,7 @@ from kschedctl.reports.model import (
     SimulatedAnswer,
     failure,
 )
+from kschedctl.reports.plan_safety import SAFE_PLAN_DOC, PlanSafety
 from kschedctl.reports.simulate.model import ClosedNode, NotCreatedGroup, PendingGroup, ResourceLoad
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.workloads.right_sizing import RemarkReason
@@ -203,10 +204,12 @@ class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
         ),
     ] = None
     right_sizing: Annotated[RightSizingReport | None, doc("Null without --right-size.")] = None
+    safety: PlanSafety = field(default_factory=PlanSafety)
+    safe_plan: Annotated[Consolidation | None, SAFE_PLAN_DOC] = None
 
     def brief(self) -> Consolidation:
         """Return a copy without per-node data."""
-        return replace(self, rooms=[], fragmentation=None)
+        return replace(self, rooms=[], fragmentation=None, safe_plan=self.safe_plan and self.safe_plan.brief())
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""

@@ -51,6 +51,7 @@ def names(reports: Iterable[NodePlan]) -> Iterator[str]:
 
 def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
+    report = report.safe_plan or report
     if report.replacement is not None:
         return _replacement_document(report, report.replacement, context)
     report_document = ReportDocument(
@@ -125,9 +126,11 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
 
 def _added_nodes_table(report: NodePlan) -> Table:
     has_zones = any(added_nodes.zone or added_nodes.node_zone for added_nodes in report.nodes)
+    has_pools = any(added_nodes.pool for added_nodes in report.nodes)
     columns = [
         Column("add", CellKind.NUMBER),
         Column("node type", CellKind.NAME_CUT),
+        *([Column("pool", CellKind.NAME_CUT)] if has_pools else []),
         *([Column("zone", CellKind.NAME)] if has_zones else []),
         *([Column("hourly", CellKind.NUMBER)] if report.priced else []),
         Column("pods", CellKind.NUMBER),
@@ -141,6 +144,7 @@ def _added_nodes_table(report: NodePlan) -> Table:
             f"{resource} {fraction:.0%}" for resource, fraction in unused if resource not in _RARELY_LIMITING
         )
         cells: list[str | int] = [added_nodes.count, added_nodes.shape]
+        cells += [added_nodes.pool or "<new>"] if has_pools else []
         cells += [added_nodes.zone or added_nodes.node_zone or "<none>"] if has_zones else []
         cells += [format_price(added_nodes.cost)] if report.priced else []
         return Row([*cells, added_nodes.pods, ", ".join(added_nodes.full), unused_text])

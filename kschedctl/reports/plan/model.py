@@ -19,6 +19,7 @@ from kschedctl.reports.model import (
     SimulatedAnswer,
     failure,
 )
+from kschedctl.reports.plan_safety import SAFE_PLAN_DOC, PlanSafety
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.simulate.model import (
     ClosedNode,
@@ -46,6 +47,7 @@ class BoughtNodes(ReportObject, frozen=True):
     full: Annotated[list[str], doc("Their most utilized resources.")]
     stranded: Annotated[dict[str, float], doc("The unused fraction of each other resource.")]
     node_zone: Annotated[str, doc("The zone that they are in, whatever sets it. Empty if they have none.")] = ""
+    pool: Annotated[str, doc("The existing pool that nodes from a catalog join, if any.")] = ""
 
 
 class UselessShape(ReportObject, frozen=True):
@@ -67,6 +69,7 @@ class PoolOption(ReportObject, frozen=True, kw_only=True):
     reason: Annotated[str, doc("The same as a sentence.")]
     uncertain: Annotated[str, doc("Why it may not fit. Empty if nothing about this type is in doubt.")]
     estimated: Annotated[list[str], doc("The allocatable resources that are estimates.")]
+    verified: Annotated[bool, doc("False if the count is an estimate from one order of events.")] = True
 
 
 class PoolReplacement(ReportObject, frozen=True, kw_only=True):
@@ -77,7 +80,9 @@ class PoolReplacement(ReportObject, frozen=True, kw_only=True):
     cost_before: Annotated[float | None, doc("Their hourly cost, if the catalog prices them all.")]
     options: Annotated[list[PoolOption], doc("The types that were compared. The report is about the first.")]
     searched: Annotated[bool, doc("Whether the count was searched for, and not given.")]
-    not_compared: Annotated[list[str], doc("The types that the search did not reach, or that no zone offers.")]
+    not_compared: Annotated[
+        list[str], doc("The types that cannot be the cheapest, that the search did not reach, or that no zone offers.")
+    ]
     zones: Annotated[dict[str, int], doc("The pool's nodes afterward, by zone.")]
     removed: Annotated[list[str], doc("The nodes to drain and delete.")]
     moved: Annotated[int, doc("Number of pods that are evicted.")]
@@ -132,6 +137,8 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     trials: Annotated[int, doc("Number of node combinations simulated.")]
     all_tried: Annotated[bool, doc("Whether the search finished before its limit.")]
     replacement: Annotated[PoolReplacement | None, doc("The result of `--replace-pool`. Null without it.")] = None
+    safety: PlanSafety = field(default_factory=PlanSafety)
+    safe_plan: Annotated[NodePlan | None, SAFE_PLAN_DOC] = None
 
     @property
     def fixes_for_question(self) -> list[FixReport]:
@@ -140,7 +147,7 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
 
     def brief(self) -> NodePlan:
         """Return a copy without per-node data."""
-        return replace(self, rooms=[], fragmentation=None)
+        return replace(self, rooms=[], fragmentation=None, safe_plan=self.safe_plan and self.safe_plan.brief())
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""

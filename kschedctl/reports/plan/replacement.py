@@ -13,7 +13,8 @@ from kschedctl.reports.document import KeyFigure
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.plan.model import NodePlan, PoolOption, PoolReplacement
 from kschedctl.reports.plan.subject import cost_limit_step, state_in_plan
-from kschedctl.reports.plan.warnings import preemption_warnings
+from kschedctl.reports.plan.warnings import preemption_warnings, safe_plan_command
+from kschedctl.reports.plan_safety import exposure_text, safety_sentences
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.table import CellKind, Column, Row, Table
 
@@ -43,7 +44,7 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
         return replace(
             subject,
             result=action_text(pool) + _saving_text(pool.cost_before, best.cost),
-            evidence=[f"Today it has {_today_text(pool)}."] if pool.options[1:] else [],
+            evidence=list(_evidence(report, pool)),
             warnings=[*map(as_sentence, pool.gives_up), *preemption_warnings(report.evictions)],
             steps=[_move_step(report, pool)] if pool.removed else [],
         )
@@ -56,6 +57,15 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
         warnings=[f"{failure}."] if pool.searched and report.blocked_workloads else [],
         steps=[] if report.fixes_for_question else [_other_types_step(report, pool)],
     )
+
+
+def _evidence(report: NodePlan, pool: PoolReplacement) -> Iterator[str]:
+    if pool.options[1:]:
+        yield f"Today it has {_today_text(pool)}."
+    yield from safety_sentences(report.safety)
+    if minimum := report.safety.minimum:
+        nodes = ("" if minimum.verified else "about ") + _nodes_text(minimum.nodes, minimum.node_type)
+        yield f"The bare minimum is {nodes}{_cost_text(minimum.cost)}, but then {exposure_text(minimum)}."
 
 
 def _failure_text(pool: PoolReplacement) -> str:
@@ -85,7 +95,11 @@ def _move_step(report: NodePlan, pool: PoolReplacement) -> NextStep:
     elsewhere = f", {pool.moved_elsewhere} of them to other pools" if pool.moved_elsewhere else ""
     instruction = f"{first} {nodes}, {rollouts}then drain and delete one node at a time"
     price = f"The drains move {plural(pool.moved, 'pod')}{elsewhere}."
-    return NextStep([StepAction(instruction, [price])], "tested" if report.verdict == "yes" else "")
+    action = StepAction(instruction, [price])
+    if report.safety.minimum:
+        command = safe_plan_command(["plan"], ["--save-fix", "pool-plan.yaml"], report.cluster)
+        action = StepAction(instruction, [price, "This command saves the plan for --changes."], [command])
+    return NextStep([action], "tested" if report.verdict == "yes" else "")
 
 
 def _today_text(pool: PoolReplacement) -> str:
@@ -121,8 +135,11 @@ def comparison_table(pool: PoolReplacement) -> Table:
     """Tabulate the node types."""
     has_prices = any(option.cost is not None for option in pool.options)
     notes = [] if has_prices else ["No prices given: ranked by total cpu and memory"]
-    if any(option.estimated for option in pool.options):
-        notes.append("* Allocatable is estimated")
+    marks = ["* Allocatable is estimated"] if any(option.estimated for option in pool.options) else []
+    if not all(option.verified for option in pool.options):
+        marks.append("~ Estimate; POOL=TYPE verifies it")
+    if marks:
+        notes.append("   ".join(marks))
     if pool.not_compared:
         notes.append(f"Not tried: {format_names(pool.not_compared, 3)}")
     columns = [Column("node type", CellKind.NAME), Column("nodes", CellKind.NUMBER)]
@@ -135,7 +152,10 @@ def comparison_table(pool: PoolReplacement) -> Table:
 def search_rows(pool: PoolReplacement) -> Iterator[tuple[str, str]]:
     """Yield the types that were not tried, and why each of the others needs its nodes."""
     if pool.not_compared:
-        yield "not tried", f"{format_names(pool.not_compared, 3)}: not offered in the pool's zones, or beyond --trials"
+        yield (
+            "not tried",
+            f"{format_names(pool.not_compared, 3)}: too expensive, not in the pool's zones, or beyond --trials",
+        )
     for option in pool.options:
         if option.reason and pool.searched:
             yield "limit", f"With {_nodes_text(option.count - option.fits, option.node_type)}, {option.reason}"
@@ -143,7 +163,8 @@ def search_rows(pool: PoolReplacement) -> Iterator[tuple[str, str]]:
 
 def _option_row(option: PoolOption, pool: PoolReplacement, *, has_prices: bool) -> Row:
     cost = option.cost if option.fits else None
-    cells: list[str | int] = [option.node_type + "*" * bool(option.estimated), option.count if option.fits else "-"]
+    count: str | int = option.count if option.verified else f"~{option.count}"
+    cells: list[str | int] = [option.node_type + "*" * bool(option.estimated), count if option.fits else "-"]
     if has_prices:
         cells.append("-" if cost is None else format_price(cost))
     if pool.cost_before:

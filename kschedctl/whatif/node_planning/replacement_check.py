@@ -16,7 +16,6 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.apps import CronJob, Deployment, StatefulSet
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.attachments import local_volumes_by_node
 from kschedctl.simulation.modes import ReplicaMode
@@ -28,12 +27,11 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, RemoveNode
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.node_planning.unremovable_nodes import local_data_reasons
-from kschedctl.whatif.orders import Question, attempts, can_repeat, describe_unscheduled
-from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.orders import Attempt, Question, attempts, can_repeat, describe_unscheduled
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
-from kschedctl.workloads.daemon_set import matches_node, should_run_on
+from kschedctl.workloads.daemon_set import matches_node
 from kschedctl.workloads.uneven_labels import selected_label_keys
 from kschedctl.workloads.workload import is_scaled_to_zero, pod_template
 
@@ -42,7 +40,6 @@ _MAX_ORDERS: Final = 12
 _PODS_FOR_ORDERS: Final = 1200
 """Work is counted and not timed. Among many pods, free capacity depends less on where single ones land."""
 _MAX_ROLLED_WORKLOADS: Final = 100
-_NO_FAILURES: Final = FailureTolerance()
 
 
 class PoolProblem(Struct, frozen=True):
@@ -61,7 +58,6 @@ class ReplacementCheck:
         session: The cluster before all changes.
         options: The scheduler options.
         spec: What to simulate. Pods that were already pending do not count.
-        survival: The failures that the cluster must survive afterward.
         before: The cluster with all changes except the replacements, if it is known.
     """
 
@@ -70,12 +66,11 @@ class ReplacementCheck:
         session: Session,
         options: SchedulingOptions,
         spec: SimulationSpec,
-        survival: FailureTolerance = _NO_FAILURES,
         before: Simulator | None = None,
     ) -> None:
         self._session = session
         self._options = replace(options, every_failure=False, score_single=False, reuse=True, timings=None)
-        self._survival = survival
+        self._problem_by_seed: dict[int, PoolProblem | None] = {}
         self._at_bound: dict[Bound, ReplacementCheck] = {}
         self.spec = replace(spec, record_events=False, measures_slack=False)
         if before is not None:
@@ -101,7 +96,7 @@ class ReplacementCheck:
             changes = list(takewhile(lambda change: not isinstance(change, ReplacePool), self.spec.changes))
             return simulate(self._session, self._options, replace(self.spec, changes=changes)).simulator
 
-    @property
+    @cached_property
     def is_estimated(self) -> bool:
         """Whether the size of some new nodes is an estimate."""
         return any(move.estimates and move.added for move in self.result.api_state.pool_moves)
@@ -114,7 +109,7 @@ class ReplacementCheck:
         if end + len(later) == len(changes):
             return self
         spec = replace(self.spec, changes=[*changes[:end], *later])
-        return ReplacementCheck(self._session, self._options, spec, self._survival)
+        return ReplacementCheck(self._session, self._options, spec)
 
     def at(self, bound: Bound) -> ReplacementCheck:
         """Return the check with all estimates at one end of their range."""
@@ -126,13 +121,13 @@ class ReplacementCheck:
                 for change in self.spec.changes
             ]
             spec = replace(self.spec, changes=changes)
-            self._at_bound[bound] = ReplacementCheck(self._session, self._options, spec, self._survival, self.before)
+            self._at_bound[bound] = ReplacementCheck(self._session, self._options, spec, self.before)
         return self._at_bound[bound]
 
     @cached_property
     def move_problem(self) -> PoolProblem | None:
         """What the move itself leaves undone."""
-        return _move_problem(self.result)
+        return unfinished_move(self.result)
 
     @cached_property
     def problem(self) -> PoolProblem | None:
@@ -147,33 +142,42 @@ class ReplacementCheck:
     @cached_property
     def problem_in_any_order(self) -> PoolProblem | None:
         """The first problem in any order of events."""
-        return self.problem or next(filter(None, self._problems_in_other_orders()), None)
+        return self.problem or next(filter(None, map(self.problem_in, self.other_orders)), None)
 
     @cached_property
     def fails_in_every_order(self) -> bool:
         """Whether no order of events is free of problems."""
-        return self.problem is not None and all(self._problems_in_other_orders())
+        return self.problem is not None and all(map(self.problem_in, self.other_orders))
 
-    def _problems_in_other_orders(self) -> Iterator[PoolProblem | None]:
-        """A real move, and each rollout after it, shifts the gaps that a surge pod needs."""
+    @cached_property
+    def other_orders(self) -> list[EventOrder]:
+        """The further orders to try. A real move, and each rollout after it, shifts the gaps that a pod needs."""
         if not (can_repeat(self._session, self._options, self.spec) and self._affected_nodes):
-            return
+            return []
         size = max(len(self.result.tasks), len(self._session.loaded_pods) // 10, 1)
         count = self._options.orders or min(_MAX_ORDERS, max(_MIN_ORDERS, _PODS_FOR_ORDERS // size))
-        orders = [EventOrder(abs(self._options.seed) + number) for number in range(1, count)]
-        for attempt in attempts(Question(), self._session, self._options, self.spec, orders):
-            if attempt.result is None:
-                yield PoolProblem(attempt.problem)
-            elif (problem := _move_problem(attempt.result)) or len(self._restarts.workloads) > _MAX_ROLLED_WORKLOADS:
-                yield problem or (None if self.move_problem else self.problem)
-            else:
-                yield self._later_problem(attempt.result, attempt.order)
+        return [EventOrder(abs(self._options.seed) + number) for number in range(1, count)]
+
+    def move_in(self, order: EventOrder) -> Attempt:
+        """Simulate the move in another order."""
+        return next(attempts(Question(), self._session, self._options, self.spec, [order]))
+
+    def problem_in(self, order: EventOrder, attempt: Attempt | None = None) -> PoolProblem | None:
+        """Return what fails in another order. Pass the result of `move_in` if it is known."""
+        if order.seed not in self._problem_by_seed:
+            self._problem_by_seed[order.seed] = self._problem_of(attempt or self.move_in(order))
+        return self._problem_by_seed[order.seed]
+
+    def _problem_of(self, attempt: Attempt) -> PoolProblem | None:
+        if attempt.result is None:
+            return PoolProblem(attempt.problem)
+        if problem := unfinished_move(attempt.result):
+            return problem
+        if len(self._restarts.workloads) > _MAX_ROLLED_WORKLOADS:
+            return None if self.move_problem else self.problem
+        return self._later_problem(attempt.result, attempt.order)
 
     def _later_problem(self, result: SimulationResult, rollout_order: EventOrder | None = None) -> PoolProblem | None:
-        if failure := next(self._survival.fatal_failures(result.simulator), None):
-            outcome = failure.skip_reason or describe_unscheduled(failure.pending)
-            text = f"after the loss of {format_names(failure.failed)}, {outcome}"
-            return PoolProblem(text, failure.pending, failed=failure.failed)
         with result.simulator.fork() as fork:
             # An autoscaler would copy the old nodes, which the pool can no longer launch.
             for move in (move for move in result.api_state.pool_moves if move.changes_type):
@@ -194,17 +198,7 @@ class ReplacementCheck:
 
     @cached_property
     def _restarts(self) -> RestartCheck:
-        restarts = RestartCheck(self.before)
-        restarts.workloads = list(filter(self._is_affected, restarts.workloads))
-        return restarts
-
-    def _is_affected(self, key: WorkloadKey) -> bool:
-        """Admission may add tolerations, so only a pod shows that a workload cannot use the nodes."""
-        pods = self.before.api_state.descendant_pods(key)
-        if not pods or key.kind == "DaemonSet":
-            return bool(self._affected_nodes)
-        spec = replace(pods[0].spec, node_name="")
-        return any(should_run_on(spec, node) for node in self._affected_nodes)
+        return RestartCheck(self.before, self._affected_nodes)
 
     @cached_property
     def _removed_names(self) -> set[str]:
@@ -281,10 +275,13 @@ class ReplacementCheck:
     def short_at_maximum(self) -> list[WorkloadKey]:
         """The workloads that get all their pods only today, if every HPA scales to its maximum."""
         short = _short_at_maximum(self.result.simulator)
-        return sorted(short - _short_at_maximum(self.before)) if short else []
+        short_today = _short_at_maximum(self.before) if short else set()
+        # If the pool is already too small for the maxima, chance decides which of its workloads go short.
+        return sorted(short - short_today) if short_today.isdisjoint(self._restarts.workloads) else []
 
 
-def _move_problem(result: SimulationResult) -> PoolProblem | None:
+def unfinished_move(result: SimulationResult) -> PoolProblem | None:
+    """Return what a simulated move leaves undone."""
     if pods := result.simulator.newly_unscheduled:
         return PoolProblem(describe_unscheduled(pods), pods)
     return PoolProblem(result.obstacle) if result.stuck_rollouts else None

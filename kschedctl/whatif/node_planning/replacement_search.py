@@ -1,37 +1,36 @@
-"""Find how many nodes of each type a pool needs, and rank the types."""
+"""Find how many nodes of each type a pool needs, and rank the types.
+
+Each type first gets an estimate from one order of events. Only the best is then verified in all orders. If it fails
+there, it gets another node and competes again. Verifying never lowers a count, so the first verified type is the best.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from dataclasses import replace as replace_change
-from functools import cache, cached_property
-from math import ceil, inf
+from collections import Counter
+from collections.abc import Callable
+from functools import lru_cache, partial
+from math import inf
 from typing import Final
 
 from msgspec import Struct
-from msgspec.structs import replace
 
-from kschedctl.autoscaling.instance_types.estimates import allocatable_of
 from kschedctl.errors import UsageError
-from kschedctl.objects.meta import ResourceList
-from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.pod_requests import to_resource_units
-from kschedctl.objects.quantity import parse_quantity
 from kschedctl.observer import Observer
-from kschedctl.products.accelerators import names_accelerator
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.simulation.session import Session
-from kschedctl.whatif.changes.pool_nodes import PoolNodes
-from kschedctl.whatif.changes.pool_types import PoolType, PoolTypes, architecture, type_of
-from kschedctl.whatif.changes.replace_pool import MAX_POOL_SIZE, ReplacePool
-from kschedctl.whatif.changes.utilization import Utilization
-from kschedctl.whatif.node_planning.replacement_check import PoolProblem, ReplacementCheck
+from kschedctl.whatif.changes.pool_types import PoolType, architecture
+from kschedctl.whatif.changes.replace_pool import ReplacePool
+from kschedctl.whatif.node_planning.pool_options import MAX_KEPT_CHECKS, PoolOptions
+from kschedctl.whatif.node_planning.replacement_check import PoolProblem
+from kschedctl.whatif.node_planning.survival_check import SurvivalCheck
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
-from kschedctl.whatif.simulate import SimulationSpec
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
-_SIZES: Final = ("cpu", "memory")
+_MIN_COMPARED_TYPES: Final = 10
+"""Beyond these, a type is simulated only if it could be the best."""
+_MAX_SINGLE_RAISES: Final = 3
+"""How often a type that fails its verification gets one more node, before its count is searched in all orders."""
+
+_FindProblem = Callable[[SurvivalCheck], PoolProblem | None]
 
 
 class TypeResult(Struct, frozen=True):
@@ -44,6 +43,7 @@ class TypeResult(Struct, frozen=True):
         cost: The hourly cost of the pool's nodes, if it is known.
         limit: What fails with this count, or else with one node fewer. None if that was not tried.
         doubt: What a pass depends on. Empty if it is firm.
+        is_verified: Whether it was tried in all orders of events. Otherwise, its count is an estimate.
     """
 
     change: ReplacePool
@@ -52,191 +52,212 @@ class TypeResult(Struct, frozen=True):
     cost: float | None
     limit: PoolProblem | None
     doubt: str
+    is_verified: bool = False
+
+    @property
+    def count(self) -> int:
+        """The number of nodes."""
+        return self.change.count or 0
 
 
 class ReplacementSearch:
-    """Completes the `request`, one of the changes of `spec`.
+    """Chooses among the `options` of a pool that must survive some failures, and may cost at most `max_cost`.
 
     Attributes:
-        pool: The pool as it is.
-        trials: The number of combinations of type and count that were simulated.
         skipped: The types that were not compared.
+        check: Returns the check of a type's name and a count.
     """
 
-    def __init__(
-        self,
-        session: Session,
-        options: SchedulingOptions,
-        spec: SimulationSpec,
-        request: ReplacePool,
-        survival: FailureTolerance,
-    ) -> None:
-        self._session = session
-        self._options = options
-        self._spec = spec
-        self._request = request
-        self._survival = survival
-        self._before = ReplacementCheck(session, options, spec).before
-        api_state = self._before.api_state
-        self.pool = PoolNodes(api_state, request.pool)
-        # Headroom has lowered the allocatable resources of the simulated nodes.
-        self.members = [api_state.loaded.find(Node, node.name) or node for node in self.pool.members]
-        self._types = PoolTypes(self.members, api_state.loaded.nodes, api_state.instance_types)
-        self._catalog = list(map(self._types.get, self._types.names))
-        self._usage = Utilization.from_cluster(self._before.session.cluster).total(
-            {node.name for node in self.members}
-        )
-        self.trials = 0
+    def __init__(self, options: PoolOptions, survival: FailureTolerance, max_cost: float | None = None) -> None:
+        self.options = options
+        self.survival = survival
         self.skipped: list[str] = []
+        self.check = lru_cache(MAX_KEPT_CHECKS)(self._new_check)
+        self._max_cost = max_cost
+        self._tried: set[tuple[str, int]] = set()
+        self._raises = Counter[str]()
 
-    def check(self, change: ReplacePool) -> ReplacementCheck:
-        """Return the check of one answer to the request."""
-        changes = [change if other is self._request else other for other in self._spec.changes]
-        spec = replace(self._spec, changes=changes)
-        return ReplacementCheck(self._session, self._options, spec, self._survival, self._before)
+    @property
+    def trials(self) -> int:
+        """The number of combinations of type and count that were simulated."""
+        return len(self._tried)
+
+    def _new_check(self, type_name: str, count: int) -> SurvivalCheck:
+        self._tried.add((type_name, count))
+        return SurvivalCheck(self.options.check(type_name, count), self.survival)
 
     def run(self, max_trials: int, observer: Observer) -> list[TypeResult]:
-        """Return the result of each type, the best first. No further type is started after `max_trials`.
+        """Return the result of each type. The best comes first, and is verified.
 
         Raises:
             UsageError: No type was found that the pool can use.
         """
-        request = self._request
+        request = self.options.request
         if request.count is not None:
-            self.trials += 1
-            return [self._result(request, self._types.get(request.node_type), self.check(request), None)]
-        candidates = [self._types.get(request.node_type)] if request.node_type else self._catalog
+            return [self._result(request.node_type, request.count, None, in_all_orders=True)]
+        results = self.estimates(max_trials, observer)
+        while not results[0].is_verified:
+            observer.progress("node types verified", sum(result.is_verified for result in results), len(results))
+            results[0] = self._verify(results[0])
+            results.sort(key=self._rank)
+        return results
+
+    def estimates(self, max_trials: int, observer: Observer, min_types: int = _MIN_COMPARED_TYPES) -> list[TypeResult]:
+        """Return an estimate for each type, the best first. No further type is started after `max_trials`.
+
+        Raises:
+            UsageError: No type was found that the pool can use.
+        """
+        options = self.options
+        request = options.request
+        candidates = [options.types.get(request.node_type)] if request.node_type else options.catalog
         results: list[TypeResult] = []
-        for pool_type in sorted(candidates or [self._types.get("")], key=self._promise):
-            observer.progress("node types", len(results), len(candidates))
-            if self.trials < max_trials and self.pool.zones_for(pool_type):
-                results.append(self.fewest_nodes(pool_type.name))
+        for index, pool_type in enumerate(sorted(candidates or [options.types.get("")], key=options.promise)):
+            observer.progress("node types", index, len(candidates))
+            is_wanted = len(results) < min_types or self._could_beat(pool_type, results[0])
+            if is_wanted and self.trials < max_trials and options.pool.zones_for(pool_type):
+                results.append(self._estimate(pool_type))
+                results.sort(key=self._rank)
             else:
                 self.skipped.append(pool_type.name)
         if not results:
             message = f"no zone of pool {request.pool} offers {format_names(self.skipped)}"
             raise UsageError(message, hint="Check the zones in the catalogue.")
-        return sorted(results, key=self._rank)
+        return results
 
-    def cost_of(self, nodes: Sequence[Node]) -> float | None:
-        """Return the hourly cost of running nodes, if the catalogue prices them all."""
-        prices = [price for price in map(self.price_of, nodes) if price is not None]
-        return round(sum(prices), 6) if len(prices) == len(nodes) else None
+    def _could_beat(self, pool_type: PoolType, best: TypeResult) -> bool:
+        if not best.fits or best.doubt or self._is_too_dear(best):
+            return True
+        is_cheaper = self.options.least_expense(pool_type) < self.options.expense(best.pool_type, best.count)
+        return is_cheaper and not self.options.changes_architecture(pool_type)
 
-    def price_of(self, node: Node) -> float | None:
-        """Return the price of a node's type, or without a label, of a type of its size."""
-        for pool_type in self._catalog:
-            if pool_type.describes(node) or (not type_of(node) and pool_type.resources == allocatable_of(node)):
-                return pool_type.price
-        return None
+    def _estimate(self, pool_type: PoolType) -> TypeResult:
+        """Find the fewest nodes that leave no doubt in one order. Few types need the general search for that."""
+        options = self.options
+        check = partial(self.check, pool_type.name)
 
-    def fewest_nodes(self, type_name: str) -> TypeResult:
-        """Find the fewest nodes that pass in one order, and then the fewest that leave no doubt."""
+        def problem_with(count: int) -> PoolProblem | None:
+            trial = check(count).low
+            # Room for a failure is nearly always room for a restart.
+            return trial.capacity_problem if self.survival.is_required else trial.problem
 
-        @cache
-        def check(count: int) -> ReplacementCheck:
-            self.trials += 1
-            return self.check(replace_change(self._request, node_type=type_name, count=count))
+        lowest = options.min_count(pool_type)
+        start = self._first_guess(pool_type, self.survival.nodes)
+        count = _first_passing(problem_with, start, min(start + lowest + 1, options.max_count(pool_type)))
+        if count == start:
+            count = _last_passing(problem_with, start, lowest)
+        if count is None or check(count).low.replacement.drain_problem or check(count).low.replacement.doubt:
+            return self.fewest_nodes(pool_type.name, in_all_orders=False)
+        return self._assumed_to_fit(pool_type, count, problem_with(count - 1) if count > lowest else None)
 
-        pool_type = self._types.get(type_name)
-        highest = self.max_count(pool_type)
-        lowest = min(len(self.pool.zones_for(pool_type)), highest)
-        start = min(max(lowest, self._count_by_requests(pool_type)), highest)
-        count = _enough_nodes(lambda size: check(size).at("high").move_problem, start, highest)
+    def _verify(self, estimate: TypeResult) -> TypeResult:
+        """Return the verified result of a type, or a higher estimate."""
+        pool_type = estimate.pool_type
+        if (problem := _any_doubt(self.check(pool_type.name, estimate.count))) is None:
+            return self._result(pool_type.name, estimate.count, estimate.limit, in_all_orders=True)
+        self._raises[pool_type.name] += 1
+        can_grow = estimate.fits and not estimate.doubt and estimate.count < self.options.max_count(pool_type)
+        if can_grow and self._raises[pool_type.name] <= _MAX_SINGLE_RAISES:
+            return self._assumed_to_fit(pool_type, estimate.count + 1, problem)
+        return self.fewest_nodes(pool_type.name)
+
+    def fewest_nodes(self, type_name: str, *, in_all_orders: bool = True) -> TypeResult:
+        """Find the fewest nodes that may pass, and from there the fewest that leave no doubt."""
+        check = partial(self.check, type_name)
+
+        def move_problem(count: int) -> PoolProblem | None:
+            return check(count).high.replacement.move_problem
+
+        def problem_with(find_problem: _FindProblem, count: int) -> PoolProblem | None:
+            return find_problem(check(count))
+
+        pool_type = self.options.types.get(type_name)
+        highest = self.options.max_count(pool_type)
+        lowest = self.options.min_count(pool_type)
+        count = _enough_nodes(move_problem, self._first_guess(pool_type), highest)
         limit = None
-        if check(count).at("high").move_problem is None:
-            count = _bisect(lambda size: not check(size).at("high").move_problem, lowest - 1, count)
+        if move_problem(count) is None:
+            count = _bisect(move_problem, lowest - 1, count)
             # Beyond a spare node for each busy one and two for each zone, it is not the count that is wrong.
-            highest = min(highest, 2 * max(count, len(self.members)) + 2 * lowest)
-            for problem_of in (_certain_problem, _possible_problem, _any_doubt):
-                if (enough := _first_passing(check, problem_of, count, highest)) is None:
+            highest = min(highest, 2 * max(count, len(self.options.members)) + 2 * lowest)
+            for find_problem in _IN_ALL_ORDERS if in_all_orders else _IN_ONE_ORDER:
+                if (enough := _first_passing(partial(problem_with, find_problem), count, highest)) is None:
                     break
                 count = enough
-                limit = problem_of(check(count - 1)) if count > lowest else None
-        change = replace_change(self._request, node_type=type_name, count=count)
-        return self._result(change, pool_type, check(count), limit)
+                limit = problem_with(find_problem, count - 1) if count > lowest else None
+        return self._result(type_name, count, limit, in_all_orders=in_all_orders)
 
-    def max_count(self, pool_type: PoolType) -> int:
-        """Return the largest count that is sure to keep to the catalogue's limit on new nodes."""
-        if pool_type.max_nodes is None:
-            return MAX_POOL_SIZE
-        is_offered = self.pool.zones_for(pool_type) == self.pool.zones_for(replace(pool_type, zones=()))
-        kept_count = len(self.members) if is_offered and all(map(pool_type.describes, self.members)) else 0
-        return min(pool_type.max_nodes + kept_count, MAX_POOL_SIZE)
+    def _first_guess(self, pool_type: PoolType, spare_nodes: int = 0) -> int:
+        count = max(self.options.min_count(pool_type), self.options.count_by_requests(pool_type) + spare_nodes)
+        return min(count, self.options.max_count(pool_type))
 
-    def _result(
-        self, change: ReplacePool, pool_type: PoolType, check: ReplacementCheck, limit: PoolProblem | None
-    ) -> TypeResult:
-        move = next(move for move in check.result.api_state.pool_moves if move.pool == change.pool)
-        cost = self.cost_of(move.nodes) if pool_type.price is None else round(pool_type.price * len(move.nodes), 6)
+    def _assumed_to_fit(self, pool_type: PoolType, count: int, limit: PoolProblem | None) -> TypeResult:
+        change = self.options.change(pool_type.name, count)
+        return TypeResult(change, pool_type, True, self._cost(change, pool_type), limit, self._image_doubt(pool_type))
+
+    def _result(self, type_name: str, count: int, limit: PoolProblem | None, *, in_all_orders: bool) -> TypeResult:
+        pool_type = self.options.types.get(type_name)
+        change = self.options.change(type_name, count)
+        check = self.check(type_name, count)
+        cost = self._cost(change, pool_type)
         if problem := _certain_problem(check):
-            return TypeResult(change, pool_type, False, cost, problem, "")
-        return TypeResult(change, pool_type, True, cost, limit, self._doubt(pool_type, check))
+            return TypeResult(change, pool_type, False, cost, problem, "", is_verified=True)
+        doubt = self._image_doubt(pool_type) or _doubt_text(check, in_all_orders=in_all_orders)
+        return TypeResult(change, pool_type, True, cost, limit, doubt, in_all_orders)
 
-    def _doubt(self, pool_type: PoolType, check: ReplacementCheck) -> str:
-        if self._changes_architecture(pool_type):
-            return f"needs {architecture(pool_type.labels)} images"
-        if check.problem or check.at("low").problem:
-            return "depends on the estimate"
-        if check.problem_in_any_order:
-            return "depends on the order"
-        return check.doubt.text if check.doubt else ""
-
-    def _changes_architecture(self, pool_type: PoolType) -> bool:
-        return architecture(pool_type.labels) not in {architecture(node.metadata.labels) for node in self.members}
-
-    def _count_by_requests(self, pool_type: PoolType) -> int:
-        resources = pool_type.allocatable()
-        counts = (
-            ceil(usage.requested / size) for name, usage in self._usage.items() if (size := _size(resources, name))
-        )
-        return max(counts, default=1)
-
-    def _expense(self, pool_type: PoolType, count: int) -> tuple[float, ...]:
-        """Without a price, prefer no accelerator, and then the least CPU and memory in relation to today."""
+    def _cost(self, change: ReplacePool, pool_type: PoolType) -> float | None:
+        count = change.count or 0
         if pool_type.price is not None:
-            return (round(pool_type.price * count, 6),)
-        resources = pool_type.allocatable()
-        has_accelerator = any(names_accelerator(name) and _size(resources, name) for name in resources)
-        today = allocatable_of(self.members[0])
-        return has_accelerator, sum(count * _size(resources, name) / (_size(today, name) or inf) for name in _SIZES)
+            return round(pool_type.price * count, 6)
+        moves = self.options.check(change.node_type, count).result.api_state.pool_moves
+        return self.options.cost_of(next(move for move in moves if move.pool == change.pool).nodes)
 
-    def _promise(self, pool_type: PoolType) -> tuple[object, ...]:
-        """Order a long list by a guess, since the search may not reach its end."""
-        resources = pool_type.allocatable("high")
-        count = max(self._count_by_requests(pool_type), len(self.pool.zones_for(pool_type)))
-        is_too_small = any(amount > _size(resources, name) for name, amount in self._largest_requests.items())
-        return is_too_small, self._changes_architecture(pool_type), self._expense(pool_type, count), pool_type.name
+    def _image_doubt(self, pool_type: PoolType) -> str:
+        return f"needs {architecture(pool_type.labels)} images" if self.options.changes_architecture(pool_type) else ""
 
-    @cached_property
-    def _largest_requests(self) -> dict[str, int]:
-        cluster = self._before.session.cluster
-        pod_ids = [pod_id for node in self.members for pod_id in cluster.usage.pods[cluster.nodes.row_of[node.name]]]
-        requests = cluster.pods.classes.requests[cluster.pods.pod_class[pod_ids]]
-        return dict(zip(cluster.resources.names, requests.max(axis=0, initial=0).tolist(), strict=False))
+    def _is_too_dear(self, result: TypeResult) -> bool:
+        return self._max_cost is not None and (result.cost or 0) > self._max_cost
 
     def _rank(self, result: TypeResult) -> tuple[object, ...]:
-        """Of two types that cost the same, one that the pool already has saves the move."""
-        pool_type = result.pool_type
+        """Return a sort key. Of two types that cost the same, one that the pool already has saves the move."""
         shortfall = 0 if result.fits or result.limit is None else len(result.limit.pods)
-        expense = self._expense(pool_type, result.change.count or 0)
-        return not result.fits, shortfall, bool(result.doubt), expense, -sum(map(pool_type.describes, self.members))
+        expense = self.options.expense(result.pool_type, result.count)
+        kept_nodes = sum(map(result.pool_type.describes, self.options.members))
+        return not result.fits, shortfall, self._is_too_dear(result), bool(result.doubt), expense, -kept_nodes
 
 
-def _certain_problem(check: ReplacementCheck) -> PoolProblem | None:
-    return check.drain_problem or (check.at("high").problem and check.problem)
+def _doubt_text(check: SurvivalCheck, *, in_all_orders: bool) -> str:
+    if check.problem or check.low.problem:
+        return "depends on the estimate"
+    if in_all_orders and check.problem_in_any_order:
+        return "depends on the order"
+    return check.replacement.doubt.text if check.replacement.doubt else ""
 
 
-def _possible_problem(check: ReplacementCheck) -> PoolProblem | None:
-    return check.drain_problem or check.problem or check.at("low").problem_in_any_order or check.problem_in_any_order
+def _certain_problem(check: SurvivalCheck) -> PoolProblem | None:
+    fails_at_any_size = check.problem and check.high.problem
+    return check.replacement.drain_problem or (check.problem if fails_at_any_size else None)
 
 
-def _any_doubt(check: ReplacementCheck) -> PoolProblem | None:
-    return check.move_problem or check.doubt or _possible_problem(check)
+def _problem_in_one_order(check: SurvivalCheck) -> PoolProblem | None:
+    return check.replacement.drain_problem or check.problem or check.low.problem
 
 
-def _size(resources: ResourceList, name: str) -> int:
-    return to_resource_units(name, parse_quantity(resources.get(name, 0)))
+def _doubt_in_one_order(check: SurvivalCheck) -> PoolProblem | None:
+    return check.replacement.move_problem or check.replacement.doubt or _problem_in_one_order(check)
+
+
+def _possible_problem(check: SurvivalCheck) -> PoolProblem | None:
+    return check.replacement.drain_problem or check.low.problem_in_any_order or check.problem_in_any_order
+
+
+def _any_doubt(check: SurvivalCheck) -> PoolProblem | None:
+    return check.replacement.move_problem or check.replacement.doubt or _possible_problem(check)
+
+
+_IN_ONE_ORDER: Final = (_certain_problem, _problem_in_one_order, _doubt_in_one_order)
+_IN_ALL_ORDERS: Final = (_certain_problem, _possible_problem, _any_doubt)
+"""Ever stricter tests. A type gets the fewest nodes for the strictest one that it can pass."""
 
 
 def _enough_nodes(problem_with: Callable[[int], PoolProblem | None], count: int, highest: int) -> int:
@@ -253,28 +274,30 @@ def _enough_nodes(problem_with: Callable[[int], PoolProblem | None], count: int,
     return count
 
 
-def _first_passing(
-    check: Callable[[int], ReplacementCheck],
-    problem_of: Callable[[ReplacementCheck], PoolProblem | None],
-    count: int,
-    highest: int,
-) -> int | None:
+def _first_passing(problem_with: Callable[[int], PoolProblem | None], count: int, highest: int) -> int | None:
     """Return the lowest count from `count` on that passes, which is usually close."""
     failing = count - 1
     step = 1
-    while problem_of(check(count)):
+    while problem_with(count):
         if count >= highest:
             return None
         failing = count
         count = min(count + step, highest)
         step *= 2
-    return _bisect(lambda size: not problem_of(check(size)), failing, count)
+    return _bisect(problem_with, failing, count)
 
 
-def _bisect(passes: Callable[[int], bool], failing: int, passing: int) -> int:
+def _last_passing(problem_with: Callable[[int], PoolProblem | None], passing: int, lowest: int) -> int:
+    """Return the lowest count up to `passing` that passes, which is usually `passing` itself."""
+    if passing == lowest or problem_with(passing - 1):
+        return passing
+    return _bisect(problem_with, lowest - 1, passing - 1)
+
+
+def _bisect(problem_with: Callable[[int], PoolProblem | None], failing: int, passing: int) -> int:
     while passing - failing > 1:
-        if passes(middle := (failing + passing) // 2):
-            passing = middle
-        else:
+        if problem_with(middle := (failing + passing) // 2):
             failing = middle
+        else:
+            passing = middle
     return passing

@@ -12,11 +12,13 @@ from msgspec.structs import replace
 
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.node import Node
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains, has_rollouts
 from kschedctl.whatif.risks.effects import RiskEvent
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
@@ -90,11 +92,16 @@ class BrokenRestart(Struct, frozen=True):
 class RestartCheck:
     """Tells whether the workloads of a cluster still restart and roll out after a change, as `check` tries them.
 
+    Args:
+        before: The cluster before the change.
+        changed_nodes: If set, only the workloads that can use one of these nodes are tried.
+
     Attributes:
         broken: The restarts that have failed after any change so far, the latest first.
     """
 
-    def __init__(self, before: Simulator) -> None:
+    def __init__(self, before: Simulator, changed_nodes: Sequence[Node] | None = None) -> None:
+        self._changed_nodes = changed_nodes
         self._before = before
         self._old_impacts: dict[tuple[RiskEvent, WorkloadKey], list[RiskImpact[str]]] = {}
         self._involved: set[WorkloadKey] = set()
@@ -106,7 +113,18 @@ class RestartCheck:
         with self._before.fork() as fork:
             _resume_workloads(fork.api_state)
             keys = pods_by_workload(fork.api_state)
-            return [key for key in keys if not _stays_in_place(fork.api_state.ownership.workload(key))]
+            movable = [key for key in keys if not _stays_in_place(fork.api_state.ownership.workload(key))]
+        return list(filter(self._can_use_changed_nodes, movable))
+
+    def _can_use_changed_nodes(self, key: WorkloadKey) -> bool:
+        """Return whether a change concerns a workload. Admission may add tolerations, so only pods rule that out."""
+        if self._changed_nodes is None:
+            return True
+        api_state = self._before.api_state
+        pods = api_state.descendant_pods(key)
+        if not pods or key.kind == "DaemonSet":
+            return bool(self._changed_nodes)
+        return any(any(map(node_demands(pod, api_state.find).is_own, self._changed_nodes)) for pod in pods)
 
     def first_broken(self, after: Simulator) -> BrokenRestart | None:
         """Try all restarts. Those that have failed before come first."""

@@ -13,6 +13,7 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.scheduler.plugins.node_resources_fit import TOO_MANY_PODS
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains
@@ -54,7 +55,7 @@ def lost_margins(impact: Impact, expectations: Expectations) -> Iterator[LostMar
             yield from _lost_tolerance(impact, FailureUnit.NODES)
 
 
-def is_too_large(result: SimulationResult) -> bool:
+def is_too_large(result: SimulationResult | Simulator) -> bool:
     """Return whether node and zone failures are left out."""
     return int(result.session.cluster.usage.pod_count.sum()) > MAX_PODS
 

@@ -1,0 +1,159 @@
+"""The node types that a pool can move to: their prices, what requests say about their counts, and their trials."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace as replace_change
+from functools import cached_property, lru_cache
+from math import ceil, inf
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.instance_types.estimates import allocatable_of
+from kschedctl.objects.meta import ResourceList
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod_requests import pod_requests, to_resource_units
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.products.accelerators import names_accelerator
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.pool_nodes import PoolNodes
+from kschedctl.whatif.changes.pool_types import PoolType, PoolTypes, architecture, type_of
+from kschedctl.whatif.changes.replace_pool import MAX_POOL_SIZE, ReplacePool
+from kschedctl.whatif.changes.utilization import Utilization
+from kschedctl.whatif.node_planning.replacement_check import ReplacementCheck
+from kschedctl.whatif.own_nodes import own_nodes
+from kschedctl.whatif.simulate import SimulationSpec
+
+_SIZES: Final = ("cpu", "memory")
+MAX_KEPT_CHECKS: Final = 16
+"""Each check holds a few copies of the cluster."""
+
+
+class PoolOptions:
+    """The possible answers to the `request`, which is one of the changes of `spec`.
+
+    Attributes:
+        request: The replacement whose type or count is open.
+        before: The cluster with all changes except the replacements.
+        pool: The pool as it is.
+        members: Its nodes, as they were loaded.
+        types: Looks up a node type.
+        catalog: The node types to compare.
+        check: Returns the check of a type's name and a count.
+    """
+
+    def __init__(
+        self, session: Session, options: SchedulingOptions, spec: SimulationSpec, request: ReplacePool
+    ) -> None:
+        self._session = session
+        self._options = options
+        self._spec = spec
+        self.request = request
+        self.before = ReplacementCheck(session, options, spec).before
+        api_state = self.before.api_state
+        self.pool = PoolNodes(api_state, request.pool)
+        # Headroom has lowered the allocatable resources of the simulated nodes.
+        self.members = [api_state.loaded.find(Node, node.name) or node for node in self.pool.members]
+        self.types = PoolTypes(self.members, api_state.loaded.nodes, api_state.instance_types)
+        self.catalog = list(map(self.types.get, self.types.names))
+        self._utilization = Utilization.from_cluster(self.before.session.cluster)
+        self._usage = self._utilization.total({node.name for node in self.members})
+        self.check = lru_cache(MAX_KEPT_CHECKS)(self._new_check)
+
+    def change(self, type_name: str, count: int) -> ReplacePool:
+        """Return one answer to the request."""
+        return replace_change(self.request, node_type=type_name, count=count)
+
+    def _new_check(self, type_name: str, count: int) -> ReplacementCheck:
+        changes = [self.change(type_name, count) if other is self.request else other for other in self._spec.changes]
+        check = ReplacementCheck(self._session, self._options, replace(self._spec, changes=changes), self.before)
+        pool_type = self.types.get(type_name)
+        if count and pool_type.estimates and not any(map(pool_type.describes, self.members)):
+            check.is_estimated = True  # which saves a simulation if only the low end is tried
+        return check
+
+    def cost_of(self, nodes: Sequence[Node]) -> float | None:
+        """Return the hourly cost of running nodes, if the catalogue prices them all."""
+        prices = [price for price in map(self.price_of, nodes) if price is not None]
+        return round(sum(prices), 6) if len(prices) == len(nodes) else None
+
+    def price_of(self, node: Node) -> float | None:
+        """Return the price of a node's type, or without a label, of a type of its size."""
+        for pool_type in self.catalog:
+            if pool_type.describes(node) or (not type_of(node) and pool_type.resources == allocatable_of(node)):
+                return pool_type.price
+        return None
+
+    def min_count(self, pool_type: PoolType) -> int:
+        """Return the smallest count that keeps a node in each zone."""
+        return min(len(self.pool.zones_for(pool_type)), self.max_count(pool_type))
+
+    def max_count(self, pool_type: PoolType) -> int:
+        """Return the largest count that is sure to keep to the catalogue's limit on new nodes."""
+        if pool_type.max_nodes is None:
+            return MAX_POOL_SIZE
+        is_offered = self.pool.zones_for(pool_type) == self.pool.zones_for(replace(pool_type, zones=()))
+        kept_count = len(self.members) if is_offered and all(map(pool_type.describes, self.members)) else 0
+        return min(pool_type.max_nodes + kept_count, MAX_POOL_SIZE)
+
+    def changes_architecture(self, pool_type: PoolType) -> bool:
+        """Return whether a type has a CPU architecture that the pool does not have today."""
+        return architecture(pool_type.labels) not in {architecture(node.metadata.labels) for node in self.members}
+
+    def count_by_requests(self, pool_type: PoolType) -> int:
+        """Return how many nodes of a type have as much as the pool's pods request."""
+        resources = pool_type.allocatable()
+        counts = (
+            ceil(usage.requested / size) for name, usage in self._usage.items() if (size := _size(resources, name))
+        )
+        return max(counts, default=1)
+
+    def expense(self, pool_type: PoolType, count: int) -> tuple[float, ...]:
+        """Return a sort key: the price, or else no accelerator and then the least CPU and memory."""
+        if pool_type.price is not None:
+            return (round(pool_type.price * count, 6),)
+        resources = pool_type.allocatable()
+        has_accelerator = any(names_accelerator(name) and _size(resources, name) for name in resources)
+        today = allocatable_of(self.members[0])
+        return has_accelerator, sum(count * _size(resources, name) / (_size(today, name) or inf) for name in _SIZES)
+
+    def promise(self, pool_type: PoolType) -> tuple[object, ...]:
+        """Return a sort key that guesses the best type, since a search may not reach the end of a long list."""
+        resources = pool_type.allocatable("high")
+        count = max(self.count_by_requests(pool_type), len(self.pool.zones_for(pool_type)))
+        is_too_small = any(amount > _size(resources, name) for name, amount in self._largest_requests.items())
+        return is_too_small, self.changes_architecture(pool_type), self.expense(pool_type, count), pool_type.name
+
+    @cached_property
+    def _largest_requests(self) -> dict[str, int]:
+        cluster = self.before.session.cluster
+        pod_ids = [pod_id for node in self.members for pod_id in cluster.usage.pods[cluster.nodes.row_of[node.name]]]
+        requests = cluster.pods.classes.requests[cluster.pods.pod_class[pod_ids]]
+        return dict(zip(cluster.resources.names, requests.max(axis=0, initial=0).tolist(), strict=False))
+
+    def least_expense(self, pool_type: PoolType) -> tuple[float, ...]:
+        """Return an expense that no plan with a type can beat, unless its pods preempt others."""
+        resources = pool_type.allocatable("high")
+        counts = [ceil(amount / (_size(resources, name) or inf)) for name, amount in self._requests_that_stay.items()]
+        return self.expense(pool_type, max(self.min_count(pool_type), *counts))
+
+    @cached_property
+    def _requests_that_stay(self) -> dict[str, int]:
+        """The cpu and memory of the pool's movable pods, less what is free on the other nodes that they can use."""
+        api_state = self.before.api_state
+        pods = self.pool.movable_pods(self.members)
+        samples = {api_state.workload_of(pod): pod for pod in pods}.values()
+        usable = {name for pod in samples for name in own_nodes(pod, api_state.nodes, api_state.find).names}
+        elsewhere = self._utilization.total(usable - {node.name for node in self.members})
+        requests = [pod_requests(pod.spec) for pod in pods]
+        amounts = {}
+        for name in _SIZES:
+            free = elsewhere[name].allocatable - elsewhere[name].requested if name in elsewhere else 0
+            amounts[name] = sum(to_resource_units(name, own[name]) for own in requests if name in own) - free
+        return amounts
+
+
+def _size(resources: ResourceList, name: str) -> int:
+    return to_resource_units(name, parse_quantity(resources.get(name, 0)))

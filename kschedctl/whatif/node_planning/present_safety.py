@@ -1,0 +1,55 @@
+"""The failures that a cluster survives today, as a requirement for a plan that changes some of its nodes.
+
+Few clusters survive every failure: a store with one member per node always loses that member. So a plan is held to
+what works today. A workload may lose as many pods as it already does, and no more.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from msgspec.structs import replace
+
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.whatif.risks.disruption import FailureUnit
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.controllers import is_recreated
+
+
+def present_tolerance(today: Simulator, nodes: Collection[str], mode: FailMode) -> FailureTolerance | None:
+    """Return the requirement that no node loss does more harm than today.
+
+    Return None if the `nodes` have nothing to keep, because none of their workloads survives a node loss today.
+    """
+    tolerance = accepting_present_losses(FailureTolerance(nodes=1, mode=mode), today)
+    return tolerance if workloads_on(today, nodes).difference(already_failing(tolerance)) else None
+
+
+def accepting_present_losses(
+    tolerance: FailureTolerance, today: Simulator, changed_nodes: Collection[str] = ()
+) -> FailureTolerance:
+    """Let a requirement accept what already fails, except for the workloads on the nodes that a plan changes."""
+    in_plan = workloads_on(today, changed_nodes)
+    single_kinds = {FailureUnit.NODES: replace(tolerance, zones=0), FailureUnit.ZONES: replace(tolerance, nodes=0)}
+    accepted: dict[tuple[FailureUnit, WorkloadKey], int] = {}
+    for unit, single_kind in single_kinds.items():
+        for failure in single_kind.fatal_failures(today):
+            for workload, pods in group_pairs((pod.workload, pod) for pod in failure.pending).items():
+                if workload not in in_plan:
+                    accepted[unit, workload] = max(pod_count(pods), accepted.get((unit, workload), 0))
+    return replace(tolerance, accepted=accepted)
+
+
+def already_failing(tolerance: FailureTolerance) -> list[WorkloadKey]:
+    """Return the workloads whose losses a requirement accepts."""
+    return sorted({workload for _, workload in tolerance.accepted})
+
+
+def workloads_on(simulator: Simulator, nodes: Iterable[str]) -> set[WorkloadKey]:
+    """Return the workloads whose pods would need another node if some nodes were lost."""
+    api_state = simulator.api_state
+    return {api_state.workload_of(pod) for pod in api_state.pods_on(nodes) if is_recreated(pod)}

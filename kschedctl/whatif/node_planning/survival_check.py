@@ -1,0 +1,66 @@
+"""Add the loss of nodes or zones to the check of a pool's replacement.
+
+The plans with and without a margin often try the same replacement. They share its `ReplacementCheck`, and so its
+restarts, which cost the most.
+"""
+
+from __future__ import annotations
+
+from functools import cached_property
+
+from kschedctl.objects.phrases import format_names
+from kschedctl.whatif.node_planning.replacement_check import PoolProblem, ReplacementCheck, unfinished_move
+from kschedctl.whatif.orders import describe_unscheduled
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.simulate import SimulationResult
+
+
+class SurvivalCheck:
+    """The trials of a `replacement` that must also survive some failures. Each runs when it is first read."""
+
+    def __init__(self, replacement: ReplacementCheck, survival: FailureTolerance) -> None:
+        self.replacement = replacement
+        self._survival = survival
+
+    @cached_property
+    def low(self) -> SurvivalCheck:
+        """The check with all estimates at the low end of their range."""
+        return SurvivalCheck(self.replacement.at("low"), self._survival) if self.replacement.is_estimated else self
+
+    @cached_property
+    def high(self) -> SurvivalCheck:
+        """The check with all estimates at the high end of their range."""
+        return SurvivalCheck(self.replacement.at("high"), self._survival) if self.replacement.is_estimated else self
+
+    @cached_property
+    def capacity_problem(self) -> PoolProblem | None:
+        """What the move or a failure leaves without a node, in the order of the input."""
+        return self._capacity_problem_of(self.replacement.result)
+
+    @property
+    def problem(self) -> PoolProblem | None:
+        """What fails in the order of the input, including the restarts."""
+        return self.capacity_problem or self.replacement.problem
+
+    @cached_property
+    def problem_in_any_order(self) -> PoolProblem | None:
+        """The first problem in any order of events."""
+        replacement = self.replacement
+        if self.problem or not self._survival.is_required:
+            return self.problem or replacement.problem_in_any_order
+        # A failure is cheaper to try than the restarts, and more often fatal.
+        attempts = []
+        for attempt in map(replacement.move_in, replacement.other_orders):
+            if attempt.result is not None and (problem := self._capacity_problem_of(attempt.result)):
+                return problem
+            attempts.append(attempt)
+        return next(filter(None, (replacement.problem_in(attempt.order, attempt) for attempt in attempts)), None)
+
+    def _capacity_problem_of(self, result: SimulationResult) -> PoolProblem | None:
+        if problem := unfinished_move(result):
+            return problem
+        if (failure := next(self._survival.fatal_failures(result.simulator), None)) is None:
+            return None
+        outcome = failure.skip_reason or describe_unscheduled(failure.pending)
+        text = f"after the loss of {format_names(failure.failed)}, {outcome}"
+        return PoolProblem(text, failure.pending, failed=failure.failed)
