@@ -13,9 +13,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from functools import partial
+from functools import cached_property, partial
 from typing import BinaryIO
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
@@ -26,6 +27,7 @@ from kschedctl.findings.checks.drains import HOST_PATH_DATA
 from kschedctl.findings.checks.kinds import unevaluated_findings
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import Disruptions, NodeAutoscaling
+from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.answer import SimulatedQuestion, answer, diagnosed_simulation, planned_question
 from kschedctl.operations.cluster import Cluster
@@ -33,8 +35,9 @@ from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.consolidation.build import consolidation_report, filter_reasons_by_node
 from kschedctl.reports.consolidation.model import Consolidation, LostTolerance
-from kschedctl.reports.drain.scale_down import scale_down_reports
+from kschedctl.reports.drain.scale_down import ScaleDownReport, scale_down_reports
 from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.reports.plan_safety import BareMinimum, PlanSafety, named_workloads
 from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.scheduler.cycle.schedule_one import with_every_failure
@@ -53,13 +56,15 @@ from kschedctl.whatif.node_planning.consolidation import (
 )
 from kschedctl.whatif.node_planning.consolidation import consolidate as shrink
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog, catalog_for_cluster
+from kschedctl.whatif.node_planning.present_safety import already_failing, present_tolerance
 from kschedctl.whatif.node_planning.right_sized_shrink import RightSizedPlan, shrink_right_sized
+from kschedctl.whatif.node_planning.safe_shrink import lost_failure, without_failing_pools
 from kschedctl.whatif.node_planning.unremovable_nodes import SCALE_DOWN_REASONS, KeepReasonCode
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.new_risks import gathered_on_one_node, worsened_losses
 from kschedctl.whatif.scenarios.margins import is_too_large
-from kschedctl.whatif.simulate import SimulationSpec, start_simulator
+from kschedctl.whatif.simulate import SimulationSpec, simulate, start_simulator
 
 
 class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
@@ -121,50 +126,128 @@ def _shrink(
     ignored_autoscaling: Sequence[NodeAutoscaling],
     observer: Observer = SILENT,
 ) -> Consolidation:
-    cluster = prepared.cluster
-    spec = prepared.plan()
-    catalog = None
-    if type_file is not None:
-        catalog = catalog_for_cluster(type_file, prepared.changed.nodes, prepared.removed_nodes)
-    if question.headroom:
-        check_resources(question.headroom, prepared.changed.nodes)
-    requirements = _requirements(cluster, question, spec, catalog)
-    result, right_sized = _search(prepared, requirements, observer)
-    report_header = _checked_header(prepared, result, requirements.survival, ignored_autoscaling)
-    # The catalogue's prices also decide whether Karpenter would replace a node.
-    session = cluster.with_autoscaling(False, instance_types=type_file if question.catalogue else None).session
-    scale_down = with_records(
-        check_all_nodes(session, prepared.scheduling, spec),
-        session,
-        is_changed=any((cluster.changes, spec.changes, spec.manifests, spec.pruned)),
-    )
-    report = consolidation_report(
-        result,
-        requirements,
-        report_header,
-        catalog_path=None if type_file is None else type_file.path,
-        has_prices=catalog is not None and catalog.priced,
-        changes=prepared.change_texts,
-        scale_down=scale_down_reports(scale_down),
-    )
-    if right_sized:
-        from kschedctl.operations.right_sizing import with_right_sizing  # slow to import
+    planner = _ShrinkPlanner(prepared, question, type_file, ignored_autoscaling, observer)
+    minimum = _search(prepared, planner.requirements, observer)
+    report = planner.report(minimum)
+    safe_plan = planner.safe_report(minimum, report)
+    if safe_plan is None or (safe_plan.failed and not question.survive_as_today):
+        return report
+    return safe_plan if question.survive_as_today else replace(report, safe_plan=safe_plan)
 
-        report = with_right_sizing(report, right_sized, prepared)
-    drainable = None if right_sized else _removable_if_unprotected(prepared, requirements, result)
-    today = (right_sized.alone if right_sized else result).simulation.simulator
-    report = replace(
-        report,
-        drainable=drainable,
-        no_longer_survives=list(_lost_tolerances(result, today, question.fail_mode)),
-        failures_compared=not is_too_large(result.simulation),
-        on_one_node=_workloads_on_one_node(result),
-    )
-    simulated = replace(
-        _before_removals(prepared, result, question.fail_mode),
-        ask_again=lambda changed: _shrink(changed, question, type_file, ignored_autoscaling),
-    )
-    return answer(prepared, simulated, lambda _: report)
+
+class _FoundRemovals(Struct, frozen=True):
+    """The `result` of one search. With right-sizing, `right_sized` compares it with shrinking alone."""
+
+    requirements: ConsolidationRequirements
+    result: ConsolidationResult
+    right_sized: RightSizedPlan | None = None
+
+    @property
+    def today(self) -> Simulator:
+        """The cluster with all its nodes and its present requests."""
+        return (self.right_sized.alone if self.right_sized else self.result).simulation.simulator
+
+
+class _ShrinkPlanner:
+    """Builds the reports of the bare minimum and of the safe plan, which share what the autoscalers do."""
+
+    def __init__(
+        self,
+        prepared: PreparedSimulation,
+        question: ConsolidationQuestion,
+        type_file: InstanceTypeFile | None,
+        ignored_autoscaling: Sequence[NodeAutoscaling],
+        observer: Observer,
+    ) -> None:
+        self._prepared = prepared
+        self._question = question
+        self._type_file = type_file
+        self._ignored_autoscaling = ignored_autoscaling
+        self._observer = observer
+        catalog = None
+        if type_file is not None:
+            catalog = catalog_for_cluster(type_file, prepared.changed.nodes, prepared.removed_nodes)
+        self._has_prices = catalog is not None and catalog.priced
+        if question.headroom:
+            check_resources(question.headroom, prepared.changed.nodes)
+        self.requirements = _requirements(prepared.cluster, question, prepared.plan(), catalog)
+        if self.requirements.survival.is_required:
+            spec = self.requirements.spec_with_headroom
+            spec = replace(spec, changes=[change for change in spec.changes if not isinstance(change, RightSize)])
+            today = simulate(prepared.cluster.session, prepared.scheduling, spec).simulator
+            self.requirements = without_failing_pools(self.requirements, today)
+
+    def safe_report(self, minimum: _FoundRemovals, report: Consolidation) -> Consolidation | None:
+        """Return the plan that keeps today's safety, given the bare `minimum` and its `report`."""
+        is_wanted = self._question.survive_as_today or not is_too_large(minimum.today)
+        if self.requirements.survival.is_required or report.verdict == "no" or not is_wanted:
+            return None
+        pools = {pool_or_instance_type(removal.node) for removal in minimum.result.removals}
+        nodes = [node.name for node in minimum.today.api_state.nodes if pool_or_instance_type(node) in pools]
+        if (tolerance := present_tolerance(minimum.today, nodes, self._question.fail_mode)) is None:
+            return None
+        safety = PlanSafety(as_today=True, already_failing=named_workloads(already_failing(tolerance)))
+        failure = lost_failure(minimum.result, tolerance, self._prepared.scheduling)
+        if failure is None and minimum.right_sized is None:  # resized pods can land elsewhere, which a search tries
+            return replace(report, safety=safety)
+        safe = _search(self._prepared, replace(self.requirements, survival=tolerance), self._observer)
+        if failure or safe.result.savings < minimum.result.savings:
+            bare = BareMinimum(
+                nodes=report.total - len(report.nodes),
+                cost=report.cost_after if report.priced else None,
+                exposed=named_workloads(pod.workload for pod in failure.pending) if failure else [],
+            )
+            safety = replace(safety, minimum=bare)
+        return replace(self.report(safe), safety=safety)
+
+    def report(self, found: _FoundRemovals) -> Consolidation:
+        """Run the checks on a plan, and report it."""
+        prepared = self._prepared
+        question = self._question
+        result = found.result
+        # A plan that only keeps today's safety does not answer for what a failure does today in other respects.
+        asked = self.requirements.survival
+        report = consolidation_report(
+            result,
+            self.requirements,
+            _checked_header(prepared, result, asked, self._ignored_autoscaling),
+            catalog_path=None if self._type_file is None else self._type_file.path,
+            has_prices=self._has_prices,
+            changes=prepared.change_texts,
+            scale_down=self._scale_down,
+        )
+        if found.right_sized:
+            from kschedctl.operations.right_sizing import with_right_sizing  # slow to import
+
+            report = with_right_sizing(report, found.right_sized, prepared)
+        elif found.requirements is self.requirements:
+            report = replace(report, drainable=_removable_if_unprotected(prepared, found.requirements, result))
+        report = replace(
+            report,
+            no_longer_survives=list(_lost_tolerances(result, found.today, question.fail_mode)),
+            failures_compared=not is_too_large(result.simulation),
+            on_one_node=_workloads_on_one_node(result),
+            safety=PlanSafety(already_failing=named_workloads(already_failing(asked))),
+        )
+        simulated = replace(
+            _before_removals(prepared, result, question.fail_mode),
+            ask_again=lambda changed: _shrink(changed, question, self._type_file, self._ignored_autoscaling),
+        )
+        return answer(prepared, simulated, lambda _: report)
+
+    @cached_property
+    def _scale_down(self) -> list[ScaleDownReport]:
+        cluster = self._prepared.cluster
+        spec = self.requirements.spec
+        # The catalogue's prices also decide whether Karpenter would replace a node.
+        prices = self._type_file if self._question.catalogue else None
+        session = cluster.with_autoscaling(False, instance_types=prices).session
+        results = with_records(
+            check_all_nodes(session, self._prepared.scheduling, spec),
+            session,
+            is_changed=any((cluster.changes, spec.changes, spec.manifests, spec.pruned)),
+        )
+        return scale_down_reports(results)
 
 
 def _before_removals(prepared: PreparedSimulation, result: ConsolidationResult, mode: FailMode) -> SimulatedQuestion:
@@ -194,7 +277,7 @@ def _requirements(
 
 def _search(
     prepared: PreparedSimulation, requirements: ConsolidationRequirements, observer: Observer
-) -> tuple[ConsolidationResult, RightSizedPlan | None]:
+) -> _FoundRemovals:
     """Return the removals. With right-sizing, also return the comparison with shrinking alone."""
     cluster = prepared.cluster
     explain_decision = make_explainer(prepared.head, every_failure=True)
@@ -207,9 +290,9 @@ def _search(
         keep_inspector=lambda decision: filter_reasons_by_node(with_every_failure(decision)),
     )
     if not any(isinstance(change, RightSize) for change in requirements.spec.changes):
-        return search(requirements), None
+        return _FoundRemovals(requirements, search(requirements))
     right_sized = shrink_right_sized(cluster.session, prepared.scheduling, requirements, search)
-    return right_sized.both, right_sized
+    return _FoundRemovals(requirements, right_sized.both, right_sized)
 
 
 def _checked_header(
@@ -239,12 +322,12 @@ def _checked_header(
 def _removable_if_unprotected(
     prepared: PreparedSimulation, requirements: ConsolidationRequirements, result: ConsolidationResult
 ) -> int | None:
-    """Count the removable nodes without the autoscalers' scale-down protections. Return None if that is not tried."""
+    """Estimate in one order how many nodes could go without scale-down protections, or return None."""
     is_protected = any(reason.code in SCALE_DOWN_REASONS for reason in result.keep_reasons.values())
     if not is_protected or is_too_large(result.simulation):
         return None
     unprotected = replace(requirements, waived=(*requirements.waived, *SCALE_DOWN_REASONS))
-    return len(shrink(prepared.cluster.session, prepared.scheduling, unprotected).removals)
+    return len(shrink(prepared.cluster.session, replace(prepared.scheduling, orders=1), unprotected).removals)
 
 
 def _require_all_pods(cluster: Cluster, question: ConsolidationQuestion) -> None:

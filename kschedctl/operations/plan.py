@@ -41,6 +41,7 @@ from kschedctl.sources.node_templates import warn_without_pod_limit
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
+from kschedctl.whatif.node_planning.joined_pools import with_joined_pools, without_new_architectures
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog, catalog_for_cluster
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.orders import Course, Question, can_repeat
@@ -128,7 +129,10 @@ def _plan(
     spec = prepared.plan(manifests=sorted(prepared.release.objects, key=lambda obj: not isinstance(obj, DaemonSet)))
     spec = replace(spec, measures_slack=cluster.options.orders != 1)
     inspector = Inspector(keep_node_results=False)
-    catalog, first_results = _node_types(prepared, spec, type_file, inspector, observer)
+    tolerance = _failure_tolerance(question)
+    catalog, first_results = _node_types(
+        prepared, spec, type_file, inspector, observer, for_failures=tolerance.is_required
+    )
     node_templates = [node_type.template for node_type in catalog.shapes if node_type.template is not None]
     warn_without_pod_limit(node_templates, observer)
     check_resources(question.headroom, [*prepared.changed.nodes, *node_templates])
@@ -148,7 +152,6 @@ def _plan(
         planned.api_state.scale_up.add_assumptions(["--headroom is not kept on the nodes that an autoscaler adds"])
     if not node_plan.meets_requirements:
         _require_all_types(type_file)
-    tolerance = _failure_tolerance(question)
 
     def build_report(repeated: RepeatedQuestion) -> NodePlan:
         header = prepared.checked(
@@ -189,15 +192,22 @@ def _node_types(
     type_file: InstanceTypeFile | None,
     inspector: Inspector,
     observer: Observer,
+    *,
+    for_failures: bool,
 ) -> tuple[NodeTypeCatalog, list[SimulationResult]]:
     """Return the node types to choose from, and any simulation without new nodes that the search can reuse."""
     cluster = prepared.cluster
     nodes = prepared.changed.nodes
-    if type_file is not None:
-        return catalog_for_cluster(type_file, nodes, prepared.removed_nodes), []
     result = simulate(
         cluster.session, prepared.scheduling, spec, inspector=lambda _: inspector.inspect, observer=observer
     )
+    if type_file is not None:
+        catalog = without_new_architectures(
+            catalog_for_cluster(type_file, nodes, prepared.removed_nodes), nodes, observer
+        )
+        if not catalog.shapes:
+            raise InputError("no node type is left to choose from", place=Place(file=type_file.path))
+        return with_joined_pools(catalog, type_file, result, for_failures=for_failures), [result]
     catalog = lasting_node_types(nodes, (tracked_pod.pod for tracked_pod in result.tasks))
     if not catalog.shapes:
         raise UsageError("the cluster has no node to copy", hint="Pass node types with --catalogue FILE.")

@@ -331,7 +331,7 @@ def _option(result: TypeResult, *, is_searched: bool) -> PoolOption:
 
 def _limit_name(problem: PoolProblem) -> str:
     if problem.failed:
-        return "--survive"
+        return f"spare room for {problem.pods[0].workload.name}"
     if problem.restart is not None:
         workload = problem.restart.workload
         return f"{'next run' if workload.kind == 'CronJob' else 'restart'} of {workload.name}"

@@ -114,7 +114,7 @@ def _removed_node_report(removal: NodeRemoval, cumulative_savings: float) -> Rem
 
 def _kept_node_groups(consolidation: ConsolidationResult) -> list[StayingNodes]:
     reasons = consolidation.keep_reasons
-    texts = {node: _keep_reason_text(reason, node) for node, reason in reasons.items()}
+    texts = {node: _keep_reason_text(reason) for node, reason in reasons.items()}
     kept_groups = [
         StayingNodes(
             hold=reasons[nodes[0]].code.value,
@@ -138,15 +138,17 @@ def filter_reasons_by_node(decision: Decision) -> dict[str, tuple[str, ...]]:
     return {node_names[row]: reasons_by_row[row] for row in sorted(reasons_by_row)}
 
 
-def _keep_reason_text(keep_reason: KeepReason, node_name: str) -> str:
+def _keep_reason_text(keep_reason: KeepReason) -> str:
     """Say why a node is kept, adding the most common filter reason of its first unschedulable pod."""
     reasons_by_node = keep_reason.inspection
     if isinstance(reasons_by_node, Explanation):
         reasons_by_node = {node.name: _filter_reasons(node.all_failures) for node in reasons_by_node.nodes}
     elif not isinstance(reasons_by_node, dict):
         reasons_by_node = {}
-    reason_counts = Counter(text for name, texts in reasons_by_node.items() if name != node_name for text in texts)
-    return f"{keep_reason.text}: {reason_counts.most_common(1)[0][0]}" if reason_counts else keep_reason.text
+    reason_counts = Counter(
+        text for name, texts in reasons_by_node.items() if name in keep_reason.own_nodes for text in texts
+    )
+    return f"{keep_reason.text} ({reason_counts.most_common(1)[0][0]})" if reason_counts else keep_reason.text
 
 
 def _filter_reasons(failures: Sequence[Failure]) -> Iterator[str]:

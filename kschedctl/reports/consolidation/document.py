@@ -41,7 +41,9 @@ def names(reports: Iterable[Consolidation]) -> Iterator[str]:
 
 
 def document(report: Consolidation, context: DocumentContext) -> ReportDocument:
-    """Lay out one report."""
+    """Lay out the safe plan of a report if that removes any node, or else the report itself."""
+    if report.safe_plan and report.safe_plan.verdict != "no":
+        report = report.safe_plan
     report_document = ReportDocument(
         header_line=header_line(report, context.now),
         nodes=report.rooms,

@@ -199,8 +199,8 @@ class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
     drainable: Annotated[
         int | None,
         doc(
-            "How many nodes could go without scale-down rules. Null if they keep none, in a large cluster, "
-            "or with --right-size."
+            "About how many nodes could go without scale-down rules. Null if they keep none, in a large cluster, "
+            "in a safe plan that differs from the minimum, or with --right-size."
         ),
     ] = None
     right_sizing: Annotated[RightSizingReport | None, doc("Null without --right-size.")] = None

@@ -20,16 +20,19 @@ from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_t
 from kschedctl.reports.next_steps import failure_step
 from kschedctl.reports.node_names import failure_phrase
 from kschedctl.reports.plan.subject import state_in_plan
+from kschedctl.reports.plan.warnings import safe_plan_command
+from kschedctl.reports.plan_safety import BareMinimum, exposure_text, safety_sentences
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.stored import blocked_of_groups
 
 _NO_REMOVAL: Final = "No node can be removed"
+_NO_SAFE_REMOVAL: Final = "No node can be removed if the cluster is to survive a node loss as it does today"
 _KEEP_REASONS: Final = {
-    "room": "node {node} is needed, because {text}",
-    "restart": "node {node} is needed, because {text}",
-    "drain": "node {node} must stay, because {text}",
-    "return": "node {node} must stay, because {text}",
+    "room": "{nodes} is needed, because {text}",
+    "restart": "{nodes} is needed, because {text}",
+    "drain": "{nodes} must stay, because {text}",
+    "return": "{nodes} must stay, because {text}",
     "bare-pod": "node {node} runs {pod}, which has no controller",
     "budget": "{text}",
 }
@@ -59,17 +62,49 @@ def shrink_subject(report: Consolidation) -> ScreenSubject:
     if has_blocker or report.failed or report.lacking or report.not_created:
         return _failing_with_all_nodes(subject, report)
     subject = replace(subject, evidence=list(_evidence(report)))
+    if not report.nodes and report.safety.minimum:
+        return replace(subject, result=_NO_SAFE_REMOVAL)
     if not report.nodes:
         with_autoscaler = with_scale_down(subject, report.scale_down, report.cluster, is_possible=False)
         return _without_removals(subject, report) if with_autoscaler is subject else with_autoscaler
-    result = f"{count_of_total(len(report.nodes), report.total, 'node')} can be removed"
-    if report.priced:
-        result += f", saving {format_price(report.cost - report.cost_after)} of {format_price(report.cost)} per hour"
+    saving = _saving_text(report, report.cost_after)
+    result = f"{count_of_total(len(report.nodes), report.total, 'node')} can be removed{saving}"
     warnings = [*map(as_sentence, saving_lines(report)), *_lost_margins(report), *subject.warnings]
     subject = replace(subject, result=result, warnings=warnings)
     if any(caveat.code == "right-size-placement" and caveat.is_open for caveat in report.cluster.caveats):
         return subject  # which nodes can go is in doubt, and that finding has the step
-    return with_scale_down(replace(subject, steps=[_removal_step(report)]), report.scale_down, report.cluster)
+    if report.safe_plan and report.safe_plan.safety.minimum:  # or else the document would show that plan
+        subject = replace(
+            subject,
+            result=f"Keep all {report.total} nodes to survive a node loss as today",
+            evidence=[_minimum_sentence(report, report.safe_plan.safety.minimum), *subject.evidence],
+            warnings=[
+                *map(as_sentence, saving_lines(report)),
+                *_lost_zone(report),
+                *already_pending_warnings(report.cluster),
+            ],
+            is_qualified=True,
+        )
+    # A pool at its minimum size has nothing to do with a plan that removes other nodes.
+    above_minimum = [node for node in report.scale_down if all(why.code != "minimum-size" for why in node.blockers)]
+    return with_scale_down(replace(subject, steps=[_removal_step(report)]), above_minimum, report.cluster)
+
+
+def _saving_text(report: Consolidation, cost_after: float | None) -> str:
+    if not report.priced or cost_after is None:
+        return ""
+    return f", saving {format_price(report.cost - cost_after)} of {format_price(report.cost)} per hour"
+
+
+def _minimum_sentence(report: Consolidation, minimum: BareMinimum) -> str:
+    removal = plural(report.total - minimum.nodes, "node") + _saving_text(report, minimum.cost)
+    return f"The bare minimum removes {removal}, but then {exposure_text(minimum)}."
+
+
+def _lost_zone(report: Consolidation) -> Iterator[str]:
+    for loss in report.no_longer_survives:
+        if loss.kind == "zone":
+            yield f"With the bare minimum, the loss of zone {loss.name} leaves {plural(loss.pods, 'pod')} pending."
 
 
 def _failing_with_all_nodes(subject: ScreenSubject, report: Consolidation) -> ScreenSubject:
@@ -96,18 +131,24 @@ def _without_removals(subject: ScreenSubject, report: Consolidation) -> ScreenSu
     if main.hold in _DRAIN_BLOCKERS:
         command = follow_up_command(["drain", main.nodes[0]], report.cluster, has_changes=bool(report.changes))
         steps = [NextStep.untested(f"Find out how to drain {main.nodes[0]}", command)]
-    template = _KEEP_REASONS.get(main.hold, "node {node} must stay ({text})")
-    reason = template.format(node=main.nodes[0], text=lower_first(main.text), pod=next(iter(main.pods), "a pod"))
+    template = _KEEP_REASONS.get(main.hold, "{nodes} must stay ({text})")
+    nodes = f"each of {len(main.nodes)} nodes" if main.nodes[1:] else f"node {main.nodes[0]}"
+    pod = next(iter(main.pods), "a pod")
+    reason = template.format(nodes=nodes, node=main.nodes[0], text=lower_first(main.text), pod=pod)
     return replace(subject, result=f"{_NO_REMOVAL}: {reason}", steps=steps)
 
 
 def _evidence(report: Consolidation) -> Iterator[str]:
-    if (drainable := report.drainable or 0) > len(report.nodes):
+    if report.nodes:
+        yield from safety_sentences(report.safety)
+    if report.safety.minimum:
+        yield _minimum_sentence(report, report.safety.minimum)
+    elif (drainable := report.drainable or 0) > len(report.nodes):
         # The lower bound counts protected nodes as needed, so it says nothing here.
-        yield f"Without the scale-down rules, {count_of_total(drainable, report.total, 'node')} could be drained."
+        yield f"Without the scale-down rules, about {count_of_total(drainable, report.total, 'node')} could be drained."
     elif report.right_sizing:
         yield from () if report.nodes else map(as_sentence, saving_lines(report))
-    elif report.bound is not None and report.nodes:
+    elif report.bound is not None and report.nodes and not report.safe_plan:
         gap = gap_to_lower_bound_text(report.cost_after, report.bound, report.survives, has_prices=report.priced)
         remaining = lower_bound_text(report.cost_after, has_prices=report.priced)
         if gap is not None:
@@ -127,7 +168,13 @@ def _removal_step(report: Consolidation) -> NextStep:
         wait = "Apply the changes and wait" if report.changes else "Wait"
         instruction = f"{wait} for the autoscaler, or {lower_first(instruction)}"
     evictions = f" in {report.moves} evictions" if report.moves > report.moved else ""
-    return NextStep([StepAction(instruction, [f"That moves {plural(report.moved, 'pod')}{evictions}."])])
+    price = f"That moves {plural(report.moved, 'pod')}{evictions}."
+    if report.safe_plan:
+        instruction = f"If you accept that risk, {lower_first(instruction)}"
+    elif report.safety.minimum:
+        command = safe_plan_command(["plan", "--shrink"], ["-o", "name"], report.cluster)
+        return NextStep([StepAction(instruction, [price, "This command lists the nodes."], [command])])
+    return NextStep([StepAction(instruction, [price])])
 
 
 def _lost_margins(report: Consolidation) -> Iterator[str]:
@@ -136,7 +183,8 @@ def _lost_margins(report: Consolidation) -> Iterator[str]:
         pods = f"{'up to ' if failures[1:] else ''}{plural(max(loss.pods for loss in failures), 'pod')}"
         workloads = sorted({short_title(name) for failure in failures for name in failure.workloads})
         victims = f", {'for example ' if workloads[1:] else ''}of {workloads[0]}" if workloads else ""
-        yield f"Afterward, the loss of {losses} leaves {pods} pending{victims}. Use --survive to prevent that."
+        option = f"--survive {failures[0].kind}s=1"
+        yield f"The loss of {losses} then leaves {pods} pending{victims} (see {option})."
     if report.on_one_node:
         yield f"All replicas of {join_names(list(map(short_title, report.on_one_node)), 2)} would share one node."
     shares = [

@@ -124,7 +124,7 @@ def _added_node_reports(node_plan: NodePlanResult, catalog: NodeTypeCatalog) -> 
         node_usages = [usage_by_node[node.name] for node in nodes]
         node_zone = next((node.metadata.first_label(ZONE_KEYS) or "" for node in nodes), "")
         report = bought_nodes(node_type.name, purchase_option.zone, node_count, node_type.price, node_usages)
-        added_node_reports.append(replace(report, node_zone=node_zone))
+        added_node_reports.append(replace(report, node_zone=node_zone, pool=node_type.pool))
     return added_node_reports
 
 

@@ -60,9 +60,13 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
 
 
 def _evidence(report: NodePlan, pool: PoolReplacement) -> Iterator[str]:
-    if pool.options[1:]:
+    is_unchanged = not (pool.removed or report.nodes)
+    if is_unchanged and report.safety.minimum:
+        yield "No cheaper plan survives the loss of a node as well as the pool does today."
+    elif not is_unchanged and pool.options[1:]:
         yield f"Today it has {_today_text(pool)}."
-    yield from safety_sentences(report.safety)
+    if not (is_unchanged and report.safety.as_today):
+        yield from safety_sentences(report.safety)
     if minimum := report.safety.minimum:
         nodes = ("" if minimum.verified else "about ") + _nodes_text(minimum.nodes, minimum.node_type)
         yield f"The bare minimum is {nodes}{_cost_text(minimum.cost)}, but then {exposure_text(minimum)}."

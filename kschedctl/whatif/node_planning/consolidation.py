@@ -93,6 +93,7 @@ class ConsolidationRequirements(Struct, frozen=True):
         survival: The failures that the remaining cluster must survive.
         max_removal_orders: The maximum number of removal orders to try.
         waived: The reasons to keep a node that are ignored.
+        left_alone: Further nodes that stay, with their reasons.
     """
 
     spec: SimulationSpec
@@ -102,6 +103,7 @@ class ConsolidationRequirements(Struct, frozen=True):
     survival: FailureTolerance = FailureTolerance()
     max_removal_orders: int = DEFAULT_MAX_REMOVAL_ORDERS
     waived: Sequence[KeepReasonCode] = ()
+    left_alone: Mapping[str, KeepReason] = {}
 
     @property
     def spec_with_headroom(self) -> SimulationSpec:
@@ -218,7 +220,7 @@ def consolidate(
     search_finished = True
     check = RemovalCheck(options, requirements.survival, RestartCheck(initial_simulation.simulator))
     rejected: dict[str, KeepReason] = {}
-    needed: dict[str, KeepReason] = {}
+    needed = dict(requirements.left_alone)
     while not (unscheduled_pods or fatal_failure):
         simulator = start_simulator(session, options, SimulationSpec(), pending=False)
         nodes_to_keep = {node.name for selector in requirements.keep for node in find_nodes(api_state, selector)}
@@ -244,7 +246,7 @@ def consolidate(
             observer,
             check.restarts,
         )
-        if not (drains or needed) and search.lower_bound is not None:
+        if lower_bound is None and not drains and search.lower_bound is not None:
             minimums_cost = ScaleDownRules(simulator.api_state).cost_of_minimums(candidate_prices)
             kept_cost = sum(price_by_node.get(name, 0) for name in keep_reasons)
             lower_bound = max(search.lower_bound.cost, minimums_cost) + kept_cost

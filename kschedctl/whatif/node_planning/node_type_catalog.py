@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import BinaryIO
 
@@ -30,6 +31,7 @@ class NodeType(Struct, frozen=True):
         price: The hourly price of one node, in any currency.
         limit: The maximum number of nodes, or None for no limit.
         zones: The zones that offer it. If empty, the copied node's zone is kept.
+        pool: The existing pool that a type from a catalogue joins, if any.
     """
 
     name: str
@@ -38,10 +40,13 @@ class NodeType(Struct, frozen=True):
     price: float = 1.0
     limit: int | None = None
     zones: tuple[str, ...] = ()
+    pool: str = ""
 
     def add_nodes_change(self, zone: str, node_count: int) -> AddNode:
         """Return the change that adds nodes of this type. An empty zone keeps the copied node's zone."""
-        return AddNode(node_count, self.like, self.template, node_name(self.name, zone), {ZONE: zone} if zone else {})
+        pool_words = re.findall(r"[A-Za-z0-9]+", self.pool)
+        name = node_name("-".join([*pool_words, self.name]), zone)
+        return AddNode(node_count, self.like, self.template, name, {ZONE: zone} if zone else {})
 
 
 class NodeTypeCatalog(Struct, frozen=True):

@@ -20,7 +20,7 @@ from kschedctl.whatif.changes.changes import Cordon
 from kschedctl.whatif.disruption.drain import DrainSimulation, drain
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
 from kschedctl.whatif.orders import can_repeat
-from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationSpec
 
@@ -50,6 +50,25 @@ class RemovalCheck(Struct, frozen=True):
             kept |= needed
         return None, kept
 
+    def fatal_failure_after(self, drained: DrainSimulation) -> FatalFailure | None:
+        """Return a failure that the cluster does not survive after a round of another plan, in any order."""
+        courses = chain([drained], self._other_orders(drained.base_session, drained))
+        return next(filter(None, map(self._fatal_failure, courses)), None)
+
+    def _fatal_failure(self, drained: DrainSimulation) -> FatalFailure | None:
+        if not self.survival.is_required:
+            return None
+        with _keeping(drained, ()) as smaller:
+            return next(self.survival.fatal_failures(smaller), None)
+
+    def _node_against(self, failure: FatalFailure, drained: DrainSimulation) -> str:
+        """Return the node that saves least among those with which a failure is survived, or else among all."""
+        for name in reversed(drained.nodes):
+            with _keeping(drained, [name]) as smaller:
+                if not self.survival.is_fatal_again(failure, smaller):
+                    return name
+        return drained.nodes[-1]
+
     def _other_orders(self, session: Session, first: DrainSimulation) -> Iterator[DrainSimulation]:
         """A real drain, and each rollout after it, moves the gaps that a surge pod needs."""
         if not can_repeat(session, self.options, first.spec):
@@ -63,13 +82,13 @@ class RemovalCheck(Struct, frozen=True):
         is_repeat = bool(drained.spec.order.seed)
         if not drained.succeeds or drained.first_failing_node:
             return {drained.first_failing_node or drained.nodes[-1]: _RACING_DRAIN if is_repeat else _STUCK_DRAIN}
+        if failure := self._fatal_failure(drained):
+            return {self._node_against(failure, drained): failure_reason(failure)}
         if is_repeat:
             self.restarts.roll_out_all(drained.simulator, drained.spec.order)
         needed: dict[str, KeepReason] = {}
         while len(needed) < len(drained.nodes):
             with _keeping(drained, needed) as smaller:
-                if not (needed or is_repeat) and next(self.survival.fatal_failures(smaller), None):
-                    return {drained.nodes[-1]: _STUCK_DRAIN}
                 restart = self.restarts.broken_again(smaller) if needed else self.restarts.first_broken(smaller)
             if restart is None:
                 break
@@ -84,6 +103,12 @@ class RemovalCheck(Struct, frozen=True):
                 if not self.restarts.is_broken(restart, smaller):
                     return name
         return candidates[0]
+
+
+def failure_reason(failure: FatalFailure) -> KeepReason:
+    """Say that a node stays so that a failure is survived."""
+    text = failure.skip_reason or f"Needed to survive the loss of {' and '.join(failure.failed)}"
+    return KeepReason(KeepReasonCode.FAILURE, text)
 
 
 def restart_reason(restart: BrokenRestart) -> KeepReason:

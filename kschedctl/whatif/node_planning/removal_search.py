@@ -21,8 +21,8 @@ from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.consolidation_bound import kept_nodes_lower_bound, replacements_need_less
 from kschedctl.whatif.node_planning.lower_bound import meets_requirements
 from kschedctl.whatif.node_planning.node_fit import cannot_fit, free_capacity_per_node, request_matrix
-from kschedctl.whatif.node_planning.removal_check import restart_reason, without_nodes
-from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
+from kschedctl.whatif.node_planning.removal_check import failure_reason, restart_reason, without_nodes
+from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode, no_other_node_reason
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.workloads.controllers import is_recreated
@@ -136,16 +136,13 @@ class RemovalSearch:
             if (refused := pending_pods[0]).blocked_by_admission:
                 text = f"A new pod of {refused.workload} waits for {refused.waits_for}"
                 return KeepReason(KeepReasonCode.NO_CAPACITY, text, names)
-            return KeepReason(
-                KeepReasonCode.NO_CAPACITY, "Its pods cannot be rescheduled", names, pending_pods[0].inspected
-            )
+            return no_other_node_reason(pending_pods, node_name, fork.api_state)
         if returning_pods:
             return KeepReason(
                 KeepReasonCode.PODS_RETURN, "Its pods tolerate the cordon", tuple(pod.name for pod in returning_pods)
             )
         if fatal_failure := self._find_fatal_failure(fork, [node_name]):
-            message = f"Needed to survive the loss of {' and '.join(fatal_failure.failed)}"
-            return KeepReason(KeepReasonCode.FAILURE, fatal_failure.skip_reason or message)
+            return failure_reason(fatal_failure)
         if restart := self._broken_restart(fork, [node_name]):
             return restart_reason(restart)
         return KeepReason(KeepReasonCode.SEARCH_LIMIT, "Search limit reached (raise --trials)")
@@ -332,7 +329,7 @@ class RemovalSearch:
             if (
                 previous_failure
                 and set(previous_failure.failed).isdisjoint(removed_nodes)
-                and previous_failure.disruption(self._failure_tolerance.mode).unscheduled_pods(forked_simulator)
+                and self._failure_tolerance.is_fatal_again(previous_failure, forked_simulator)
             ):
                 return previous_failure
             fatal_failure = next(self._failure_tolerance.fatal_failures(forked_simulator), None)

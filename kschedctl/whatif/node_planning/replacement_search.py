@@ -76,6 +76,8 @@ class ReplacementSearch:
         self._max_cost = max_cost
         self._tried: set[tuple[str, int]] = set()
         self._raises = Counter[str]()
+        self._overhead = 1.0
+        """How many nodes the last type needed for each one that its requests fill. The next type starts from that."""
 
     @property
     def trials(self) -> int:
@@ -142,12 +144,14 @@ class ReplacementSearch:
             return trial.capacity_problem if self.survival.is_required else trial.problem
 
         lowest = options.min_count(pool_type)
-        start = self._first_guess(pool_type, self.survival.nodes)
-        count = _first_passing(problem_with, start, min(start + lowest + 1, options.max_count(pool_type)))
+        start = self._first_guess(pool_type, self._overhead)
+        count = _first_passing(problem_with, start, min(2 * start + lowest, options.max_count(pool_type)))
         if count == start:
             count = _last_passing(problem_with, start, lowest)
         if count is None or check(count).low.replacement.drain_problem or check(count).low.replacement.doubt:
             return self.fewest_nodes(pool_type.name, in_all_orders=False)
+        if count > lowest:
+            self._overhead = count / max(options.count_by_requests(pool_type), 1)
         return self._assumed_to_fit(pool_type, count, problem_with(count - 1) if count > lowest else None)
 
     def _verify(self, estimate: TypeResult) -> TypeResult:
@@ -187,8 +191,8 @@ class ReplacementSearch:
                 limit = problem_with(find_problem, count - 1) if count > lowest else None
         return self._result(type_name, count, limit, in_all_orders=in_all_orders)
 
-    def _first_guess(self, pool_type: PoolType, spare_nodes: int = 0) -> int:
-        count = max(self.options.min_count(pool_type), self.options.count_by_requests(pool_type) + spare_nodes)
+    def _first_guess(self, pool_type: PoolType, overhead: float = 1.0) -> int:
+        count = max(self.options.min_count(pool_type), round(self.options.count_by_requests(pool_type) * overhead))
         return min(count, self.options.max_count(pool_type))
 
     def _assumed_to_fit(self, pool_type: PoolType, count: int, limit: PoolProblem | None) -> TypeResult:
@@ -288,10 +292,14 @@ def _first_passing(problem_with: Callable[[int], PoolProblem | None], count: int
 
 
 def _last_passing(problem_with: Callable[[int], PoolProblem | None], passing: int, lowest: int) -> int:
-    """Return the lowest count up to `passing` that passes, which is usually `passing` itself."""
-    if passing == lowest or problem_with(passing - 1):
-        return passing
-    return _bisect(problem_with, lowest - 1, passing - 1)
+    """Return the lowest count up to `passing` that passes, which is usually close."""
+    step = 1
+    while (count := max(passing - step, lowest)) < passing:
+        if problem_with(count):
+            return _bisect(problem_with, count, passing)
+        passing = count
+        step *= 2
+    return passing
 
 
 def _bisect(problem_with: Callable[[int], PoolProblem | None], failing: int, passing: int) -> int:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from enum import StrEnum
 from itertools import chain
 from typing import Any, Final
@@ -13,17 +13,18 @@ from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVI
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.taint_roles import SYSTEM_POOL_TAINT
 from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.attachments import host_data_volume, local_volumes_by_node
 from kschedctl.simulation.drain_requests import DrainRequests
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 from kschedctl.whatif.disruption.control_plane import ControlPlaneNodes
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
+from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.workloads.controllers import is_recreated, is_static_pod
-
-_SYSTEM_TAINT: Final = "CriticalAddonsOnly"
 
 
 class KeepReasonCode(StrEnum):
@@ -81,12 +82,25 @@ class KeepReason(Struct, frozen=True):
         text: The reason in words.
         pods: The pods involved.
         inspection: What `inspect` returned for the first of them.
+        own_nodes: The other nodes that this pod is meant for. Only their rejections explain why it stays.
     """
 
     code: KeepReasonCode
     text: str
     pods: tuple[str, ...] = ()
     inspection: Any = None
+    own_nodes: frozenset[str] = frozenset()
+
+
+def no_other_node_reason(pending: Sequence[TrackedPod], node: str, api_state: ApiState) -> KeepReason:
+    """Say that a node stays because the replacements of some of its pods are `pending`."""
+    first = pending[0]
+    names = tuple(pod.name for pod in pending)
+    pod = first.record.pod if first.record else first.pod
+    if others := own_nodes(pod, api_state.nodes, api_state.find).names - {node}:
+        return KeepReason(KeepReasonCode.NO_CAPACITY, "Its pods cannot be rescheduled", names, first.inspected, others)
+    text = f"No other node suits the selectors, tolerations and volumes of {first.workload.full_name}"
+    return KeepReason(KeepReasonCode.NO_CAPACITY, text, names)
 
 
 def find_unremovable_nodes(
@@ -136,15 +150,17 @@ def _keep_reasons(
         yield KeepReason(KeepReasonCode.KEPT_BY_USER, "Excluded by --keep")
     if node.name in control_plane or any(role_label in node.metadata.labels for role_label in CONTROL_PLANE_ROLES):
         yield KeepReason(KeepReasonCode.CONTROL_PLANE, "Control plane node")
-    if any(taint.key == _SYSTEM_TAINT for taint in node.spec.taints) and not scale_down_rules.is_autoscaled(node):
-        yield KeepReason(KeepReasonCode.CONTROL_PLANE, f"Reserved for system add-ons by taint {_SYSTEM_TAINT}")
+    if any(taint.key == SYSTEM_POOL_TAINT for taint in node.spec.taints) and not scale_down_rules.is_autoscaled(node):
+        yield KeepReason(KeepReasonCode.CONTROL_PLANE, f"Reserved for system add-ons by taint {SYSTEM_POOL_TAINT}")
     if is_fargate_node(node):
         yield KeepReason(KeepReasonCode.PODS_RETURN, "Fargate would start another node for its pod")
     if node.name in unpriced_nodes:
         yield KeepReason(KeepReasonCode.PRICE, "Unknown price: no node type in the catalog matches")
     for blocker in scale_down_rules.permanent_blockers(node):
         code = _REASON_BY_BLOCKER.get(blocker.code, KeepReasonCode.AUTOSCALER)
-        yield KeepReason(code, blocker.message, blocker.pods)
+        # Volume names would give each workload a reason of its own.
+        has_volumes = blocker.code is BlockerCode.LOCAL_STORAGE
+        yield KeepReason(code, "Runs a pod with local storage" if has_volumes else blocker.message, blocker.pods)
 
 
 def local_data_reasons(api_state: ApiState) -> Iterator[tuple[str, KeepReason]]:
