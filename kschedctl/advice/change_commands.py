@@ -211,8 +211,8 @@ class Definitions(Struct, frozen=True, dict=True):
                 old_labels = obj.metadata.labels if (obj := self.live_object(target)) else {}
                 flags = ["--overwrite"] if key in old_labels else []
                 return [kubectl.kubectl("label", "nodes", node, f"{key}={value}", *flags)]
-            case TaintNodes(node, taint, remove=True):
-                return [kubectl.kubectl("taint", "nodes", node, f"{taint}-")]
+            case TaintNodes(node, taint, remove):
+                return [kubectl.kubectl("taint", "nodes", node, f"{taint}-" if remove else str(taint))]
         return []
 
     def _saving_bare_pod(self, target: Reference, command: str, *get_flags: str) -> str:

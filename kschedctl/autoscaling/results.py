@@ -123,9 +123,15 @@ class DeadZoneLaunch(Struct, frozen=True):
 
 
 class GroupBackoff(Struct, frozen=True):
-    """Cluster Autoscaler pauses a group after a failed scale-up. `error` is what it recorded, if anything."""
+    """Cluster Autoscaler pauses a group after a failed scale-up.
+
+    Attributes:
+        error: What it recorded, if anything.
+        has_template: Whether the input describes the group's nodes, and so shows which pods they suit.
+    """
 
     error: str = ""
+    has_template: bool = True
 
 
 class NoScaleUpReason(Struct, frozen=True):

@@ -34,6 +34,7 @@ DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
 REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
     awaited_pods.with_awaited_pods,
     rollouts.with_old_pods,
+    failed_launches.with_backoff,
     scale_up.with_scale_up,
     autoscalers.with_outage,
     preemptors.with_recorded_preemptor,

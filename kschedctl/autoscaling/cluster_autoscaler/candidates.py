@@ -260,7 +260,8 @@ def _skip_reason(
     if group.templates and not template_fits:
         return reason(NoScaleUpCode.UNAVAILABLE, "its nodes would be in a failed zone or domain")
     if unavailable_reason:
-        return replace(reason(NoScaleUpCode.UNAVAILABLE, unavailable_reason), backoff=group.backoff)
+        backoff = group.backoff and replace(group.backoff, has_template=bool(template_fits))
+        return replace(reason(NoScaleUpCode.UNAVAILABLE, unavailable_reason), backoff=backoff)
     if group_size.size >= group_size.maximum:
         code = NoScaleUpCode.LIMIT if template_fits else NoScaleUpCode.UNAVAILABLE
         size_limit = PoolLimit("nodes", str(group_size.maximum), str(group_size.size))

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from textwrap import shorten
+from typing import Final
 
-from kschedctl.autoscaling.results import DeadZoneLaunch
+from kschedctl.autoscaling.results import DeadZoneLaunch, NoScaleUpCode
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.pools.scale_up import NODE_CHANGES
@@ -15,6 +17,8 @@ from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.well_known import ZONE
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+
+_MAX_QUOTE: Final = 200
 
 
 class LaunchesIntoDeadZone(BlockCause, frozen=True, kw_only=True):
@@ -64,3 +68,51 @@ def dead_zone_launch(facts: PodFacts) -> LaunchesIntoDeadZone | None:
         if reason.dead_zone_launch and (pool := facts.session.cluster.objects.find(NodePool, reason.pool)):
             return LaunchesIntoDeadZone(owner=named(pool), pool=pool, launch=reason.dead_zone_launch)
     return None
+
+
+class GroupInBackoff(BlockCause, frozen=True, kw_only=True):
+    """The pod's own node group is paused after a failed scale-up. `symptom` is what the existing nodes lack."""
+
+    code: str = "NodePool"
+    is_decisive: bool = True
+    hint_first: bool = True
+    rules_out: frozenset[str] = (NODE_CHANGES | {FixKind.DEVICE_PLUGIN}) - {FixKind.NEW_NODE}
+    group: str
+    error: str
+    symptom: BlockCause
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        return f"node group {self.group} is in backoff after a failed scale-up"
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        if self.error:
+            yield _recorded_error(self.error)
+        yield Remark(self.symptom.code, f"it needs a new node, because {self.symptom.text()}")
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        task = "Resolve that error" if self.error else "Look up the group's failed launch, and resolve its error"
+        return (
+            f"{task} with the cloud provider. If capacity has run out, add a node group with another instance type "
+            "or zone. Cluster Autoscaler retries by itself"
+        )
+
+
+def with_backoff(cause: BlockCause, facts: PodFacts) -> BlockCause:
+    """Lead with a group in backoff that suits the pod, unless a limit of another pool can be raised instead."""
+    paused = [(reason.pool, reason.backoff) for reason in facts.pool_reasons if reason.backoff]
+    if cause.is_decisive or not paused:
+        return cause
+    group, backoff = max(paused, key=lambda pair: pair[1].has_template)
+    events = (record.message for record in facts.records if record.reason == "FailedScaleUp")
+    error = backoff.error or next(events, "")
+    if backoff.has_template and all(reason.code is not NoScaleUpCode.LIMIT for reason in facts.pool_reasons):
+        return GroupInBackoff(group=group, error=error, symptom=cause)
+    return cause.with_remarks(_recorded_error(error, f"for node group {group}, ")) if error else cause
+
+
+def _recorded_error(error: str, opening: str = "") -> Remark:
+    quote = shorten(error, _MAX_QUOTE, placeholder=" [...]").removesuffix(".")
+    return Remark("ScaleUpFailed", f'{opening}Cluster Autoscaler recorded "{quote}"')

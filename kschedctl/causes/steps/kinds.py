@@ -118,6 +118,13 @@ class FixKind(StrEnum):
         "The nodes then advertise the resource.",
         Trait.ASSUMED | Trait.MANUAL,
     )
+    OUT_OF_SERVICE = (
+        "out-of-service",
+        2,
+        Risk.TRADE_OFF,
+        "If a node may still run, restore it instead, since two pods could corrupt one volume.",
+        Trait.CAPACITY,
+    )
     NODE_AGENT = ("node-agent", 1.5, Risk.TRADE_OFF, "That restarts the DaemonSet's pods.", Trait.ASSUMED)
     RESERVATION = (
         "reservation",
