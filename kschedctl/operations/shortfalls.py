@@ -30,7 +30,7 @@ from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.whatif.shortfalls import Shortfall, desired_count, find_shortfalls, next_pod
 from kschedctl.whatif.stuck_revisions import OLD_REVISION
 from kschedctl.workloads import WorkloadKey
@@ -158,6 +158,7 @@ class StuckWorkloads:
         self._records: Records = cluster.records
         self._fixes_by_rivals: dict[tuple[WorkloadKey, ...], list[Fix]] = {}
         self._fixes_by_workload: dict[WorkloadKey, list[FixReport]] = {}
+        self._dead_node_searches = iter(range(_MAX_REFUSAL_SEARCHES))
         self._unready_pods: dict[WorkloadKey, Pod | None] = {}
         self._counts_by_workload: dict[WorkloadKey, tuple[int, int | None]] = {}
 
@@ -290,6 +291,9 @@ class StuckWorkloads:
         report = shortfall_report(shortfalls[0], count, *self.pod_counts(workload))
         if report.blocked_by.stage != "create" or report.blocked_by.code in CONSEQUENCES:
             return report
+        if shortfalls[0].reason.code == BlockCode.OLD_POD_TERMINATING and (pod := shortfalls[0].reason.blocker):
+            self._search_dead_node_fixes(workload, pod)
+            return report
         if not (shortfalls[0].record and shortfalls[0].reason.exceeds_quota):
             return replace(report, remedies=self._search_fixes(workload, [workload]))
         from kschedctl.causes.stages.quota import defaults_text, excess_requests  # only a failure needs them
@@ -318,6 +322,12 @@ class StuckWorkloads:
                 remark = f"its {resource} request is also too large for every node ({allocatable} allocatable)"
                 return replace(report, quota_increases=increases, remark=remark, too_large=resource, remedies=remedies)
         return replace(report, quota_increases=increases, remark=remark, remedies=remedies)
+
+    def _search_dead_node_fixes(self, workload: WorkloadKey, pod: WorkloadKey) -> None:
+        if self.cluster.options.fixes and next(self._dead_node_searches, None) is not None:
+            from kschedctl.operations.dead_node_fixes import out_of_service_fixes  # most reports need no simulation
+
+            self._fixes_by_workload[workload] = out_of_service_fixes(self.cluster, workload, pod)
 
     def _search_fixes(self, workload: WorkloadKey, rivals: Sequence[WorkloadKey]) -> list[RemedyReport]:
         """Keep the fixes for a workload whose pods are refused, and return its `remedies`. `rivals` include it."""

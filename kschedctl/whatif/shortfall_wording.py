@@ -73,8 +73,8 @@ def terminating_wording(pod: Pod, *, is_node_down: bool) -> Wording:
             f"pod {pod.name} is stuck terminating on node {node}, which is not ready",
             ("Only that node's kubelet can confirm that the pod has stopped.",),
             # While the node may still run the pod, its replacement would share its volume.
-            f"Restore node {node}. Only once it is certainly shut down, release its pods with the taint "
-            "node.kubernetes.io/out-of-service",
+            f"Restore node {node}. Only once it is certainly shut down and another node can take the pod, "
+            "release its pods with the taint node.kubernetes.io/out-of-service",
             (join(["kubectl", "taint", "node", node, "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"]),),
         )
     return Wording(

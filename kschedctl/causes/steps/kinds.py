@@ -122,7 +122,7 @@ class FixKind(StrEnum):
         "out-of-service",
         2,
         Risk.TRADE_OFF,
-        "If a node may still run, restore it instead, since two pods could corrupt one volume.",
+        "If it may still run, restore it instead, since two pods could corrupt one volume.",
         Trait.CAPACITY,
     )
     NODE_AGENT = ("node-agent", 1.5, Risk.TRADE_OFF, "That restarts the DaemonSet's pods.", Trait.ASSUMED)
