@@ -46,6 +46,7 @@ class Remark(Struct, frozen=True):
         is_detail: Whether it only illustrates the reason, so that it is no evidence.
         is_aside: Whether it does not explain the headline, so that the default view leaves it out.
         stated_change: The end of the path of a field whose earlier and present values it gives.
+        requirement: The requirement of the pod that it names, so that no other sentence has to.
     """
 
     code: str
@@ -59,6 +60,7 @@ class Remark(Struct, frozen=True):
     is_detail: bool = False
     is_aside: bool = False
     stated_change: str = ""
+    requirement: str = ""
 
 
 class BlockCause(Struct, frozen=True, kw_only=True):

@@ -10,22 +10,19 @@ from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.causes.base import ComparisonCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin, bound_pods_of, pods_by_owner
 from kschedctl.causes.filter_wording import shortage_clause
-from kschedctl.causes.reasons import SELECTING_CAUSES, narrow
-from kschedctl.causes.volumes.claims import bound_volume_affinity
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import count_of_total, format_names, plural
 from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
-from kschedctl.objects.selectors import lenient_node_terms, matches_any_term
 from kschedctl.objects.units import format_request
 from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, UNREACHABLE_TAINT, ZONE
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.whatif.own_nodes import SELECTING_CAUSES, own_nodes
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.daemon_set import should_run_on
 from kschedctl.workloads.replica_bounds import scale_target_key
 from kschedctl.workloads.utilization import replicas_for_requests
 
@@ -66,7 +63,7 @@ class LostZone(ComparisonCause, frozen=True, kw_only=True):
 
 def lost_zone(attempt: FailedAttempt) -> LostZone | None:
     """Detect a pod whose nodes were all in a lost zone."""
-    zones, lost_count, total = _lost_share(attempt)
+    zones, lost_count, total = _own_nodes_in_lost_zones(attempt)
     origins = attempt.origins.by_cause
     selecting = [
         reason for reason in attempt.reasons if reason.cause.code in SELECTING_CAUSES and reason.cause in origins
@@ -94,7 +91,7 @@ def zone_share(attempt: FailedAttempt) -> Iterator[Remark]:
     """Yield how many of the pod's nodes a lost zone had."""
     if attempt.origins.daemon_set or attempt.remarks:
         return
-    zones, lost_count, total = _lost_share(attempt)
+    zones, lost_count, total = _own_nodes_in_lost_zones(attempt)
     if 0 < lost_count < total:
         were = "was" if lost_count == 1 else "were"
         yield Remark("LostZone", f"{lost_count} of the {total} nodes it can use {were} in {zones}, where none is left")
@@ -115,7 +112,7 @@ def growth(attempt: FailedAttempt) -> Iterator[Remark]:
         text = f"its {resource} request rises from {old_text} to {new_text}"
         field = pointer("requests", resource)
         if new_request == attempt.main.needs and not attempt.origin.demand:
-            nodes = attempt.origins.named_nodes(attempt.nodes, narrow(attempt.reasons))
+            nodes = attempt.origins.named_nodes(attempt.nodes, attempt.narrowing)
             reason = shortage_clause(attempt.main, nodes, f"its request rises from {old_text} to")
             yield Remark("Growth", "", reason=reason, covers_symptom=True, stated_change=field)
         else:
@@ -247,17 +244,12 @@ def _lost_zones(cluster: ClusterState) -> set[str | None]:
     return zones
 
 
-def _lost_share(attempt: FailedAttempt) -> tuple[str, int, int]:
+def _own_nodes_in_lost_zones(attempt: FailedAttempt) -> tuple[str, int, int]:
     """Name the zones that lost all nodes. Count the nodes that the pod could use there, and in the whole input."""
     cluster = attempt.cluster
     if not (lost_zones := _lost_zones(cluster)):
         return "", 0, 0
-    nodes = [node for node in _baseline(cluster).nodes if should_run_on(attempt.decision.pod.pod.spec, node)]
-    for cause in (reason.cause for reason in attempt.reasons if reason.cause.code == CauseCode.VOLUME_TOPOLOGY):
-        if (required := bound_volume_affinity(cause, cluster.objects)) is None:
-            return "", 0, 0
-        terms = lenient_node_terms(required)
-        nodes = [node for node in nodes if matches_any_term(terms, node)]
+    nodes = own_nodes(attempt.decision.pod.pod, _baseline(cluster).nodes, cluster.objects.find).nodes
     zones = [zone for node in nodes if (zone := node.metadata.first_label(_ZONE_KEYS)) and zone in lost_zones]
     return f"zone {format_names(sorted(set(zones)))}", len(zones), len(nodes)
 

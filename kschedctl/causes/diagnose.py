@@ -9,15 +9,17 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes import registry
 from kschedctl.causes.base import BlockCause
+from kschedctl.causes.bystanders import Bystanders
 from kschedctl.causes.comparisons.closest import compare_with_closest
 from kschedctl.causes.comparisons.wording import with_compared_values
 from kschedctl.causes.facts import FailedAttempt, Origins, PodFacts
 from kschedctl.causes.nodes.node_selection import with_mislabeled_nodes
-from kschedctl.causes.observations import node_scope, observed_clause
+from kschedctl.causes.observations import observed_clause, with_node_scope
 from kschedctl.causes.omissions import InputOmission, input_omission
-from kschedctl.causes.reasons import Narrowing, narrow
+from kschedctl.causes.reasons import Narrowing
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.rejection import MAX_OBSTACLES, filter_rejection, led_by_node
+from kschedctl.causes.rejection import MAX_OBSTACLES
+from kschedctl.causes.symptom import filter_rejection
 from kschedctl.causes.volumes.published_capacity import with_capacity_advice
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.report_object import NamedObject
@@ -34,7 +36,7 @@ def diagnose(facts: PodFacts) -> BlockCause:
         return facts.symptom
     comparison = compare_with_closest(facts)
     cause = next(filter(None, (detect(facts) for detect in registry.DETECTORS)), None)
-    cause = cause or led_by_node(facts.symptom, comparison.node)
+    cause = cause or facts.symptom
     for refine in registry.REFINERS:
         cause = refine(cause, facts)
     cause = with_compared_values(replace(cause, mismatches=comparison.mismatches), facts)
@@ -50,8 +52,10 @@ def compared_symptom(facts: PodFacts) -> BlockCause:
 
 def find_symptom(decision: Decision, reasons: Sequence[ReasonGroup], origins: Origins) -> BlockCause:
     """Return what a failed attempt shows. This reads the pods of the cluster, so call it before that changes."""
-    narrowing = narrow(reasons)
-    attempt = FailedAttempt(decision, reasons, origins, *narrowing.obstacles[0], narrowing.nodes)
+    if origins.daemon_set is None:
+        origins = replace(origins, bystanders=Bystanders(decision.pod.pod, reasons, decision.cluster).to_set_aside())
+    narrowing = origins.narrow(reasons)
+    attempt = FailedAttempt(decision, reasons, origins, *narrowing.obstacles[0], narrowing)
     if omission := input_omission(attempt):  # unlike the other detectors, it applies to DaemonSet pods too
         return omission
     origins = _with_observations(attempt, narrowing)
@@ -69,7 +73,7 @@ def find_symptom(decision: Decision, reasons: Sequence[ReasonGroup], origins: Or
 
 
 def _with_observations(attempt: FailedAttempt, narrowing: Narrowing) -> Origins:
-    origins = replace(attempt.origins, scope=node_scope(attempt, narrowing))
+    origins = with_node_scope(attempt)
     observed = {
         reason.cause: observed_clause(
             replace(attempt, main=reason, nodes=nodes), origins.named_nodes(nodes, narrowing)
@@ -80,9 +84,9 @@ def _with_observations(attempt: FailedAttempt, narrowing: Narrowing) -> Origins:
 
 
 def trace_origins(reasons: Iterable[ReasonGroup], pod: AdmittedPod, objects: ObjectStore) -> Origins:
-    """Trace each reason. The work does not depend on the number of nodes."""
-    causes = (reason.cause for reason in reasons if reason.cause.code in registry.TRACERS)
-    traces = ((cause, next(registry.TRACERS[cause.code](cause, pod, objects), None)) for cause in causes)
+    """Describe where each reason comes from. The work does not depend on the number of nodes."""
+    causes = (reason.cause for reason in reasons if reason.cause.code in registry.DESCRIBERS)
+    traces = ((cause, next(registry.DESCRIBERS[cause.code](cause, pod, objects), None)) for cause in causes)
     controller = pod.metadata.controller if is_daemon_set_pod(pod) and pinned_node(pod) else None
     return Origins(
         {cause: origin for cause, origin in traces if origin is not None},

@@ -7,18 +7,21 @@ from functools import cached_property
 
 import numpy as np
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.autoscaling.results import NoScaleUpReason
+from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.bystanders import Bystanders
 from kschedctl.causes.inherited import written_spec
 from kschedctl.causes.naming import USABLE, NamedNodes
-from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES, Narrowing, main_reason
+from kschedctl.causes.reasons import Narrowing, narrow, narrow_to_pinned_nodes, rejected_nodes
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.json_patch import pointer, pointer_tokens
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -28,6 +31,8 @@ from kschedctl.simulation.node_edits import has_simulated_cordon
 from kschedctl.simulation.records import Record, loaded_records
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
+from kschedctl.whatif.own_nodes import NodeDemands, node_demands
+from kschedctl.whatif.own_pools import OwnPools, own_pools
 from kschedctl.workloads import Ownership, WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.release import ReleaseStep
@@ -85,6 +90,11 @@ class Origin(Struct, frozen=True):
         """`field` as a JSON Pointer."""
         return self.path or pointer(*self.field.split("."))
 
+    def set_by(self, source: Setting) -> Origin:
+        """Return a copy whose owner and field are those of a traced setting."""
+        names = (token for token in pointer_tokens(source.path) if isinstance(token, str))
+        return replace(self, owner=source.object, field=".".join(names), path=source.path)
+
 
 class Origins(Struct, frozen=True):
     """The origins of a pod's reasons.
@@ -96,6 +106,8 @@ class Origins(Struct, frozen=True):
         has_controller: Whether the pod stands for the pods of a workload.
         scope: What sets apart the nodes where it belongs, such as `in pool gpu`, if that is known.
         observed: The clauses of the first obstacles with the values on both sides.
+        bystanders: The nodes that are kept for other pods, if this one has no node of its own.
+        causes_in_scope: The requirements that `scope` expresses, as `in pool gpu` does for `pool=gpu`.
     """
 
     by_cause: dict[Cause, Origin] = {}
@@ -104,6 +116,12 @@ class Origins(Struct, frozen=True):
     has_controller: bool = False
     scope: str = ""
     observed: dict[Cause, str] = {}
+    bystanders: frozenset[str] = frozenset()
+    causes_in_scope: tuple[Cause, ...] = ()
+
+    def narrow(self, reasons: Sequence[ReasonGroup]) -> Narrowing:
+        """Return where the pod belongs, and what stops it there."""
+        return narrow_to_pinned_nodes(reasons) if self.daemon_set else narrow(reasons, self.bystanders)
 
     def named_nodes(self, nodes: Sequence[str], narrowing: Narrowing) -> NamedNodes:
         """Name some of the nodes where the pod belongs."""
@@ -121,7 +139,7 @@ class FailedAttempt(Struct, frozen=True):
         origins: Where those come from.
         main: What stops the pod where it belongs.
         nodes: The nodes that `main` rejects there.
-        eligible_nodes: All nodes where it belongs.
+        narrowing: Where it belongs.
         remarks: What is known so far about its surroundings.
     """
 
@@ -130,8 +148,19 @@ class FailedAttempt(Struct, frozen=True):
     origins: Origins
     main: ReasonGroup
     nodes: list[str]
-    eligible_nodes: list[str]
+    narrowing: Narrowing
     remarks: tuple[Remark, ...] = ()
+
+    @property
+    def eligible_nodes(self) -> list[str]:
+        """All nodes where the pod belongs."""
+        return self.narrowing.nodes
+
+    @property
+    def loaded(self) -> Store:
+        """The cluster before any change. It is empty if the cluster was not loaded from an input."""
+        baseline = self.cluster.baseline
+        return loaded_records(baseline).store if isinstance(baseline, LoadedCluster) else Store(())
 
     @property
     def cluster(self) -> ClusterState:
@@ -216,9 +245,32 @@ class PodFacts(Struct, frozen=True, dict=True):
     is_settled: bool = False
 
     @cached_property
+    def demands(self) -> NodeDemands:
+        """What the pod asks of a node."""
+        return node_demands(self.pod.pod, self.session.cluster.objects.find)
+
+    @cached_property
+    def bystanders(self) -> Bystanders:
+        """The nodes that are kept for other pods."""
+        return Bystanders(self.pod.pod, self.reasons, self.session.cluster)
+
+    @cached_property
+    def narrowing(self) -> Narrowing:
+        """Where the pod belongs, and what stops it there."""
+        if is_daemon_set_pod(self.pod.pod) and self.demands.pinned_node:
+            return narrow_to_pinned_nodes(self.reasons)
+        return narrow(self.reasons, self.bystanders.to_set_aside())
+
+    @cached_property
+    def pools(self) -> OwnPools:
+        """Why the pod's own pools do not grow."""
+        cluster = self.session.cluster
+        return own_pools(self.demands, self.pool_reasons, cluster.nodes.objects, cluster.objects.find)
+
+    @property
     def main(self) -> ReasonGroup:
         """What stops the pod where it belongs."""
-        return main_reason(self.reasons)
+        return self.narrowing.obstacles[0][0]
 
     @cached_property
     def ownership(self) -> Ownership:
@@ -253,25 +305,23 @@ class PodFacts(Struct, frozen=True, dict=True):
         return cluster.nodes.objects[int(cluster.pods.node[record.id])]
 
     @cached_property
-    def own_nodes(self) -> set[str]:
+    def sibling_nodes(self) -> set[str]:
         """The nodes that run pods of the same workload."""
         cluster = self.session.cluster
         return {cluster.nodes.names[cluster.pods.node[pod.id]] for pod in bound_pods_of(self.workload, cluster)}
 
     @cached_property
-    def blocked_nodes(self) -> list[Node]:
-        """The nodes where a pod that could move belongs, if the main reason alone rules out all of them."""
+    def nodes(self) -> list[Node]:
+        """The pod's own nodes in service, or else those that come nearest, unless they have been removed since."""
         cluster = self.session.cluster
-        cause = self.main.cause
-        others = (
-            reason for reason in self.reasons if reason.cause != cause and reason.cause.code in NODE_EXCLUDING_CAUSES
-        )
-        excluded = {node for other in others for node in other.nodes}
-        rejected = {node for reason in self.reasons if reason.cause.code == cause.code for node in reason.nodes}
-        present = (node for row, node in enumerate(cluster.nodes.objects) if cluster.present.mask[row])
-        nodes = [node for node in present if node.name not in excluded]
-        is_sole_reason = rejected.issuperset(node.name for node in nodes)
-        return nodes if is_sole_reason and not is_daemon_set_pod(self.pod.pod) else []
+        rows = (cluster.nodes.row_of.get(name) for name in self.narrowing.nodes)
+        return [cluster.nodes.objects[row] for row in rows if row is not None and cluster.present.mask[row]]
+
+    @cached_property
+    def has_one_obstacle(self) -> bool:
+        """Whether a pod that could move meets the same kind of obstacle on all of its `nodes`."""
+        rejected = rejected_nodes(reason for reason in self.reasons if reason.cause.code == self.main.cause.code)
+        return bool(self.nodes) and rejected.issuperset(self.narrowing.nodes) and not is_daemon_set_pod(self.pod.pod)
 
 
 def is_movable(record: PodRecord) -> bool:

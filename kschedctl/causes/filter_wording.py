@@ -6,12 +6,12 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from kschedctl.causes.naming import NamedNodes, domain_noun, title
-from kschedctl.causes.reasons import STATUS_TAINTS
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.units import format_request
-from kschedctl.objects.well_known import HOSTNAME, ZONE
+from kschedctl.objects.well_known import HOSTNAME, NOT_READY_TAINT, UNREACHABLE_TAINT, ZONE
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
@@ -157,8 +157,23 @@ WORDING: Final[Mapping[str, tuple[str, str]]] = {
     ),
     CauseCode.RESIZE: ("its new size does not fit on {nodes}", ""),
 }
+_NODE_STATES: Final = {
+    NOT_READY_TAINT: "NotReady",
+    UNREACHABLE_TAINT: "unreachable",
+    "node.kubernetes.io/disk-pressure": "under disk pressure",
+    "node.kubernetes.io/memory-pressure": "under memory pressure",
+    "node.kubernetes.io/pid-pressure": "under PID pressure",
+    "node.kubernetes.io/network-unavailable": "without a network",
+    "node.cloudprovider.kubernetes.io/uninitialized": "not initialized by the cloud controller",
+}
+
 _MIN_USUAL_ATTACH_LIMIT: Final = 4
 """A lower limit is more likely a wrong setting of the driver than that of the instance type."""
+
+
+def node_state(taint_key: str) -> str:
+    """Return what a status taint says about a node, such as `NotReady`."""
+    return _NODE_STATES.get(taint_key, "out of service")
 
 
 def wording_of(reason: ReasonGroup) -> tuple[str, str]:
@@ -169,7 +184,7 @@ def wording_of(reason: ReasonGroup) -> tuple[str, str]:
         code = "NotOffered" if reason.max_allocatable == 0 else "TooLarge"
     elif code == CauseCode.VOLUME_ATTACH_LIMIT and reason.too_large:
         code = "LowAttachLimit" if (reason.max_allocatable or 0) < _MIN_USUAL_ATTACH_LIMIT else "TooManyVolumes"
-    elif code == CauseCode.UNTOLERATED_TAINT and cause.key.startswith(STATUS_TAINTS):
+    elif code == CauseCode.UNTOLERATED_TAINT and is_status_taint(cause.key):
         code = "OutOfService"
     elif code == CauseCode.UNTOLERATED_TAINT and cause.key.endswith(("/control-plane", "/master")):
         code = "ControlPlane"

@@ -15,7 +15,7 @@ from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, RuntimeClass
 from kschedctl.objects.json_patch import pointer, split_pointer, to_document, value_at
 from kschedctl.objects.kueue import ResourceFlavor
-from kschedctl.objects.mismatch import TOLERATIONS, field_of
+from kschedctl.objects.mismatch import TOLERATIONS, field_of, missing_object
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.report_object import Setting
 from kschedctl.scheduler.cache.object_store import ObjectStore
@@ -48,7 +48,7 @@ def inherited_fields(spec: PodSpec, namespace: str, objects: ObjectStore | Store
     """Yield what a RuntimeClass and LimitRanges add to a template today. The first for a path applies."""
     if runtime_class := objects.find(RuntimeClass, spec.runtime_class_name or ""):
         for name, amount in runtime_class.overhead.pod_fixed.items() if runtime_class.overhead else ():
-            source = field_of(runtime_class, "overhead", "podFixed", name)
+            source = overhead_source(runtime_class.name, name)
             yield InheritedField(pointer("spec", "overhead", name), source, amount)
         for key, value in runtime_class.scheduling.node_selector.items() if runtime_class.scheduling else ():
             source = field_of(runtime_class, "scheduling", "nodeSelector", key)
@@ -58,6 +58,16 @@ def inherited_fields(spec: PodSpec, namespace: str, objects: ObjectStore | Store
     for path, container in containers_by_path(spec).items():
         for limit_range in limit_ranges:
             yield from _default_resources(path, container, limit_range)
+
+
+def overhead_source(runtime_class: str, resource: str) -> Setting:
+    """Return the field that sets a pod's overhead. An existing pod shows it even if the input lacks the class."""
+    return field_of(missing_object(RuntimeClass, runtime_class), "overhead", "podFixed", resource)
+
+
+def inherited_field(path: str, spec: PodSpec, namespace: str, objects: ObjectStore) -> InheritedField | None:
+    """Trace one field of a new pod to the RuntimeClass or LimitRange that sets it, if one does."""
+    return next((field for field in inherited_fields(spec, namespace, objects) if field.path == path), None)
 
 
 def _default_resources(path: str, container: Container, limit_range: LimitRange) -> Iterator[InheritedField]:

@@ -8,6 +8,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names, join_with_or, nodes_phrase, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, REGION, ZONE
@@ -44,6 +46,14 @@ def alternatives(values: Sequence[str]) -> str:
     if len(values) > _MAX_VALUES:
         values = [*values[: _MAX_VALUES - 1], f"{len(values) - _MAX_VALUES + 1} others"]
     return join_with_or([value or '""' for value in values])
+
+
+def pools_scope(nodes: Iterable[Node]) -> str:
+    """Name the one or two pools of some nodes, as in `in pool gpu`. Otherwise, return an empty string."""
+    pools = sorted({node_pool(node) or "" for node in nodes})
+    if "" in pools or len(pools) not in (1, 2):
+        return ""
+    return f"in {'pools' if pools[1:] else 'pool'} {listed(pools)}"
 
 
 def domain_noun(topology_key: str) -> str:

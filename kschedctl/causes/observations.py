@@ -7,63 +7,69 @@ than the general clause in `filter_wording.py`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from kschedctl.causes.facts import FailedAttempt, Origin
-from kschedctl.causes.filter_wording import WORDING, wording_of
+from msgspec.structs import replace
+
+from kschedctl.causes.facts import FailedAttempt, Origin, Origins
+from kschedctl.causes.filter_wording import WORDING, node_state, wording_of
 from kschedctl.causes.naming import (
     USABLE,
     NamedNodes,
     alternatives,
     domain_noun,
     found_label,
+    pools_scope,
     titles,
 )
 from kschedctl.causes.pods.other_pods import repelled_workloads, selects
-from kschedctl.causes.reasons import STATUS_TAINTS, Narrowing, narrow
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod_requests import host_ports
 from kschedctl.objects.similar_names import closest_name
+from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.tolerations import is_tolerated
-from kschedctl.objects.well_known import HOSTNAME, NOT_READY_TAINT, UNREACHABLE_TAINT, ZONE
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.objects.well_known import HOSTNAME, ZONE
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.plugins.explanations.affinity import exclusive_placement_label
 from kschedctl.scheduler.plugins.explanations.formatting import selector_text
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 
-_NODE_STATES: Final = {
-    NOT_READY_TAINT: "NotReady",
-    UNREACHABLE_TAINT: "unreachable",
-    "node.kubernetes.io/disk-pressure": "under disk pressure",
-    "node.kubernetes.io/memory-pressure": "under memory pressure",
-    "node.kubernetes.io/pid-pressure": "under PID pressure",
-    "node.kubernetes.io/network-unavailable": "without a network",
-    "node.cloudprovider.kubernetes.io/uninitialized": "not initialized by the cloud controller",
-}
 _MAX_SCOPE_LENGTH: Final = 32
 _MAX_SAMPLED_NODES: Final = 50
 
 
-def node_scope(attempt: FailedAttempt, narrowing: Narrowing) -> str:
+def with_node_scope(attempt: FailedAttempt) -> Origins:
     """Describe the nodes where a pod belongs by their pool, or else by the label that selects them."""
+    narrowing = attempt.narrowing
     own = set(narrowing.nodes)
     if len(own) == len(narrowing.all_nodes):
-        return ""
+        return attempt.origins
     others = [node for node in narrowing.all_nodes if node not in own and not attempt.is_departing(node)]
-    if not others:
-        return "left"
+    scope, causes = _scope_apart_from(others, attempt) if others else ("", [])
     has_departures = len(own) + len(others) < len(narrowing.all_nodes)
-    pool = node_pool(attempt.node(narrowing.nodes[0]))
-    scopes = [
-        attempt.origins.by_cause.get(limit.cause, Origin()).scope
-        for limit in narrowing.limits
-        if set(limit.nodes).issuperset(others)
-    ]
-    if pool and all((node_pool(attempt.node(node)) == pool) == (node in own) for node in (*own, *others)):
-        scopes.insert(0, f"in pool {pool}")
-    scope = next((scope for scope in scopes if 0 < len(scope) <= _MAX_SCOPE_LENGTH), "")
-    return f"left {scope}" if scope and has_departures else scope or USABLE
+    if others and not scope:
+        pools = pools_scope(map(attempt.node, own))
+        scope = f"{USABLE} {pools}" if 0 < len(pools) < _MAX_SCOPE_LENGTH - len(USABLE) else USABLE
+    elif has_departures:
+        scope = f"left {scope}".rstrip()
+        causes += [limit.cause for limit in narrowing.limits if limit.cause.code == CauseCode.CORDONED]
+    return replace(attempt.origins, scope=scope, causes_in_scope=tuple(causes))
+
+
+def _scope_apart_from(others: Sequence[str], attempt: FailedAttempt) -> tuple[str, list[Cause]]:
+    """Return what the pod's nodes have and no other node has, with the requirements that this expresses."""
+    nodes = [attempt.node(name) for name in attempt.eligible_nodes]
+    limits = attempt.narrowing.limits
+    pools = {node_pool(node) for node in nodes}
+    scope = pools_scope(nodes)
+    if 0 < len(scope) <= _MAX_SCOPE_LENGTH and pools.isdisjoint(node_pool(attempt.node(name)) for name in others):
+        return scope, [limit.cause for limit in limits if nodes[0].metadata.labels.get(limit.cause.key) in pools]
+    for limit in limits:
+        scope = attempt.origins.by_cause.get(limit.cause, Origin()).scope
+        if 0 < len(scope) <= _MAX_SCOPE_LENGTH and set(limit.nodes).issuperset(others):
+            return scope, [limit.cause]
+    return "", []
 
 
 def observed_clause(attempt: FailedAttempt, nodes: NamedNodes) -> str:
@@ -79,24 +85,25 @@ def _selection(attempt: FailedAttempt, nodes: NamedNodes) -> str:
         return ""
     if key in (HOSTNAME, "metadata.name"):
         return f"{demand}, which no node matches"
-    if len(attempt.main.nodes) == len(narrow(attempt.reasons).all_nodes) > len(nodes.names):
+    if len(attempt.main.nodes) == len(attempt.narrowing.all_nodes) > len(nodes.names):
         nodes = NamedNodes(attempt.main.nodes, "")
+    group = f"the nodes {USABLE}" if attempt.origins.bystanders.difference(attempt.main.nodes) else "the nodes"
     labels = [attempt.node(name).metadata.labels for name in nodes.names]
     if not (values := sorted({own[key] for own in labels if key in own})):
         return f"{demand}, but {nodes.lack('a zone label' if key == ZONE else 'that label')}"
     similar = closest_name((attempt.spec.node_selector or {}).get(key, ""), values)
     values.sort(key=lambda value: value != similar)
     if key == ZONE:
-        return f"{demand}, but {'the nodes are' if nodes.is_group else nodes.are} in {alternatives(values)}"
+        return f"{demand}, but {f'{group} are' if nodes.is_group else nodes.are} in {alternatives(values)}"
     if any(key not in own for own in labels):
         return f"{demand}, but the nodes with that label have {found_label(key, values)}"
-    return f"{demand}, but {'the nodes have' if nodes.is_group else nodes.have} {found_label(key, values)}"
+    return f"{demand}, but {f'{group} have' if nodes.is_group else nodes.have} {found_label(key, values)}"
 
 
 def _taint(attempt: FailedAttempt, nodes: NamedNodes) -> str:
     key = attempt.main.cause.key
-    if key.startswith(STATUS_TAINTS):
-        return f"{nodes.are} {_NODE_STATES.get(key, 'out of service')}, with taint {key}"
+    if is_status_taint(key):
+        return f"{nodes.are} {node_state(key)}, with taint {key}"
     if wording_of(attempt.main) is WORDING["ControlPlane"] and key not in (attempt.spec.node_selector or {}):
         return f"it has no worker node to run on, and {nodes.have} the taint {key}"
     taints = (taint for taint in attempt.node(nodes.names[0]).spec.taints if taint.key == key and taint.is_hard)

@@ -1,36 +1,32 @@
-"""The reasons for which nodes reject a pod, and their narrowing to the nodes where it belongs."""
+"""The reasons for which nodes reject a pod, in the order in which an engineer would ask about them.
+
+Can the pod use its PVCs at all? Does it have nodes of its own, by the rule of `whatif/own_nodes.py`? Are they in
+service? What keeps it off them? Each answer narrows the nodes, and the first reason that leaves none is the cause.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from typing import Annotated, Final, NamedTuple
 
 from msgspec import field
 
 from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.taint_roles import is_removal_taint, is_status_taint, is_system_taint
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.whatif.own_nodes import SELECTING_CAUSES, marks_foreign_node, marks_out_of_service
 
-NODE_EXCLUDING_CAUSES: Final = (
-    CauseCode.NODE_NAME,
-    CauseCode.NODE_SELECTOR,
-    CauseCode.NODE_AFFINITY,
-    CauseCode.UNTOLERATED_TAINT,
-    CauseCode.CORDONED,
-)
-"""Causes that rule out a node whatever runs on it, the most fundamental first. Other nodes are *eligible*."""
-SELECTING_CAUSES: Final = (CauseCode.VOLUME_TOPOLOGY, CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
 SHORTAGES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.TOO_MANY_PODS)
-STATUS_TAINTS: Final = ("node.kubernetes.io/", "node.c", "karpenter.sh/", "ToBeDeletedByClusterAutoscaler")
-"""Prefixes of taints that mark a faulty or departing node. No pod should tolerate them to get scheduled."""
-_NARROWING: Final = (
+_NARROWING_ORDER: Final = (
     CauseCode.NODE_NAME,
     *SELECTING_CAUSES,
+    CauseCode.INSUFFICIENT_RESOURCE,
     CauseCode.UNTOLERATED_TAINT,
     CauseCode.CORDONED,
     CauseCode.POD_AFFINITY,
 )
-"""Causes that decide where a pod belongs, whatever else those nodes run. The hardest to change is first."""
+"""The causes that can decide where a pod belongs, whatever else those nodes run. The hardest to change is first."""
 
 
 class ReasonGroup(ReportObject, frozen=True, kw_only=True):
@@ -56,6 +52,21 @@ class ReasonGroup(ReportObject, frozen=True, kw_only=True):
     closest_free: Annotated[int | None, doc("For quantities: the most that is free on the closest nodes.")] = None
     max_allocatable: Annotated[int | None, doc("For quantities: the size of the largest remaining node.")] = None
 
+    @property
+    def marks_foreign_nodes(self) -> bool:
+        """Whether it shows that the nodes are not the pod's own."""
+        return marks_foreign_node(self.cause, self.max_allocatable)
+
+    @property
+    def excludes_nodes(self) -> bool:
+        """Whether the nodes are not the pod's own, or are out of service. Other nodes are *eligible*."""
+        return self.marks_foreign_nodes or marks_out_of_service(self.cause)
+
+    @property
+    def is_lasting_taint(self) -> bool:
+        """Whether it is a taint that says which pods the nodes are for."""
+        return self.cause.code == CauseCode.UNTOLERATED_TAINT and self.marks_foreign_nodes
+
 
 class Narrowing(NamedTuple):
     """Where a pod belongs, and what stops it there.
@@ -77,9 +88,14 @@ class _Rejection(NamedTuple):
     """All that `narrow` reads of a reason. Thousands of pending workloads have a few distinct lists of these."""
 
     code: str
-    taint_order: tuple[bool, bool]
+    narrowing_rank: tuple[int, ...]
     difficulty: int
     nodes: tuple[str, ...]
+
+
+def rejected_nodes(reasons: Iterable[ReasonGroup]) -> set[str]:
+    """Return the nodes that have any of the reasons."""
+    return set[str]().union(*(reason.nodes for reason in reasons))
 
 
 def main_reason(reasons: Sequence[ReasonGroup]) -> ReasonGroup:
@@ -87,23 +103,30 @@ def main_reason(reasons: Sequence[ReasonGroup]) -> ReasonGroup:
     return narrow(reasons).obstacles[0][0]
 
 
-def narrow(reasons: Sequence[ReasonGroup]) -> Narrowing:
+def narrow(reasons: Sequence[ReasonGroup], ignored_nodes: frozenset[str] = frozenset()) -> Narrowing:
     """Apply the requirements that select nodes one after another, until one would leave no node."""
     all_nodes, nodes, limits, obstacles = _narrow_by_position(
         tuple(
-            _Rejection(reason.cause.code, _taint_order(reason), _difficulty(reason), tuple(reason.nodes))
+            _Rejection(reason.cause.code, _narrowing_rank(reason), _difficulty(reason), tuple(reason.nodes))
             for reason in reasons
-        )
+        ),
+        ignored_nodes,
     )
     ordered = sorted(
-        obstacles, key=lambda pair: not outranks_size(reasons[pair[0]], reasons[obstacles[0][0]], reasons)
+        obstacles, key=lambda pair: not _outranks_size(reasons[pair[0]], reasons[obstacles[0][0]], reasons)
     )
     return Narrowing(
         all_nodes, nodes, [reasons[i] for i in limits], [(reasons[i], obstacle) for i, obstacle in ordered]
     )
 
 
-def outranks_size(reason: ReasonGroup, shortage: ReasonGroup, reasons: Sequence[ReasonGroup]) -> bool:
+def narrow_to_pinned_nodes(reasons: Sequence[ReasonGroup]) -> Narrowing:
+    """Narrow the reasons of DaemonSet pods. The node affinity that pins each to its node is never the cause."""
+    pins = (reason for reason in reasons if reason.cause.code == CauseCode.NODE_AFFINITY)
+    return narrow(reasons, frozenset(rejected_nodes(pins)))
+
+
+def _outranks_size(reason: ReasonGroup, shortage: ReasonGroup, reasons: Sequence[ReasonGroup]) -> bool:
     """Return whether only an attach limit rules out a node, while those with the `shortage` are too small anyway."""
     if reason.cause.code != CauseCode.VOLUME_ATTACH_LIMIT or shortage.cause.code not in SHORTAGES:
         return False
@@ -112,40 +135,58 @@ def outranks_size(reason: ReasonGroup, shortage: ReasonGroup, reasons: Sequence[
 
 def only_rejected_by(reason: ReasonGroup, reasons: Sequence[ReasonGroup]) -> list[str]:
     """Return the nodes that would take the pod without one of the reasons."""
-    rejected = {node for other_reason in reasons if other_reason is not reason for node in other_reason.nodes}
+    rejected = rejected_nodes(other for other in reasons if other is not reason)
     return [node for node in reason.nodes if node not in rejected]
 
 
 @lru_cache(maxsize=256)
 def _narrow_by_position(
-    reasons: tuple[_Rejection, ...],
+    reasons: tuple[_Rejection, ...], ignored_nodes: frozenset[str]
 ) -> tuple[list[str], list[str], list[int], list[tuple[int, list[str]]]]:
-    nodes = all_nodes = list(dict.fromkeys(node for reason in reasons for node in reason.nodes))
-    positions = range(len(reasons))
+    """Return the fields of a `Narrowing`, with the position of each reason in its place."""
+    all_nodes = list(dict.fromkeys(node for reason in reasons for node in reason.nodes))
+    nodes = [node for node in all_nodes if node not in ignored_nodes] or all_nodes
     limits = list[int]()
-    for code in _NARROWING:
-        # The last taint is the cause, so those that reserve nodes go first.
-        for position in sorted(
-            (i for i in positions if reasons[i].code == code), key=lambda i: reasons[i].taint_order
-        ):
-            rejected = set(reasons[position].nodes)
-            if not (remaining := [node for node in nodes if node not in rejected]):
-                return all_nodes, nodes, limits, [(position, nodes)]
-            if len(remaining) < len(nodes):
-                nodes = remaining
-                limits = [*limits, position]
+    unusable_claim = next((i for i, reason in enumerate(reasons) if reason.code == CauseCode.PVC_UNUSABLE), None)
+    narrowing = (position for position, reason in enumerate(reasons) if reason.narrowing_rank)
+    for position in sorted(narrowing, key=lambda i: reasons[i].narrowing_rank):
+        rejected = set(reasons[position].nodes)
+        if not (remaining := [node for node in nodes if node not in rejected]):
+            return all_nodes, nodes, limits, [(position if unusable_claim is None else unusable_claim, nodes)]
+        if len(remaining) < len(nodes):
+            nodes = remaining
+            limits.append(position)
+    return (
+        all_nodes,
+        nodes,
+        limits,
+        _obstacles(reasons, nodes) if unusable_claim is None else [(unusable_claim, nodes)],
+    )
+
+
+def _obstacles(reasons: Sequence[_Rejection], nodes: Sequence[str]) -> list[tuple[int, list[str]]]:
+    """Assign each node to its hardest reason, and return the easiest of those reasons first."""
     obstacles = []
-    unexplained = dict.fromkeys(nodes)
-    for position in sorted(positions, key=lambda i: reasons[i].difficulty, reverse=True):
-        if rejected_nodes := [node for node in reasons[position].nodes if node in unexplained]:
-            obstacles.append((position, rejected_nodes))
-            for node in rejected_nodes:
-                del unexplained[node]
-    return all_nodes, nodes, limits, sorted(obstacles, key=lambda obstacle: reasons[obstacle[0]].difficulty)
+    unexplained = set(nodes)
+    for position in sorted(range(len(reasons)), key=lambda i: reasons[i].difficulty, reverse=True):
+        if rejected := [node for node in reasons[position].nodes if node in unexplained]:
+            obstacles.append((position, rejected))
+            unexplained.difference_update(rejected)
+    return sorted(obstacles, key=lambda obstacle: reasons[obstacle[0]].difficulty)
 
 
-def _taint_order(reason: ReasonGroup) -> tuple[bool, bool]:
-    return not reason.cause.key.startswith("node-role."), reason.cause.key.startswith(STATUS_TAINTS)
+def _narrowing_rank(reason: ReasonGroup) -> tuple[int, ...]:
+    """Return when a reason narrows the nodes, or nothing if it never does.
+
+    The last taint is the cause, so those of system nodes go first, and those that report a state last.
+    """
+    cause = reason.cause
+    if not (reason.excludes_nodes or cause.code == CauseCode.POD_AFFINITY):
+        return ()
+    step = _NARROWING_ORDER.index(cause.code)
+    if cause.code != CauseCode.UNTOLERATED_TAINT:
+        return (step,)
+    return step, not is_system_taint(cause.key), is_status_taint(cause.key), is_removal_taint(cause.key)
 
 
 def _difficulty(reason: ReasonGroup) -> int:

@@ -9,11 +9,11 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes import cluster_changes, rollouts
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
-from kschedctl.causes.nodes import cordons, node_agents, node_selection
-from kschedctl.causes.pods import awaited_pods, jobs, other_pods, preemptors
+from kschedctl.causes.nodes import cordons, missing_nodes, node_agents, node_selection
+from kschedctl.causes.pods import awaited_pods, daemon_sets, jobs, other_pods, preemptors
 from kschedctl.causes.pools import autoscalers, failed_launches, scale_up
 from kschedctl.causes.resources import default_requests, shortages
-from kschedctl.causes.volumes import claims, provisioning
+from kschedctl.causes.volumes import claims, provisioning, shared_claims
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
@@ -32,6 +32,7 @@ DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
 """Find a cause behind what the filters show. A new cause is registered here."""
 
 REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
+    daemon_sets.with_other_short_nodes,
     awaited_pods.with_awaited_pods,
     rollouts.with_old_pods,
     failed_launches.with_backoff,
@@ -44,12 +45,13 @@ REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
 ATTEMPT_DETECTORS: Final[list[Callable[[FailedAttempt], BlockCause | None]]] = [
     cluster_changes.lost_zone,
     node_selection.wrong_effect,
+    shared_claims.shared_claim,
     node_agents.unready_nodes,
     cordons.stuck_drain,
 ]
 """Find a cause that the reasons of a pod that could move would misstate. They run for every attempt that fails."""
 
-TRACERS: Final[Mapping[str, Callable[[Cause, AdmittedPod, ObjectStore], Iterator[Origin]]]] = {
+DESCRIBERS: Final[Mapping[str, Callable[[Cause, AdmittedPod, ObjectStore], Iterator[Origin]]]] = {
     CauseCode.INSUFFICIENT_RESOURCE: shortages.request_origin,
     CauseCode.NODE_SELECTOR: node_selection.selector_origin,
     CauseCode.NODE_AFFINITY: node_selection.affinity_origin,
@@ -59,7 +61,10 @@ TRACERS: Final[Mapping[str, Callable[[Cause, AdmittedPod, ObjectStore], Iterator
     CauseCode.PVC_UNUSABLE: claims.unusable_claim_origin,
     CauseCode.VOLUME_TOPOLOGY: claims.topology_origin,
 }
-"""Trace a reason to the object that sets it. The first result counts, and the work does not grow with the cluster."""
+"""Word the requirement behind a reason. The first result counts, and the work does not grow with the cluster.
+
+Like the comparisons, they learn which object sets it from `inherited.py` and `volumes/claim_trace.py`.
+"""
 
 ORIGIN_REFINERS: Final[list[Callable[[Origin, FailedAttempt], Origin]]] = [
     claims.with_lost_location,
@@ -76,11 +81,16 @@ REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
     cluster_changes.zone_share,
     cluster_changes.growth,
     shortages.largest_consumer,
+    daemon_sets.low_priority,
     other_pods.too_few_nodes,
     other_pods.repelling_workloads,
     other_pods.port_daemon_set,
     other_pods.matches_in_other_namespaces,
     other_pods.terms_met_separately,
+    missing_nodes.faulty_nodes,
+    missing_nodes.removed_nodes,
+    missing_nodes.reserved_matches,
+    shared_claims.claim_neighbor,
     cordons.retired_pool,
     node_selection.near_nodes,
     node_selection.labels_of_own_nodes,

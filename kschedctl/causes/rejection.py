@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import Final
 
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import Origin, Origins
@@ -18,24 +18,18 @@ from kschedctl.causes.filter_wording import (
     shortage_clause,
     wording_of,
 )
-from kschedctl.causes.naming import NamedNodes, alternatives, kubectl_command, listed
-from kschedctl.causes.reasons import (
-    SELECTING_CAUSES,
-    SHORTAGES,
-    STATUS_TAINTS,
-    Narrowing,
-    narrow,
-    only_rejected_by,
-    outranks_size,
-)
+from kschedctl.causes.naming import USABLE, NamedNodes, alternatives, kubectl_command, listed
+from kschedctl.causes.reasons import SHORTAGES, Narrowing, only_rejected_by
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.mismatch import Distance
-from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.well_known import HOSTNAME, ZONE
+from kschedctl.objects.report_object import Setting
+from kschedctl.objects.taint_roles import is_status_taint, is_system_taint
+from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.whatif.own_nodes import SELECTING_CAUSES
 
 _REQUIREMENTS: Final[dict[str, str]] = {
     CauseCode.VOLUME_TOPOLOGY: "the pod's volume",
@@ -56,20 +50,8 @@ _SELF_EXPLAINING: Final = (
 )
 """The causes to whose clause the plugin's own text adds nothing."""
 _BESIDE_A_COMPARISON: Final = ("Selection", "Contradiction", "UnmatchedVolume", "IdleNodes", "OtherPool", "NodeLabels")
-_ABOUT_CLOSED_NODES: Final = ("CordonedNodes", "IdleNodes", "LostZone")
-_TEMPLATE_CAUSES: Final = (
-    CauseCode.NODE_NAME,
-    CauseCode.NODE_SELECTOR,
-    CauseCode.NODE_AFFINITY,
-    CauseCode.PROFILE_NODE_AFFINITY,
-    CauseCode.HOST_PORT,
-    CauseCode.POD_AFFINITY,
-    CauseCode.SPREAD_SKEW,
-    CauseCode.SPREAD_MIN_DOMAINS,
-    CauseCode.SPREAD_LABEL,
-)
+_ABOUT_CLOSED_NODES: Final = ("CordonedNodes", "IdleNodes", "LostZone", "NodesDown", "SomeNodesDown")
 MAX_OBSTACLES: Final = 3
-_UNTRACED: Final = Origins()
 
 
 class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
@@ -88,12 +70,12 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
     @cached_property
     def origin(self) -> Origin:
         """The origin of the first obstacle."""
-        return _origin_of(self.main, self.origins)
+        return origin_of(self.main, self.origins)
 
     @cached_property
     def limit_origins(self) -> list[Origin]:
         """The requirements that select the nodes."""
-        origins = (_origin_of(limit, self.origins) for limit in self.narrowing.limits)
+        origins = (origin_of(limit, self.origins) for limit in self.narrowing.limits)
         return [origin for origin in origins if origin.requirement]
 
     @property
@@ -221,32 +203,33 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
     def _confines(self, origin: Origin) -> bool:
         """Return whether a requirement is part of the cause: it is a bound volume, or alone rules out a node."""
         if self.main.cause.code in (CauseCode.UNTOLERATED_TAINT, CauseCode.STORAGE_CAPACITY):
-            return origin.is_on_one_host or self.main.cause.key.startswith((*STATUS_TAINTS, "node-role."))
-        limits = (limit for limit in self.narrowing.limits if _origin_of(limit, self.origins) == origin)
+            key = self.main.cause.key
+            return origin.is_on_one_host or is_status_taint(key) or is_system_taint(key)
+        limits = (limit for limit in self.narrowing.limits if origin_of(limit, self.origins) == origin)
         return bool(origin.bound_claim) or any(only_rejected_by(limit, self.reasons) for limit in limits)
 
     def _is_named(self, limit: Origin) -> bool:
         """Return whether another sentence shows a requirement already, as `in pool gpu` does for `pool=gpu`."""
         if self._pin and (limit is self._pin or self._pin.is_on_one_host):
             return True
-        if any(limit.requirement in remark.text or remark.code == "MislabeledNodes" for remark in self.surroundings):
+        if any(limit.requirement == fact.requirement or fact.code == "MislabeledNodes" for fact in self.surroundings):
             return True
-        if limit.owner or not limit.scope:
-            return False
-        return limit.scope in self.symptom_text() or f"in pool {limit.scope.rpartition('=')[2]}" in self.symptom_text()
+        in_scope = map(self.origins.by_cause.get, self.origins.causes_in_scope)
+        return limit.owner is None and self.nodes.is_group and limit in in_scope
 
     def _closed_node_remarks(self) -> Iterator[Remark]:
         """Name the taints and cordons on nodes that the pod selects."""
         limits = self.narrowing.limits
         if self.origins.daemon_set or any(remark.code in _ABOUT_CLOSED_NODES for remark in self.surroundings):
             return
-        named = {node for reason in limits if _origin_of(reason, self.origins).requirement for node in reason.nodes}
+        named = {node for reason in limits if origin_of(reason, self.origins).requirement for node in reason.nodes}
         counts_nodes = any(remark.code == "TooFewNodes" for remark in self.surroundings)
         for reason in limits if self.limit_origins or counts_nodes else ():
             if nodes := [node for node in reason.nodes if node not in named]:
                 named.update(nodes)
                 values = placeholders(reason, NamedNodes(nodes))
-                if reason.cause.code != CauseCode.CORDONED or not self.origins.scope.startswith("left"):
+                is_system = is_system_taint(reason.cause.key) and not counts_nodes
+                if not (is_system or reason.cause.code in SHORTAGES or reason.cause in self.origins.causes_in_scope):
                     yield Remark("Selection", wording_of(reason)[0].format_map(values))
 
     def _further_shortages(self) -> Iterator[Remark]:
@@ -257,7 +240,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
                 yield Remark(reason.cause.code, shortage_clause(reason, self.nodes, "it also requests"))
 
     def _clause(self, reason: ReasonGroup, names: Sequence[str]) -> str:
-        origin = _origin_of(reason, self.origins)
+        origin = origin_of(reason, self.origins)
         nodes = self.origins.named_nodes(names, self.narrowing)
         if reason.cause.code == CauseCode.CORDONED:
             return self._cordon_clause(nodes)
@@ -271,7 +254,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         if origin.demand and nodes.scope is None:
             return f"{origin.demand}, which rules out {nodes}"
         if origin.demand:
-            return f"{origin.demand}, which no node {'can reach' if origin.bound_claim else 'matches'}"
+            none = f"no node {USABLE}" if self.origins.bystanders.difference(reason.nodes) else "no node"
+            return f"{origin.demand}, which {none} {'can reach' if origin.bound_claim else 'matches'}"
         return wording_of(reason)[0].format_map(placeholders(reason, nodes) | {"requirement": origin.requirement})
 
     def _cordon_clause(self, nodes: NamedNodes) -> str:
@@ -351,7 +335,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         is_own_cordon = cause.code == CauseCode.CORDONED and not self.origin.is_drained
         if self.traced_hint and (is_own_cordon or cause.code == CauseCode.VOLUME_TOPOLOGY):
             return ""
-        code = CauseCode.CORDONED if cause.key.startswith(STATUS_TAINTS) else cause.code
+        code = CauseCode.CORDONED if is_status_taint(cause.key) else cause.code
         return LOCAL_VOLUME_STEPS.get(code, "").format_map(self._values)
 
     def own_settings(self) -> Iterator[Setting]:
@@ -371,212 +355,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             )
 
 
-class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
-    """A filter rejects a DaemonSet pod on its own node."""
-
-    daemon_set: NamedObject
-
-    def details(self) -> Iterator[Remark]:
-        """See `BlockCause.details`."""
-        yield from super().details()
-        yield Remark(
-            "OwnNode",
-            "a DaemonSet pod can run only on its own node, so new nodes do not help",
-            is_aside=self.main.too_large,
-        )
-
-    def hint(self) -> str:
-        """See `BlockCause.hint`. Preemption comes last, because nothing shows that its victims fit elsewhere."""
-        values = self._values
-        name = self.daemon_set.name
-        if self.main.too_large:
-            return (
-                f"Lower the {values['key']} request of DaemonSet {name} below {values['largest']}, "
-                "or keep it off nodes this small"
-            )
-        if self.code not in SHORTAGES:
-            return super().hint()
-        need = "a pod slot" if self.code == CauseCode.TOO_MANY_PODS else f"{values['missing']} {values['key']}"
-        step = f"Free {need} on {values['first']} by shrinking or moving the workload that fills it"
-        return f"{step}. A higher PriorityClass would preempt pods there, which may fit nowhere else"
-
-
-class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict=True):
-    """Two requirements each select nodes, but no node satisfies both."""
-
-    @property
-    def _origins(self) -> tuple[Origin, ...]:
-        return self.origin, *self.limit_origins
-
-    @property
-    def is_split(self) -> bool:
-        """Whether all requirements are those of bound volumes."""
-        return all(origin.bound_claim for origin in self._origins)
-
-    @property
-    def misplaced(self) -> Origin | None:
-        """The volume that its StorageClass placed where the pod cannot run. The next one may be misplaced too."""
-        return None if self.is_split else next((origin for origin in self._origins if origin.immediate_class), None)
-
-    @property
-    def _fails_alone(self) -> bool:
-        """Whether no node at all has the selected label, so that the other requirements are beside the point."""
-        is_everywhere = len(self.main.nodes) == len(self.narrowing.all_nodes)
-        key = self.main.cause.key
-        # If a volume or another rule also names a zone, a node in the missing zone would not help.
-        has_rival = key == ZONE and any(
-            limit.cause.code == CauseCode.VOLUME_TOPOLOGY or limit.cause.key in (ZONE, HOSTNAME)
-            for limit in self.narrowing.limits
-        )
-        fails_as_whole = self.main.cause.code == CauseCode.NODE_AFFINITY and not key
-        return is_everywhere and (fails_as_whole or self._is_observed(self.main)) and key != HOSTNAME and not has_rival
-
-    def symptom_text(self) -> str:
-        """See `FilterRejection.symptom_text`."""
-        if self._fails_alone:
-            return super().symptom_text()
-        if not all(origin.demand for origin in self._origins):
-            return self._conflict
-        first, *others = self.limit_origins
-        if first.bound_claim and not (first.is_on_one_host or others or self.is_split):
-            return f"{first.demand}, where no node matches {self.origin.requirement}"
-        return f"{self.origin.demand}, but {' and '.join(origin.demand for origin in self.limit_origins)}"
-
-    @property
-    def _conflict(self) -> str:
-        return f"no node satisfies both {self.origin.requirement} and {self.limit_text}"
-
-    def details(self) -> Iterator[Remark]:
-        """See `BlockCause.details`."""
-        if self._fails_alone:
-            yield from self.origin.remarks
-            yield from (replace(remark, is_aside=True) for remark in (*self._selection_remarks(), *self.surroundings))
-            return
-        if any(origin.bound_claim for origin in self._origins):
-            yield Remark("Contradiction", "a bound volume cannot move to other nodes")
-        elif self.symptom_text() != self._conflict:
-            yield Remark("Contradiction", "no node satisfies both")
-        yield from (remark for origin in self._origins for remark in origin.remarks)
-        yield from self.surroundings
-        if self.is_split:
-            yield Remark("SplitVolumes", "new nodes do not help")
-
-    def summary(self) -> str:
-        """See `BlockCause.summary`."""
-        return "no node can reach all volumes of the pod" if self.is_split else self._conflict
-
-    def hint(self) -> str:
-        """See `BlockCause.hint`. Editing the PV of a bound volume would not move the disk."""
-        if self._fails_alone and not self.misplaced:
-            return super().hint()
-        others = " and ".join(origin.requirement for origin in self._origins if not origin.bound_claim)
-        if volume := self.misplaced:
-            return (
-                f"Change {others} to allow a node {volume.scope}. If the data is not needed, instead recreate "
-                f"StorageClass {volume.immediate_class} with WaitForFirstConsumer, then PVC {volume.bound_claim} "
-                "and its pod"
-            )
-        if not (claims := sorted({origin.bound_claim for origin in self._origins if origin.bound_claim})):
-            hint = self.traced_hint or next(
-                (origin.hint for origin in self.limit_origins if origin.is_on_one_host), ""
-            )
-            return hint or f"Add a node that meets both requirements, or remove {self.origin.requirement}"
-        names = " and ".join(claims)
-        if others:
-            scope = next(origin.scope for origin in self._origins if origin.bound_claim)
-            return (
-                f"Change {others} to allow a node {scope}. "
-                f"Or copy the data of PVC {names} to storage that the pod's nodes can reach"
-            )
-        return (
-            f"Back up the data, which deleting a PVC can destroy, and recreate PVC {names} with a StorageClass that "
-            "has volumeBindingMode: WaitForFirstConsumer"
-        )
-
-
-def filter_rejection(
-    reasons: Sequence[ReasonGroup], origins: Origins = _UNTRACED, surroundings: tuple[Remark, ...] = ()
-) -> FilterRejection:
-    """Return what stops a pod on the nodes where it belongs. There must be a reason."""
-    if origins.daemon_set is not None:
-        reasons = _on_own_node(reasons)
-    narrowing = narrow(reasons)
-    if origins.daemon_set is not None:
-        limits = [limit for limit in narrowing.limits if limit.cause.code != CauseCode.NODE_AFFINITY]
-        narrowing = narrowing._replace(limits=limits)
-    return _rejection(reasons, narrowing, origins, surroundings)
-
-
-def led_by_node(cause: BlockCause, node: str) -> BlockCause:
-    """Of several constraints that each reject some eligible nodes, lead with the one on the closest `node`."""
-    if type(cause) is not FilterRejection or cause.is_decisive or cause.main.cause.code in SHORTAGES:
-        return cause
-    obstacles = sorted(cause.narrowing.obstacles, key=lambda obstacle: node not in obstacle[1])
-    if obstacles[0][0] is cause.main or outranks_size(cause.main, obstacles[0][0], cause.reasons):
-        return cause
-    return _rejection(cause.reasons, cause.narrowing._replace(obstacles=obstacles), cause.origins, ())
-
-
-def _rejection(
-    reasons: Sequence[ReasonGroup], narrowing: Narrowing, origins: Origins, surroundings: tuple[Remark, ...]
-) -> FilterRejection:
-    reason = narrowing.obstacles[0][0]
-    origin = _origin_of(reason, origins)
-    code = reason.cause.code
-    # More capacity would pay for a mere default, and the repair of one node would leave the fault of all.
-    is_default = code == CauseCode.INSUFFICIENT_RESOURCE and origin.owner is not None
-    is_shared_fault = any(remark.code == "SharedFault" and remark.reason for remark in surroundings)
-    has_candidates = any(remark.candidates for remark in surroundings)
-    cause = FilterRejection(
-        code=code,
-        owner=origin.owner,
-        field=origin.field or ".".join(map(str, reason.field_path)),
-        is_decisive=origin.owner is not None and reason.too_large,
-        recurs=origin.recurs,
-        hint_first=(is_default and not has_candidates) or is_shared_fault,
-        needs_pod_deletion=origins.outlives_template and _changes_template(reason, origin),
-        reasons=reasons,
-        narrowing=narrowing,
-        origins=origins,
-        surroundings=surroundings,
-    )
-    return _most_specific(cause)
-
-
-def _most_specific(cause: FilterRejection) -> FilterRejection:
-    if cause.limit_origins and cause.code in SELECTING_CAUSES:
-        contradiction = ContradictingRequirements(**asdict(cause))
-        if volume := contradiction.misplaced:
-            owner = NamedObject(kind="StorageClass", name=volume.immediate_class)
-            return replace(contradiction, owner=owner, field="volumeBindingMode", recurs=True)
-        return replace(contradiction, is_decisive=contradiction.is_split or bool(cause.origins.daemon_set))
-    if cause.origin.is_static_binding:
-        return replace(cause, code="StaticBinding", is_decisive=True, rules_out=frozenset({FixKind.STORAGE_CLASS}))
-    if (daemon_set := cause.origins.daemon_set) is not None:
-        pinned = replace(cause, owner=cause.owner or daemon_set, is_decisive=True)
-        return DaemonSetRejection(**asdict(pinned), daemon_set=daemon_set)
-    return cause
-
-
-def _on_own_node(reasons: Sequence[ReasonGroup]) -> Sequence[ReasonGroup]:
-    """The affinity that pins a DaemonSet pod is never the cause, if another reason rejects the pod's own node."""
-    narrowing = narrow(reasons)
-    reason = narrowing.obstacles[0][0]
-    own_nodes = set(narrowing.all_nodes).difference(reason.nodes)
-    if reason.cause.code != CauseCode.NODE_AFFINITY or len(own_nodes) != 1:
-        return reasons
-    return [replace(reason, nodes=[*own_nodes]) for reason in reasons if own_nodes.issubset(reason.nodes)]
-
-
-def _origin_of(reason: ReasonGroup, origins: Origins) -> Origin:
+def origin_of(reason: ReasonGroup, origins: Origins) -> Origin:
+    """Return where a reason comes from. A requirement that was not traced gets a general name."""
     origin = origins.by_cause.get(reason.cause, Origin())
     return replace(origin, requirement=origin.requirement or _REQUIREMENTS.get(reason.cause.code, ""))
-
-
-def _changes_template(reason: ReasonGroup, origin: Origin) -> bool:
-    """Return whether the hint for a reason changes the pod template."""
-    if reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
-        return origin.owner is None and bool(origin.hint)  # the hint for a LimitRange deletes the pod
-    if reason.cause.code == CauseCode.UNTOLERATED_TAINT:
-        return not reason.cause.key.startswith((*STATUS_TAINTS, "node-role."))
-    return reason.cause.code in _TEMPLATE_CAUSES and not (origin.owner and origin.owner.kind == "Namespace")

@@ -11,7 +11,6 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import domain_noun, kubectl_command, listed
-from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
 from kschedctl.causes.steps.edits import ObjectPatch, PodEviction, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
 from kschedctl.causes.steps.step import ChangeStep
@@ -127,7 +126,7 @@ class OldPods(Remark, frozen=True, kw_only=True):
 
 def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
     """Name the old-revision pods without which the pod fits, verified by scheduling it again."""
-    if facts.main.too_large or facts.main.cause.code in NODE_EXCLUDING_CAUSES or not (blocking := _in_the_way(facts)):
+    if facts.main.too_large or facts.main.excludes_nodes or not (blocking := _in_the_way(facts)):
         return cause
     key, pods, node = blocking
     workload = facts.ownership.workload(key)

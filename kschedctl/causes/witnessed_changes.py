@@ -8,7 +8,6 @@ from typing import Any
 from msgspec import UNSET
 
 from kschedctl.causes.comparisons.nodes import compare_labels, compare_tolerations
-from kschedctl.causes.reasons import STATUS_TAINTS
 from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField, Tokens, value_text
 from kschedctl.causes.witnesses import Witnesses
 from kschedctl.objects.grouping import group_pairs
@@ -18,6 +17,7 @@ from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names, nodes_phrase, plural
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE
 from kschedctl.whatif.changes.changes import LabelNodes, TaintNodes
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
@@ -53,7 +53,7 @@ class NodeChanges:
                     yield from self._remove_taint(taint)
 
     def _is_shown(self, mismatch: Mismatch, node: Node) -> bool:
-        if mismatch.required is UNSET or mismatch.key.startswith(STATUS_TAINTS):
+        if mismatch.required is UNSET or is_status_taint(mismatch.key):
             return False
         own = self._witnesses.failing_alike(mismatch, node)
         return own is not None and own.required == mismatch.required

@@ -14,7 +14,6 @@ from kschedctl.causes.comparisons.nodes import compare_labels, compare_toleratio
 from kschedctl.causes.comparisons.running_pods import compare_running_pods
 from kschedctl.causes.inherited import FieldSources
 from kschedctl.causes.owners import in_workload
-from kschedctl.causes.reasons import STATUS_TAINTS
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.suspect import WITNESSES, value_text
 from kschedctl.objects.json_patch import to_document, value_at
@@ -25,6 +24,7 @@ from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.selectors import required_node_affinity
+from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.session import Session
@@ -98,7 +98,7 @@ class Witnesses:
         if mismatch.key == CORDON_TAINT and node.spec.unschedulable:
             return not loaded.spec.unschedulable
         added_keys = {taint.key for taint in node.spec.taints} - {taint.key for taint in loaded.spec.taints}
-        return mismatch.key in added_keys and mismatch.key.startswith(STATUS_TAINTS)
+        return mismatch.key in added_keys and is_status_taint(mismatch.key)
 
     def judged_for_pool(self, mismatch: Mismatch, node: Node) -> Mismatch:
         """Blame a pool's value of a label or taint, if a pod runs on its node thanks to another value.
@@ -169,7 +169,7 @@ def _selected_keys(spec: PodSpec) -> list[str]:
 def _is_needed(mismatch: Mismatch, node: Node, pods: Sequence[Pod]) -> bool:
     """Return whether some pod tolerates a taint as it is, which shows that it reserves the node."""
     taint = next((taint for taint in node.spec.taints if taint.key == mismatch.key), None)
-    if taint is None or mismatch.has is None or taint.key.startswith(STATUS_TAINTS):
+    if taint is None or mismatch.has is None or is_status_taint(taint.key):
         return False
     values = {toleration.value for pod in pods for toleration in pod.spec.tolerations if toleration.key == taint.key}
     if mismatch.required is None:

@@ -95,7 +95,7 @@ def add_causes(result: SimulationResult, cluster: Cluster, preview: Sequence[Tra
         inspection = pod.inspected
         pool_reasons = refusals.get(pod.workload, pod.no_scale_up_reasons)
         if index >= _MAX_TRACED or pod.record is None:
-            cause = with_pool_reasons(inspection.find_symptom(), pool_reasons) if preview else None
+            cause = with_pool_reasons(inspection.find_symptom(), pod.pod, pool_reasons) if preview else None
         else:
             facts = PodFacts(
                 result.session,

@@ -19,6 +19,7 @@ from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
+from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.operations.cluster import Cluster
@@ -35,7 +36,6 @@ from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count, workload_reason
-from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 from kschedctl.whatif.growth.trial import GrowthTrial
 from kschedctl.whatif.risks.disruption import Disruption, refused_restarts
 from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent

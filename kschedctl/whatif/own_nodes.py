@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from functools import cached_property
+from itertools import chain
 from typing import Final
 
 from msgspec import Struct
@@ -23,10 +24,17 @@ from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import is_extended_resource, pod_requests
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.selectors import NodeTerm, lenient_node_terms, matches_any_term, required_node_affinity
+from kschedctl.objects.selectors import (
+    NodeTerm,
+    Requirement,
+    lenient_node_terms,
+    matches_any_term,
+    required_node_affinity,
+)
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.taint_roles import is_status_taint, is_system_taint
 from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.well_known import ARCH, OS
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.volumes.unscheduled_claims import pvc_names
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
@@ -35,6 +43,7 @@ from kschedctl.workloads.replacement_pods import ObjectLookup, controller_templa
 
 SELECTING_CAUSES: Final = (CauseCode.VOLUME_TOPOLOGY, CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
 """The rejections by which a pod or its volume asks for certain nodes. The hardest to change is first."""
+_COMMON_LABELS: Final = ((OS, "linux"), (ARCH, "amd64"))
 
 
 class NodeDemands(Struct, frozen=True):
@@ -64,6 +73,27 @@ class NodeDemands(Struct, frozen=True):
             and all(matches_any_term(terms, node) for terms in self.affinities)
             and self.finds_resources_on(node)
         )
+
+    def singles_out(self, node: Node) -> bool:
+        """Return whether the pod asks for something special about a node, which overrides the node's reservation.
+
+        That is its name, a label, an extended resource or a taint. Nodes of all kinds share a zone, so it is not.
+        """
+        if self.pinned_node == node.name or self.tolerates_by_name(node):
+            return True
+        if self.extended_resources and self.finds_resources_on(node):
+            return True
+        requirements = [Requirement(key, "In", (value,)) for key, value in (self.spec.node_selector or {}).items()]
+        for term in chain.from_iterable(self.affinities):
+            if any(rule.operator == "In" and node.name in rule.values for rule in term.fields):
+                return True
+            requirements += term.expressions
+        return any(_asks_for_special_label(requirement, node) for requirement in requirements)
+
+    def tolerates_by_name(self, node: Node) -> bool:
+        """Return whether one of the pod's tolerations names a lasting taint of a node."""
+        named = [toleration for toleration in self.spec.tolerations if toleration.key]
+        return any(is_tolerated(named, taint) for taint in node.spec.taints if not is_status_taint(taint.key))
 
     def finds_resources_on(self, node: Node) -> bool:
         """Return whether a node has each of the pod's extended resources, free or not."""
@@ -152,6 +182,12 @@ def is_in_service(node: Node) -> bool:
 def is_system_node(node: Node) -> bool:
     """Return whether a taint keeps a node for the control plane or for the cluster's add-ons."""
     return any(taint.is_hard and is_system_taint(taint.key) for taint in node.spec.taints)
+
+
+def _asks_for_special_label(requirement: Requirement, node: Node) -> bool:
+    value = node.metadata.labels.get(requirement.key)
+    is_common = requirement.key.endswith(("/zone", "/region")) or (requirement.key, value) in _COMMON_LABELS
+    return not is_common and requirement.accepts(value) and not requirement.accepts(None)
 
 
 def _has_resource(node: Node, resource: str) -> bool:

@@ -25,6 +25,7 @@ from kschedctl.objects.mismatch import (
     name_distance,
 )
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.selectors import Requirement
@@ -40,30 +41,46 @@ class OwnPools(Struct, frozen=True):
 
     Attributes:
         own: The reasons of the pod's own pools, and those that hold for all pools. A limit goes first.
-        unknown: The reasons of the pools that may be its own, because nothing describes their nodes.
+        unknown: The reasons of the pools that may be its own, because too little describes their nodes. They count
+            if no own pool is known.
+        near: The reasons of the pools that one change would make its own. They count if the pod has no own pool,
+            or if they have made its own nodes.
     """
 
     own: list[NoScaleUpReason]
     unknown: list[NoScaleUpReason]
+    near: list[NoScaleUpReason]
 
 
 def own_pools(
-    demands: NodeDemands, reasons: Iterable[NoScaleUpReason], nodes: Sequence[Node], find: ObjectLookup
+    demands: NodeDemands, reasons: Sequence[NoScaleUpReason], nodes: Sequence[Node], find: ObjectLookup
 ) -> OwnPools:
     """Keep the autoscalers' reasons that are about a pod's own pools. `nodes` are all nodes of the cluster."""
-    pools = OwnPools([], [])
-    for reason in sorted(reasons, key=lambda reason: (reason.code != NoScaleUpCode.LIMIT, not reason.limits)):
+    pools_in_use = {node_pool(node) for node in nodes if demands.is_own(node)} if reasons else set()
+
+    def precedence(reason: NoScaleUpReason) -> tuple[bool, ...]:
+        return not is_at_limit(reason), reason.pool not in pools_in_use, reason.code != NoScaleUpCode.LIMIT
+
+    own = []
+    unknown = []
+    near = []
+    for reason in sorted(reasons, key=precedence):
         pool = find(NodePool, reason.pool) if reason.autoscaler == AutoscalerName.KARPENTER else None
-        if not reason.pool or reason.unusable_node:
-            pools.own.append(reason)
-        elif pool is not None:
-            if is_own_node_pool(demands, pool, nodes):
-                pools.own.append(reason)
-        elif reason.code == NoScaleUpCode.UNKNOWN and not reason.limits:
-            pools.unknown.append(reason)
-        elif _is_own_group(demands, reason):
-            pools.own.append(reason)
-    return pools
+        is_own = is_own_node_pool(demands, pool, nodes) if pool else _is_own_group(demands, reason)
+        if is_own or not reason.pool or reason.unusable_node:
+            own.append(reason)
+        elif reason.remedy or is_at_limit(reason):
+            near.append(reason)
+        elif reason.code == NoScaleUpCode.UNKNOWN:
+            unknown.append(reason)
+    if any(reason.pool for reason in own):
+        return OwnPools(own, [], [reason for reason in near if reason.pool in pools_in_use])
+    return OwnPools(own, unknown, near)
+
+
+def is_at_limit(reason: NoScaleUpReason) -> bool:
+    """Return whether a pool has a limit in the way of every known instance type that suits the pod."""
+    return bool(reason.limits) and reason.code in (NoScaleUpCode.LIMIT, NoScaleUpCode.UNKNOWN)
 
 
 def is_own_node_pool(demands: NodeDemands, pool: NodePool, nodes: Iterable[Node]) -> bool:
@@ -78,6 +95,8 @@ def _is_own_group(demands: NodeDemands, reason: NoScaleUpReason) -> bool:
     """Return whether a node group suits a pod. Its reason is a limit or a backoff only if a new node would fit."""
     if reason.is_too_small:
         return not any(free == 0 and resource in demands.extended_resources for resource, free in reason.shortages)
+    if reason.limits:  # a group without a template reports its limit for any pod
+        return is_at_limit(reason)
     has_remedy = bool(reason.remedy) and not reason.template_labels
     return has_remedy or reason.code in (NoScaleUpCode.LIMIT, NoScaleUpCode.UNAVAILABLE)
 

@@ -1,8 +1,12 @@
-"""Choose the nodes or the pool where a pod belongs, and return what fails there."""
+"""Compare a pod with its own nodes and pools, and return what fails on the closest.
+
+A fault can hide which nodes are the pod's own, as a misspelled label does. So other nodes are compared too, unless
+they are bystanders, and one of them leads if it is only a slip away.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import chain, islice, zip_longest
 from typing import Final, NamedTuple
 
@@ -12,7 +16,7 @@ from kschedctl.autoscaling.results import NoScaleUpReason
 from kschedctl.causes.comparisons import devices, nodes, pods, pools, volumes
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.inherited import FieldSources
-from kschedctl.causes.reasons import STATUS_TAINTS, ReasonGroup, narrow
+from kschedctl.causes.reasons import ReasonGroup
 from kschedctl.causes.witnesses import Witnesses
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import pointer
@@ -21,6 +25,7 @@ from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.mismatch import REPLICAS, Distance, Mismatch, missing_object, total_distance
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.report_object import Setting
+from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.node_edits import has_simulated_cordon
@@ -69,14 +74,12 @@ class _Candidate(NamedTuple):
         mismatches: The likeliest fault first.
         taints: Its taints.
         is_eligible: Whether the pod's requirements leave it.
-        is_reserved: Whether it has a taint that nothing shows to be meant for the pod.
         node: The node, if it exists.
     """
 
     mismatches: list[Mismatch]
     taints: Sequence[Taint]
     is_eligible: bool
-    is_reserved: bool
     node: Node | None = None
 
     @property
@@ -113,7 +116,7 @@ def compare_with_closest(facts: PodFacts) -> ClosestNode:
 class _Search:
     def __init__(self, facts: PodFacts) -> None:
         self._facts = facts
-        self._narrowing = narrow(facts.reasons)
+        self._narrowing = facts.narrowing
         self._witnesses = Witnesses.of(facts.session)
         self._reasons_by_node = group_pairs((node, reason) for reason in facts.reasons for node in reason.nodes)
         self._main_nodes = set(self._narrowing.obstacles[0][1])
@@ -128,8 +131,9 @@ class _Search:
         candidates = sorted(map(self._compare_node, self._sample()), key=self._rank)
         if not candidates:
             return ClosestNode()
-        best = self._best(candidates)
-        pool = self._best_pool(best)
+        own = next((candidate for candidate in candidates if candidate.is_eligible), candidates[0])
+        best = next(candidate for candidate in candidates if candidate is own or _may_replace(candidate, own))
+        pool = self._closer_pool(best)
         first = pool.mismatches if pool else self._changes_on_closed_nodes(best)
         mismatches = (*first, *self._on_existing_nodes(best, candidates))
         return ClosestNode(mismatches, best.node.name if best.node and not pool else "")
@@ -141,22 +145,23 @@ class _Search:
             _MAX_NAMED_NODES,
         ):
             yield from candidate.mismatches
-        others = (
-            candidate
-            for candidate in candidates
-            if (candidate.is_eligible and not candidate.is_reserved) or candidate.is_only_cordoned
-        )
+        others = (candidate for candidate in candidates if candidate.is_eligible or candidate.is_only_cordoned)
         for first, *_ in group_pairs((_kinds(other), other) for other in others if _kinds(other) != kinds).values():
             yield from first.mismatches
         yield from self._selecting_requirements()
 
     def _sample(self) -> list[Node]:
         """Return some nodes of each kind. Those that the question itself closes count only if no other is left."""
-        staying = [node for node in self._nodes if not self._is_closed(node)]
-        groups = sorted(
-            group_pairs((self._kind_of(node), node) for node in staying or self._nodes).values(), key=self._order
-        )
+        kinds = group_pairs((self._kind_of(node), node) for node in self._nodes).values()
+        relevant = [group for group in kinds if not self._is_bystander(group[0])]
+        staying = [group for group in relevant if not self._is_closed(group[0])]
+        groups = sorted(staying or relevant, key=self._order)
         return list(islice(filter(None, chain.from_iterable(zip_longest(*groups))), _MAX_COMPARED_NODES))
+
+    def _is_bystander(self, node: Node) -> bool:
+        if node.name in self._eligible_nodes or node.name in self._facts.sibling_nodes:
+            return False
+        return self._facts.bystanders.includes(node)
 
     def _is_closed(self, node: Node) -> bool:
         if not node.spec.taints:
@@ -165,17 +170,17 @@ class _Search:
             return True
         loaded = self._facts.loaded.find(Node, node.name) or node
         added = (taint for taint in node.spec.taints if taint not in loaded.spec.taints)
-        return any(taint.key.startswith(STATUS_TAINTS) for taint in added)
+        return any(is_status_taint(taint.key) for taint in added)
 
     def _kind_of(self, node: Node) -> object:
         reasons = self._reasons_by_node[node.name]
         labels = node.metadata.labels
         values = [(id(reason), labels.get(reason.cause.key)) for reason in reasons]
-        return *values, node.spec.taints, len(labels), node.name in self._facts.own_nodes
+        return *values, node.spec.taints, len(labels), self._is_closed(node), node.name in self._facts.sibling_nodes
 
     def _order(self, group: Sequence[Node]) -> tuple[bool, bool, int]:
         name = group[0].name
-        return name not in self._facts.own_nodes, name not in self._main_nodes, len(self._reasons_by_node[name])
+        return name not in self._facts.sibling_nodes, name not in self._main_nodes, len(self._reasons_by_node[name])
 
     def _compare_node(self, node: Node) -> _Candidate:
         reasons = sorted(self._reasons_by_node[node.name], key=lambda reason: reason is not self._facts.main)
@@ -185,9 +190,7 @@ class _Search:
         mismatches.sort(
             key=lambda mismatch: (mismatch.distance == Distance.TRANSIENT, mismatch.distance > Distance.NEAR)
         )
-        return _Candidate(
-            mismatches, node.spec.taints, node.name in self._eligible_nodes, _is_reserved(mismatches), node
-        )
+        return _Candidate(mismatches, node.spec.taints, node.name in self._eligible_nodes, node)
 
     def _with_holders(self, mismatch: Mismatch, node: Node) -> Mismatch:
         """Blame a shortage on the workload that holds much of the resource, before the size of the node."""
@@ -195,7 +198,7 @@ class _Search:
         if mismatch.distance != Distance.TRANSIENT or has is None or not has.path.startswith(_ALLOCATABLE):
             return mismatch
         holders = [setting for fact in self._facts.symptom.facts() for setting in fact.settings]
-        holders += [has, REPLICAS] if node.name in self._facts.own_nodes else [has]
+        holders += [has, REPLICAS] if node.name in self._facts.sibling_nodes else [has]
         return replace(mismatch, has=holders[0], via=(*holders[1:], *mismatch.via))
 
     def _compare_reason(self, reason: ReasonGroup, node: Node) -> list[Mismatch]:
@@ -211,7 +214,7 @@ class _Search:
         keys = {toleration.key for toleration in self._facts.pod.pod.spec.tolerations}
         failed_keys = {mismatch.key for mismatch in lasting}
         is_tolerated = any(
-            taint.is_hard and taint.key in keys - failed_keys and not taint.key.startswith(STATUS_TAINTS)
+            taint.is_hard and taint.key in keys - failed_keys and not is_status_taint(taint.key)
             for taint in candidate.taints
         )
         is_full = len(lasting) < len(candidate.mismatches)
@@ -221,16 +224,14 @@ class _Search:
         assert candidate.node is not None
         name = candidate.node.name
         size = candidate.mismatches[0].amount
-        is_own = name in self._facts.own_nodes
-        return self._distance(candidate), name not in self._main_nodes, not is_own, not candidate.is_eligible, -size
-
-    def _best(self, candidates: Sequence[_Candidate]) -> _Candidate:
-        """Return the closest eligible node, unless the evidence points to another."""
-        eligible = [candidate for candidate in candidates if candidate.is_eligible]
-        unreserved = [candidate for candidate in candidates if not candidate.is_reserved]
-        own = next((candidate for candidate in eligible if not candidate.is_reserved), None)
-        own = own or next(iter(eligible or unreserved or candidates))
-        return next(candidate for candidate in candidates if candidate is own or _may_replace(candidate, own))
+        has_sibling = name in self._facts.sibling_nodes
+        return (
+            self._distance(candidate),
+            name not in self._main_nodes,
+            not has_sibling,
+            not candidate.is_eligible,
+            -size,
+        )
 
     def _changes_on_closed_nodes(self, best: _Candidate) -> Iterator[Mismatch]:
         """Yield what a drained node shows to have changed, if the pod fails for the same field elsewhere."""
@@ -244,33 +245,31 @@ class _Search:
                 mismatch for mismatch in changed if mismatch.needs and (mismatch.needs, mismatch.key) in fields
             )
 
-    def _best_pool(self, best: _Candidate) -> _Candidate | None:
+    def _closer_pool(self, best: _Candidate) -> _Candidate | None:
         """Return the pool that should have added a node, if it is closer than the existing nodes or is theirs."""
         if self._pinned_node or any(mismatch.distance == Distance.CHANGED for mismatch in best.mismatches):
             return None
         session = self._facts.session
-        own_node = self._own_node(best)
+        own_node = None if best.lasting else best.node
+        if best.lasting and self._facts.main.cause.code == CauseCode.CORDONED:
+            own_node = next(filter(self._is_closed, self._facts.nodes), None)
         own_pool = own_node.metadata.labels.get(NODE_POOL) if own_node else None
         if own_pool and session.autoscaling.enabled and session.cluster.objects.find(NodePool, own_pool) is None:
             mismatch = Mismatch(best.mismatches[0].needs, missing_object(NodePool, own_pool))
-            return _Candidate([mismatch], (), is_eligible=True, is_reserved=False)
+            return _Candidate([mismatch], (), is_eligible=True)
         # A pool gets as far as its limits only if it suits the pod, so it wins a tie.
         reasons = sorted(self._facts.pool_reasons, key=lambda reason: not reason.limits)
         candidates = filter(None, (self._compare_pool(reason, best, own_node) for reason in reasons))
         for pool in sorted(candidates, key=lambda pool: (not pool.is_eligible, self._distance(pool))):
             if pool.is_eligible and all(map(_needs_other_node, best.lasting)):
                 return pool
-            if not pool.is_reserved and self._distance(pool) < self._distance(best) and _may_replace(pool, best):
+            if (
+                not any(map(_is_unrelated_taint, pool.mismatches))
+                and self._distance(pool) < self._distance(best)
+                and _may_replace(pool, best)
+            ):
                 return pool
         return None
-
-    def _own_node(self, best: _Candidate) -> Node | None:
-        """Return a node that would take the pod, if other pods or the question left it free."""
-        if not best.lasting:
-            return best.node
-        eligible = (node for node in self._nodes if node.name in self._eligible_nodes)
-        is_cordoned = self._facts.main.cause.code == CauseCode.CORDONED
-        return next(filter(self._is_closed, eligible), None) if is_cordoned else None
 
     def _compare_pool(self, reason: NoScaleUpReason, best: _Candidate, own_node: Node | None) -> _Candidate | None:
         if not (mismatches := pools.compare_pool(self._facts, reason)):
@@ -283,18 +282,23 @@ class _Search:
                 self._witnesses.judged_for_pool(mismatch, own_node) if _selects_node(mismatch) else mismatch
                 for mismatch in mismatches
             ]
-            return _Candidate(judged, taints, is_eligible=True, is_reserved=False)
+            return _Candidate(judged, taints, is_eligible=True)
+        if not any(map(_selects_node, mismatches)):
+            is_own = reason in (*self._facts.pools.own, *self._facts.pools.near, *self._facts.pools.unknown)
+            return _Candidate(mismatches, taints, is_eligible=True) if is_own else None
         # A pool with labels that the pod finds nowhere else is meant for it, whatever its taints.
         is_selected = any(map(_is_label, best.lasting)) and not any(map(_is_label, mismatches))
-        is_eligible = is_selected or not any(map(_selects_node, mismatches))
-        return _Candidate(mismatches, taints, is_eligible, _is_reserved(mismatches))
+        return _Candidate(mismatches, taints, is_eligible=is_selected)
 
     def _selecting_requirements(self) -> Iterator[Mismatch]:
         """Yield what keeps the pod off other nodes. A taint reserves those that it is not meant for."""
         table = self._facts.session.cluster.nodes
         for limit in () if self._pinned_node else reversed(self._narrowing.limits):
             name = limit.nodes[0]
-            if limit.cause.code == CauseCode.UNTOLERATED_TAINT or name not in table.row_of:
+            if (
+                limit.cause.code in (CauseCode.UNTOLERATED_TAINT, CauseCode.INSUFFICIENT_RESOURCE)
+                or name not in table.row_of
+            ):
                 continue
             if not self._is_closed(node := table.objects[table.row_of[name]]):
                 fields = (mismatch.needs or mismatch.has for mismatch in self._compare_reason(limit, node))
@@ -311,6 +315,10 @@ def _is_taint(mismatch: Mismatch) -> bool:
     return mismatch.has is not None and "/taints/" in mismatch.has.path
 
 
+def _is_unrelated_taint(mismatch: Mismatch) -> bool:
+    return _is_taint(mismatch) and mismatch.distance >= Distance.UNRELATED
+
+
 def _is_label(mismatch: Mismatch) -> bool:
     return mismatch.needs is not None and mismatch.needs.path.startswith(_SELECTORS)
 
@@ -325,10 +333,6 @@ def _needs_other_node(mismatch: Mismatch) -> bool:
     return mismatch.distance > Distance.NEAR and (is_shortage or _selects_node(mismatch))
 
 
-def _is_reserved(mismatches: Iterable[Mismatch]) -> bool:
-    return any(_is_taint(mismatch) and mismatch.distance >= Distance.UNRELATED for mismatch in mismatches)
-
-
 def _may_replace(candidate: _Candidate, own: _Candidate) -> bool:
     """Return whether a pod may belong elsewhere than on its `own` node, if that is closer."""
     if not own.lasting:
@@ -336,4 +340,4 @@ def _may_replace(candidate: _Candidate, own: _Candidate) -> bool:
     if any(mismatch.distance == Distance.ABSENT for mismatch in own.mismatches):
         return True
     has_slip = any(mismatch.distance <= Distance.NEAR for mismatch in candidate.mismatches)
-    return not candidate.is_reserved and (candidate.is_eligible or has_slip)
+    return candidate.is_eligible or has_slip

@@ -78,7 +78,7 @@ def resource_claims(facts: PodFacts, reason: ReasonGroup, node: Node) -> Iterato
         return
     cause = reason.cause
     holder = Setting(object=NamedObject(kind=cause.kind, namespace=cause.namespace, name=cause.name), path="")
-    has = REPLICAS if node.name in facts.own_nodes else holder if cause.name else None
+    has = REPLICAS if node.name in facts.sibling_nodes else holder if cause.name else None
     yield from (
         replace(mismatch, has=has, via=tuple(filter(None, [mismatch.has]))) if has else mismatch
         for mismatch in mismatches

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.reasons import ReasonGroup
+from kschedctl.causes.volumes.claim_trace import trace_claim
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.mismatch import (
@@ -48,7 +49,7 @@ from kschedctl.scheduler.volumes.claims import (
     volume_class_name,
 )
 from kschedctl.scheduler.volumes.near_misses import static_volumes, unfit_fields
-from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER, volume_limit
+from kschedctl.scheduler.volumes.provisioning import volume_limit
 
 _MAX_CANDIDATES: Final = 200
 _VOLUME_FIELDS: Final = {"resources.requests.storage": ("capacity", "storage")}
@@ -110,18 +111,19 @@ class _Claim:
 
     def compare(self, node: Node) -> list[Mismatch]:
         claim = self._claim
+        trace = trace_claim(claim, self._objects)
         if claim.spec.volume_name:
-            if (volume := self._objects.find(PersistentVolume, claim.spec.volume_name)) is None:
+            if (volume := trace.volume) is None:
                 has = missing_object(PersistentVolume, claim.spec.volume_name)
                 return [Mismatch(field_of(self._spec, "volumeName"), has)]
             unfit = [] if is_fully_bound(claim) else list(self._compare_volume(volume))
             return unfit or list(_compare_location(volume, node))
-        if claim.metadata.annotations.get(SELECTED_NODE_ANNOTATION, node.name) != node.name:
+        if trace.selected_node not in ("", node.name):
             needs = field_of(claim, "metadata", "annotations", SELECTED_NODE_ANNOTATION)
             return [Mismatch(needs, field_of(node, "metadata", "name"), distance=Distance.ABSENT)]
-        storage_class = self._objects.find(StorageClass, self._class_name)
-        if storage_class is not None and storage_class.provisioner != NO_PROVISIONER:
-            if storage_class.volume_binding_mode != "WaitForFirstConsumer":  # the pod waits for the provisioner
+        storage_class = trace.storage_class
+        if storage_class is not None and trace.is_provisioned:
+            if trace.is_immediate:  # the pod waits for the provisioner
                 return [Mismatch(self._class_field, field_of(storage_class, "volumeBindingMode"))]
             return [*compare_allowed_topologies(storage_class, node), *self._compare_capacity(storage_class, node)]
         return self._compare_static_volumes(storage_class, node)

@@ -16,7 +16,7 @@ from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import found_label, kubectl_command, requirement_text, title
 from kschedctl.causes.owners import SettingOwners
-from kschedctl.causes.reasons import SHORTAGES, STATUS_TAINTS
+from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.resources.lost_devices import lost_devices
 from kschedctl.causes.suspect import value_text
@@ -27,6 +27,7 @@ from kschedctl.objects.node import Taint
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.similar_names import is_similar
+from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.units import format_quantity
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
@@ -83,7 +84,7 @@ def _device_commands(mismatch: Mismatch) -> tuple[str, ...]:
 
 
 def _says_more(mismatch: Mismatch, cause: FilterRejection) -> bool:
-    if mismatch.distance == Distance.TRANSIENT or (mismatch.key.startswith(STATUS_TAINTS) and _is_taint(mismatch)):
+    if mismatch.distance == Distance.TRANSIENT or (is_status_taint(mismatch.key) and _is_taint(mismatch)):
         return False
     if any(remark.code == "MislabeledNodes" for remark in cause.surroundings):
         return False

@@ -17,9 +17,9 @@ from kschedctl.causes.pods.awaited_pods import lasting_workloads
 from kschedctl.causes.pools.scale_up import NODE_CHANGES
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.reasons import only_rejected_by
-from kschedctl.causes.rejection import filter_rejection
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, patch_step
+from kschedctl.causes.symptom import filter_rejection
 from kschedctl.causes.volumes.claims import bound_volume_affinity
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.json_patch import Operation, add_with_parents, to_document
@@ -32,6 +32,7 @@ from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.products.node_agents import NODE_LABELERS
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.whatif.own_nodes import NodeDemands, node_demands
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.daemon_set import daemon_pod_spec, matches_node, pinned_node, should_run_on
 
@@ -112,8 +113,13 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
 
 def missing_agent(facts: PodFacts) -> AgentFault | None:
     """Detect a faulty agent behind the main reason."""
-    nodes = facts.blocked_nodes
-    return _agent_fault(facts.session.cluster, facts.pod.pod.spec, facts.main, nodes) if nodes else None
+    nodes = [node for node in facts.nodes if not node.spec.unschedulable]
+    if not (nodes and facts.has_one_obstacle):
+        return None
+    fault = _agent_fault(facts.session.cluster, facts.demands, facts.main, nodes)
+    # An agent is right to skip the existing nodes if the pod's own nodes are yet to come from an empty pool.
+    awaits_pool = facts.pools.own or facts.pools.near or facts.pools.unknown
+    return None if fault and not fault.is_decisive and fault.field and awaits_pool else fault
 
 
 def unready_nodes(attempt: FailedAttempt) -> AgentFault | None:
@@ -122,20 +128,21 @@ def unready_nodes(attempt: FailedAttempt) -> AgentFault | None:
         if reason is attempt.main or not reason.cause.key.endswith(_STARTUP_TAINT_SUFFIX):
             continue
         nodes = list(map(attempt.node, only_rejected_by(reason, attempt.reasons)))
-        if nodes and (cause := _agent_fault(attempt.cluster, attempt.decision.pod.pod.spec, reason, nodes)):
+        demands = node_demands(attempt.decision.pod.pod, attempt.cluster.objects.find)
+        if nodes and (cause := _agent_fault(attempt.cluster, demands, reason, nodes)):
             others = filter_rejection(attempt.reasons, attempt.origins).facts_after("on the other nodes")
             return cause.with_remarks(Remark("IdleNodes", f"the pod would otherwise fit on {_names(nodes)}"), *others)
     return None
 
 
 def _agent_fault(
-    cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Sequence[Node]
+    cluster: ClusterState, demands: NodeDemands, reason: ReasonGroup, nodes: Sequence[Node]
 ) -> AgentFault | None:
     """Return the fault of the agent behind `reason`, which rejects a pod on `nodes`, where it otherwise belongs."""
-    reserved = _reserved(spec, nodes)
+    reserved = [node for node in nodes if demands.tolerates_by_name(node)]
     nodes = reserved or nodes
     is_meant = bool(reserved) or reason.cause.code in (CauseCode.UNTOLERATED_TAINT, CauseCode.CSI_DRIVER_MISSING)
-    for need in _needs(cluster, spec, reason, nodes):
+    for need in _needs(cluster, demands.spec, reason, nodes):
         # Products ship a DaemonSet for each platform, so one that selects the nodes goes first.
         agents = [agent for agent in need.agents if _selected(agent, nodes)] or need.agents
         faults = [_fault(cluster, agent, nodes) for agent in agents]
@@ -153,16 +160,6 @@ def _agent_fault(
             fault=fault,
         )
     return None
-
-
-def _reserved(spec: PodSpec, nodes: Sequence[Node]) -> list[Node]:
-    """Return the nodes that are meant for a pod, as a taint shows that it tolerates by name."""
-    own = [
-        toleration
-        for toleration in spec.tolerations
-        if toleration.key and not toleration.key.startswith("node.kubernetes.io/")
-    ]
-    return [node for node in nodes if any(is_tolerated(own, taint) for taint in node.spec.taints)]
 
 
 def _needs(cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Sequence[Node]) -> Iterator[_Need]:

@@ -12,22 +12,32 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.causes.base import ComparisonCause, Remark, named
+from kschedctl.causes.base import ComparisonCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable
-from kschedctl.causes.naming import USABLE, NamedNodes, alternatives, found_label, kubectl_command, requirement_text
-from kschedctl.causes.reasons import SELECTING_CAUSES, STATUS_TAINTS, only_rejected_by
+from kschedctl.causes.inherited import inherited_field
+from kschedctl.causes.naming import (
+    USABLE,
+    NamedNodes,
+    alternatives,
+    found_label,
+    kubectl_command,
+    requirement_text,
+    title,
+)
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.reasons import only_rejected_by
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import patch_step
-from kschedctl.objects.core import Namespace, RuntimeClass
-from kschedctl.objects.json_patch import add_with_parents, to_document
+from kschedctl.objects.core import Namespace
+from kschedctl.objects.json_patch import add_with_parents, pointer, to_document
 from kschedctl.objects.meta import NodeSelector
 from kschedctl.objects.node import Taint
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.similar_names import closest_name
+from kschedctl.objects.taint_roles import is_status_taint, is_system_taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import HOSTNAME, NOT_READY_TAINT, ZONE
 from kschedctl.products.accelerators import names_accelerator
@@ -35,11 +45,10 @@ from kschedctl.scheduler.cache.mutation.platform_admission import platform_with_
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.whatif.node_planning.shared_faults import shared_faults
+from kschedctl.whatif.own_nodes import SELECTING_CAUSES
 from kschedctl.workloads.replacement_pods import controller_template_spec
 
 _PINNED_HINT: Final = "Unless the pod needs that node's data or hardware, select a label that several nodes have"
-_RESERVING_TAINTS: Final = (*STATUS_TAINTS, "node-role.", "CriticalAddonsOnly")
-"""Nodes with these taints are no spare capacity, however empty."""
 _NETWORK_FAULT: Final = "NetworkPluginNotReady"
 """The reason that the kubelet passes on from the container runtime in its Ready condition."""
 _SELECTOR_OFF: Final = "That turns the default selector off for all its new pods"
@@ -54,13 +63,13 @@ def selector_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Ite
     """Yield the RuntimeClass, platform or template that sets a nodeSelector."""
     label = f"{cause.key}={(pod.spec.node_selector or {}).get(cause.key, '')}"
     selector = f"nodeSelector {label}"
-    runtime_class = objects.find(RuntimeClass, pod.spec.runtime_class_name or "")
-    if runtime_class and runtime_class.scheduling and cause.key in runtime_class.scheduling.node_selector:
-        name = f"RuntimeClass {runtime_class.name}"
+    inherited = inherited_field(pointer("spec", "nodeSelector", cause.key), pod.spec, pod.namespace, objects)
+    if inherited and (runtime_class := inherited.source.object):
+        name = title(runtime_class)
         hint = f"Add nodes that run {name} and have its label, or use another runtimeClassName"
         yield Origin(
             f"{selector} of {name}",
-            named(runtime_class),
+            runtime_class,
             "scheduling.nodeSelector",
             hint,
             demand=f"its {name} selects {label}",
@@ -177,7 +186,7 @@ def wrong_effect(attempt: FailedAttempt) -> WrongEffect | None:
     for reason in (reason for reason in attempt.reasons if reason.cause.code == CauseCode.UNTOLERATED_TAINT):
         key = reason.cause.key
         own = [toleration for toleration in tolerations if toleration.key == key and toleration.effect]
-        if not own or key.startswith(_RESERVING_TAINTS):
+        if not own or _is_never_spare(reason):
             continue
         corrected = [*tolerations, *(replace(toleration, effect="") for toleration in own)]
         nodes = map(attempt.node, only_rejected_by(reason, attempt.reasons))
@@ -251,10 +260,10 @@ def _near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
     for reason, fitting in _single_failures(attempt):
         code = reason.cause.code
         idle = [node for node in fitting if _is_idle(node, attempt)]
-        check = attempt.origins.by_cause.get(reason.cause, Origin()).requirement or "its node affinity"
+        check = attempt.origins.by_cause.get(reason.cause, Origin()).requirement or "node affinity"
         if code == CauseCode.NODE_SELECTOR:
             yield from _mislabeled(reason, fitting, idle, attempt)
-        if reason is main:
+        if reason is main or attempt.origins.bystanders.issuperset(fitting):
             continue
         if code == CauseCode.CORDONED:
             yield _cordoned(fitting, idle)
@@ -263,12 +272,11 @@ def _near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
                 "IdleNodes", f'the taint "{reason.cause.key}" reserves {_empty_nodes_text(idle)} for other pods'
             )
         elif idle:
-            yield Remark("IdleNodes", f"only {check} keeps it off {_empty_nodes_text(idle)}")
+            yield Remark("IdleNodes", f"only {check} keeps it off {_empty_nodes_text(idle)}", requirement=check)
         elif code in SELECTING_CAUSES and main.cause.code not in SELECTING_CAUSES:
-            text = f"{check} rules out {plural(len(fitting), 'other node')} with enough free capacity"
-            text = text if text.startswith(("its ", "the ")) else f"the {text}"
+            text = f"the {check} rules out {plural(len(fitting), 'other node')} with enough free capacity"
             hint = f"Change {check} to allow nodes that stay, before draining" * attempt.is_drained
-            used.append((len(fitting), Remark("OtherPool", text, hint)))
+            used.append((len(fitting), Remark("OtherPool", text, hint, requirement=check)))
     if used and (attempt.is_drained or (attempt.is_shortage and not attempt.remarks)):
         yield max(used, key=lambda usage: usage[0])[1]
 
@@ -280,10 +288,15 @@ def _single_failures(attempt: FailedAttempt) -> Iterator[tuple[ReasonGroup, list
         for reason in (
             reason for reason in attempt.reasons if reason.cause.code == code and reason.cause.key != HOSTNAME
         ):
-            is_reserved = code == CauseCode.UNTOLERATED_TAINT and reason.cause.key.startswith(_RESERVING_TAINTS)
             fitting = [node for node in reason.nodes if failure_counts[node] == 1 and not attempt.is_departing(node)]
-            if fitting and not is_reserved:
+            if fitting and not _is_never_spare(reason):
                 yield reason, fitting
+
+
+def _is_never_spare(reason: ReasonGroup) -> bool:
+    """Return whether a taint shows that nodes are no spare capacity, however empty they are."""
+    key = reason.cause.key
+    return reason.cause.code == CauseCode.UNTOLERATED_TAINT and (is_status_taint(key) or is_system_taint(key))
 
 
 def _is_idle(node: str, attempt: FailedAttempt) -> bool:
@@ -323,7 +336,7 @@ def _mislabeled(
         elif "/" not in key:
             found = label
         else:  # the keys are long, and the values equal
-            demand = demand.removesuffix(f"={value}")
+            demand = f"its nodeSelector asks for {key}"
             found = other_key
         yield Remark(
             "MislabeledNodes",

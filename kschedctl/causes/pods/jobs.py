@@ -8,7 +8,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import kubectl_command, listed, title
-from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
 from kschedctl.objects.apps import Job
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
@@ -102,10 +101,14 @@ def job_deadlock(facts: PodFacts) -> JobDeadlock | None:
     pod = facts.pod
     resource = facts.main.cause.key
     is_shortage = facts.main.cause.code == CauseCode.INSUFFICIENT_RESOURCE and not facts.main.too_large
-    if not is_shortage or HASH_LABEL in pod.pod.labels or (own_job := _job(facts, pod)) is None:
+    if (
+        not (is_shortage and facts.has_one_obstacle)
+        or HASH_LABEL in pod.pod.labels
+        or (own_job := _job(facts, pod)) is None
+    ):
         return None
     jobs = _waiting_jobs(facts)
-    nodes = facts.blocked_nodes
+    nodes = facts.nodes
     if own_job not in jobs.values() or not nodes or not _needs_their_pods(facts, jobs):
         return None
     rows = {cluster.nodes.row_of[node.name] for node in nodes}
@@ -143,7 +146,7 @@ def _needs_their_pods(facts: PodFacts, jobs: Mapping[int, WorkloadKey]) -> bool:
         return False
     has_fitting_node = False
     free = (cluster.nodes.allocatable - cluster.usage.requested)[:, column]
-    for row in (cluster.nodes.row_of[node.name] for node in facts.blocked_nodes):
+    for row in (cluster.nodes.row_of[node.name] for node in facts.nodes):
         missing = facts.pod.pod_class.requests[resource] - int(free[row])
         held = 0
         for record in (cluster.pods.records[pod] for pod in cluster.usage.pods[row]):
@@ -227,10 +230,7 @@ def whole_job(facts: PodFacts) -> WholeJob | None:
     job = facts.workload
     if facts.main.cause.code != CauseCode.INSUFFICIENT_RESOURCE or not (roles := _roles(facts)):
         return None
-    excluded = {
-        node for reason in facts.reasons if reason.cause.code in NODE_EXCLUDING_CAUSES for node in reason.nodes
-    }
-    rows = [row for row, name in enumerate(cluster.nodes.names) if name not in excluded and cluster.present.mask[row]]
+    rows = [cluster.nodes.row_of[node.name] for node in facts.nodes]
     # A member that runs on a node that this pod cannot use does not compete with it.
     rivals = [(record, role) for record, role in roles if cluster.pods.node[record.id] in (-1, *rows)]
     shortages = (

@@ -11,7 +11,6 @@ from kschedctl.causes.base import ComparisonCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
 from kschedctl.causes.naming import alternatives, domain_noun, listed, titles
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.reasons import narrow
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.phrases import format_names, plural
@@ -97,8 +96,8 @@ def too_few_domains(facts: PodFacts) -> TooFewDomains | None:
     if code not in (CauseCode.POD_ANTI_AFFINITY, CauseCode.SPREAD_MIN_DOMAINS) or key == HOSTNAME:
         return None
     workload = _replicated_owner(facts)
-    values = sorted({node.metadata.labels.get(key, "") for node in facts.blocked_nodes})
-    if workload is None or not values or "" in values:
+    values = sorted({node.metadata.labels.get(key, "") for node in facts.nodes})
+    if workload is None or not facts.has_one_obstacle or "" in values:
         return None
     hard = [
         constraint
@@ -117,7 +116,7 @@ def too_few_domains(facts: PodFacts) -> TooFewDomains | None:
         field=f"spec.template.spec.{'topologySpreadConstraints' if is_spread else 'affinity.podAntiAffinity'}",
         topology_key=key,
         values=values,
-        node_count=len(facts.blocked_nodes),
+        node_count=len(facts.nodes),
         needed=needed,
         spreads_over_zones=ZONE in {constraint.topology_key for constraint in hard} - {key},
     )
@@ -262,7 +261,7 @@ def repelling_workloads(attempt: FailedAttempt) -> Iterator[Remark]:
                 keys.update(requirement.key for requirement in term.selector.requirements)
     if others := sorted(owners - {attempt.owner_of(pod)}, key=str):
         names = titles(others)
-        nodes = attempt.origins.named_nodes(attempt.nodes, narrow(attempt.reasons))
+        nodes = attempt.origins.named_nodes(attempt.nodes, attempt.narrowing)
         labels = pod.pod.labels
         selected = ", ".join(f"{key}={labels[key]}" for key in sorted(keys) if key in labels)
         yield Remark(

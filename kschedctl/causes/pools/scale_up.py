@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import asdict, replace
@@ -12,18 +12,24 @@ from kschedctl.causes.base import BlockCause, ComparisonCause, Remark, named
 from kschedctl.causes.comparisons.nodes import allocatable_amount, request_fields
 from kschedctl.causes.facts import PodFacts, is_movable
 from kschedctl.causes.inherited import FieldSources
-from kschedctl.causes.naming import found_label, listed
+from kschedctl.causes.naming import listed
+from kschedctl.causes.nodes.missing_nodes import NODES_DOWN
 from kschedctl.causes.owners import in_workload
-from kschedctl.causes.reasons import SHORTAGES, narrow
+from kschedctl.causes.reasons import SHORTAGES
+from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.json_patch import add_op, split_pointer
 from kschedctl.objects.phrases import format_names, lower_first
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.units import amount_phrase, format_quantity, format_resource_amount
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.own_nodes import node_demands
+from kschedctl.whatif.own_pools import OwnPools, is_at_limit, own_pools
 
 NODE_CHANGES: Final = frozenset(
     {FixKind.LABEL_NODE, FixKind.NEW_NODE, FixKind.TAINT, FixKind.SELECTOR_DROP, FixKind.SELECTOR_RELAX}
@@ -46,6 +52,9 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
+        return self.symptom.text() if _has_faulty_nodes(self.symptom) else self._pool_text()
+
+    def _pool_text(self) -> str:
         reason = self.reason
         pool = pool_title(reason.autoscaler, reason.pool)
         if not reason.limits:
@@ -64,6 +73,8 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         reason = self.reason
+        if _has_faulty_nodes(self.symptom):
+            yield Remark("NoScaleUp", self._pool_text())
         if reason.limits and reason.autoscaler == AutoscalerName.KARPENTER:
             first, *others = reason.limits
             yield Remark("PoolLimit", f"the NodePool already uses {first.used} {first.resource}")
@@ -80,7 +91,7 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        if not _is_at_limit(self.reason):
+        if not is_at_limit(self.reason):
             return self.reason.remedy
         limit = self.reason.limits[0]
         pool = pool_title(self.reason.autoscaler, self.reason.pool)
@@ -89,11 +100,6 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
         is_karpenter = self.reason.autoscaler == AutoscalerName.KARPENTER
         setting = f"spec.limits.{limit.resource}" if is_karpenter else "the maximum size"
         return f"Raise {setting} of {pool} above {limit.maximum}"
-
-
-def _is_at_limit(reason: NoScaleUpReason) -> bool:
-    """Return whether a pool suits the pod, but has a limit in the way of every known instance type."""
-    return bool(reason.limits) and reason.code in (NoScaleUpCode.LIMIT, NoScaleUpCode.UNKNOWN)
 
 
 def _refusal_text(reason: NoScaleUpReason) -> str:
@@ -105,15 +111,20 @@ def _refusal_text(reason: NoScaleUpReason) -> str:
     return f'{pool} adds no node, with the reason "{reason.message}"'
 
 
-def with_pool_reasons(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -> BlockCause:
-    """Name the setting that keeps the pod's own pool from growing. Pools that the pod does not suit are no cause."""
+def with_pool_reasons(cause: BlockCause, pod: Pod, reasons: Sequence[NoScaleUpReason]) -> BlockCause:
+    """Name the pool that does not grow for a pod whose cluster is gone, as that of a trial is. Only `reasons` tell."""
+    if not reasons:
+        return cause
+    find = Store(()).find
+    return _with_own_pool(cause, own_pools(node_demands(pod, find), reasons, (), find))
+
+
+def _with_own_pool(cause: BlockCause, pools: OwnPools) -> BlockCause:
+    """Name the setting that keeps the pod's own pool from growing."""
     if cause.is_decisive:
         return cause
-    if not (fixable := _fixable(cause, reasons)):
-        return _with_unknown_pools(cause, reasons)
-    reason = min(
-        fixable, key=lambda reason: (reason.code != NoScaleUpCode.LIMIT, not _is_at_limit(reason), not reason.remedy)
-    )
+    if (reason := next(_telling_refusals(cause, pools), None)) is None:
+        return _with_unknown_pools(cause, pools)
     is_karpenter = reason.autoscaler == AutoscalerName.KARPENTER
     field = "spec.template.spec.requirements" if reason.requirement else ""
     pool_cause = PoolDoesNotGrow(
@@ -124,35 +135,36 @@ def with_pool_reasons(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -> 
     )
     if pool_cause.hint():
         return pool_cause
-    # Karpenter reports an unavailable NodePool even if the pod would not suit it.
-    if is_karpenter or reason.limits or not reason.pool or cause.code not in SHORTAGES:
+    if not reason.pool or cause.code not in (*SHORTAGES, *_SELECTIONS) or _has_faulty_nodes(cause):
         return cause.with_remarks(Remark("NoScaleUp", _refusal_text(reason)))
     return cause.with_remarks(Remark("NoScaleUp", "", reason=_refusal_text(reason)))
 
 
-def _fixable(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -> list[NoScaleUpReason]:
-    codes = (NoScaleUpCode.LIMIT, NoScaleUpCode.UNAVAILABLE)
-    fixable = [reason for reason in reasons if reason.code in codes or reason.remedy or _is_at_limit(reason)]
-    if fixable or cause.code not in _SELECTIONS:
-        return fixable
-    # A selector that matches an empty pool is correct.
-    remedy = "Lower the pod's requests, or give {} an instance type that fits them"
-    too_small = (reason for reason in reasons if reason.is_too_small)
-    return [replace(reason, remedy=remedy.format(pool_title(reason.autoscaler, reason.pool))) for reason in too_small]
+def _telling_refusals(cause: BlockCause, pools: OwnPools) -> Iterator[NoScaleUpReason]:
+    """Yield the refusals that say more than the existing nodes do, those with a known remedy first."""
+    yield from (reason for reason in (*pools.own, *pools.near) if is_at_limit(reason) or reason.remedy)
+    yield from (reason for reason in pools.own if reason.code in (NoScaleUpCode.LIMIT, NoScaleUpCode.UNAVAILABLE))
+    for reason in pools.own:
+        if reason.is_too_small and cause.code in _SELECTIONS:  # a selector that matches an empty pool is correct
+            pool = pool_title(reason.autoscaler, reason.pool)
+            yield replace(reason, remedy=f"Lower the pod's requests, or give {pool} an instance type that fits them")
 
 
-def _unknown_pools(reasons: Iterable[NoScaleUpReason]) -> list[str]:
-    return [reason.pool for reason in reasons if reason.code == NoScaleUpCode.UNKNOWN and reason.pool]
+def _has_faulty_nodes(symptom: BlockCause) -> bool:
+    """Return whether the pod needs a new node only because its own are down, which is then said first."""
+    return isinstance(symptom, FilterRejection) and any(remark.code == NODES_DOWN for remark in symptom.surroundings)
 
 
-def _with_unknown_pools(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -> BlockCause:
-    if cause.code not in _SELECTIONS or not (pools := _unknown_pools(reasons)):
+def _with_unknown_pools(cause: BlockCause, pools: OwnPools) -> BlockCause:
+    """Warn that a selector which matches no node may be right, and meant for a pool of which too little is known."""
+    reasons = [reason for reason in (*pools.own, *pools.unknown) if reason.code == NoScaleUpCode.UNKNOWN]
+    if cause.code not in _SELECTIONS or not (names := [reason.pool for reason in reasons if reason.pool]):
         return cause
     hint = (
-        f"If the pod is meant for NodePool {format_names(pools, 2)}, check that its requirements allow an instance "
+        f"If the pod is meant for NodePool {format_names(names, 2)}, check that its requirements allow an instance "
         "type that fits the pod"
     )
-    if groups := _unknown_pools(reason for reason in reasons if reason.autoscaler != AutoscalerName.KARPENTER):
+    if groups := [reason.pool for reason in pools.unknown if reason.autoscaler != AutoscalerName.KARPENTER]:
         hint = (
             f"If the pod is meant for node group {format_names(groups, 2)}, check that the group's cloud tags or "
             "template declare every label and resource that the pod needs"
@@ -202,7 +214,7 @@ class NewNodeTooSmall(PoolDoesNotGrow, frozen=True, kw_only=True):
 
 def _too_small_for_new_nodes(cause: BlockCause, facts: PodFacts) -> NewNodeTooSmall | None:
     """Detect a shortage that freeing existing nodes would not end. A request beyond every node says that itself."""
-    pools = [reason for reason in facts.pool_reasons if reason.shortages and all(free for _, free in reason.shortages)]
+    pools = [reason for reason in facts.pools.own if reason.shortages and all(free for _, free in reason.shortages)]
     if cause.is_decisive or cause.code != CauseCode.INSUFFICIENT_RESOURCE or not pools:
         return None
     reason = min(pools, key=lambda reason: len(reason.shortages))
@@ -235,7 +247,7 @@ def _fits_emptied_node(facts: PodFacts) -> bool:
             for name, amount in requests.items()
         )
 
-    rows = map(cluster.nodes.row_of.get, narrow(facts.reasons).nodes)
+    rows = map(cluster.nodes.row_of.get, facts.narrowing.nodes)
     return any(fits(row) for row in rows if row is not None)
 
 
@@ -260,10 +272,7 @@ class GroupHasOtherLabel(PoolDoesNotGrow, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return (
-            f"it selects {found_label(self.label, [self.selected])}, "
-            f"but node group {self.reason.pool} has {found_label(self.label, [self.offered])}"
-        )
+        return f"its nodeSelector asks for {self.selected}, but node group {self.reason.pool} has {self.offered}"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
@@ -274,7 +283,10 @@ class GroupHasOtherLabel(PoolDoesNotGrow, frozen=True, kw_only=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        return f"Add a node group with {self.label}={self.selected}, or select {self.offered} if the pod can use it"
+        return (
+            f"Set {self.label} to {self.offered} in the nodeSelector, if the pod can use such a node. "
+            f"Otherwise, add a node group with {self.selected}"
+        )
 
     def candidates(self) -> Iterator[ChangeStep]:
         """See `BlockCause.candidates`."""
@@ -299,7 +311,7 @@ def _with_group_label(cause: BlockCause, facts: PodFacts) -> BlockCause:
 
 def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
     """Add what the autoscalers decide, and a recorded refusal that the simulation cannot explain."""
-    cause = _with_group_label(with_pool_reasons(cause, facts.pool_reasons), facts)
+    cause = _with_group_label(_with_own_pool(cause, facts.pools), facts)
     cause = _too_small_for_new_nodes(cause, facts) or cause
     refusal = next((record for record in facts.records if record.reason == "NotTriggerScaleUp"), None)
     if cause.is_decisive or refusal is None:
@@ -308,7 +320,7 @@ def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
     if any(other.code == "NoScaleUp" and other.reason for other in cause.remarks):
         return cause.with_remarks(replace(remark, is_detail=True))
     quote = f"Cluster Autoscaler reports {refusal.text}" if refusal.message else ""
-    if not (groups := _unknown_pools(facts.pool_reasons)):
+    if not (groups := [reason.pool for reason in facts.pools.unknown]):
         return cause.with_remarks(replace(remark, text=quote or remark.text))
     hint = (
         f"Check that the cloud tags or template of node group {format_names(groups, 2)} declare every label and "

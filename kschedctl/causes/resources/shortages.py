@@ -9,28 +9,27 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.refused_fields import resource_setting
+from kschedctl.admission.refused_fields import containers_by_path, resource_setting
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable, pods_by_owner
+from kschedctl.causes.inherited import InheritedField, inherited_field, overhead_source, written_spec
 from kschedctl.causes.naming import kubectl_command, listed, title
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.resources.request_parts import quantity_text, request_parts, request_parts_text, request_setters
-from kschedctl.objects.core import LimitRange
-from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.json_patch import pointer, split_pointer
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.limit_ranger_annotation import LIMIT_RANGER_ANNOTATION
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import parse_quantities, pod_requests, to_resource_units
-from kschedctl.objects.quantity import ZERO, Quantity
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
+from kschedctl.objects.report_object import Setting
 from kschedctl.objects.units import amount_phrase
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.pod_template import template_path
-from kschedctl.workloads.replacement_pods import controller_template_spec
 
 _MIN_SHARE_OF_ONE_NODE: Final = 0.25
 _MIN_FRAGMENTED_SHARE: Final = 0.25
@@ -54,15 +53,8 @@ def request_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iter
     if spec.runtime_class_name and 2 * origin.overhead > to_resource_units(
         resource, pod_requests(spec).get(resource, ZERO)
     ):
-        owner = NamedObject(kind="RuntimeClass", name=spec.runtime_class_name)
-        path = ("overhead", "podFixed", resource)
-        origin = replace(
-            origin,
-            owner=owner,
-            field=".".join(path),
-            path=pointer(*path),
-            demand=f"the overhead of {title(owner)} raises its request to",
-        )
+        demand = f"the overhead of RuntimeClass {spec.runtime_class_name} raises its request to"
+        origin = replace(origin, demand=demand).set_by(overhead_source(spec.runtime_class_name, resource))
     yield origin
 
 
@@ -70,7 +62,7 @@ def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> I
     """Yield the limit or LimitRange that supplies the largest request. A pod of the cluster already has it."""
     if pod.source is None or pod.spec.resources or "/" in resource:
         return
-    written: PodSpec = controller_template_spec(pod.source, objects.find) or pod.source.spec
+    written = written_spec(pod, objects)
     name, amount = _largest_request(resource, pod.spec, written)
     container = next((container for container in written.all_containers if container.name == name), None)
     if container is None or resource in container.resources.requests:
@@ -89,7 +81,11 @@ def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> I
         if resource not in (*container.resources.requests, *container.resources.limits)
     )
     names = list(dict.fromkeys([name, *(container.name for container in unset)]))
-    yield from _limit_range_default(resource, amount, names, pod, objects)
+    path = next(path for path, other in containers_by_path(written).items() if other.name == name)
+    if inherited := inherited_field(
+        path + pointer("resources", "requests", resource), written, pod.namespace, objects
+    ):
+        yield from _limit_range_default(inherited, amount, names, pod)
 
 
 def _largest_request(resource: str, spec: PodSpec, written: PodSpec) -> tuple[str, Quantity]:
@@ -107,54 +103,32 @@ def _largest_request(resource: str, spec: PodSpec, written: PodSpec) -> tuple[st
 
 
 def _limit_range_default(
-    resource: str, amount: Quantity, names: Sequence[str], pod: AdmittedPod, objects: ObjectStore
+    inherited: InheritedField, amount: Quantity, names: Sequence[str], pod: AdmittedPod
 ) -> Iterator[Origin]:
+    """Word a LimitRange's default for the containers with these `names`, if it explains the `amount`."""
+    limit_range = inherited.source.object
+    assert limit_range is not None
+    *_, key, resource = split_pointer(inherited.source.path)
+    default = parse_quantity(inherited.value)
     subject, verb, need = ("containers", "set", "they need") if names[1:] else ("container", "sets", "it needs")
     subject = f"{subject} {format_names(names)}"
     exists = bool(pod.metadata.creation_timestamp)
-    for limit_range, index, key, default in _default_requests(resource, pod.namespace, objects):
-        setting = f"{key}.{resource} of LimitRange {limit_range.full_name}"
-        commands: tuple[str, ...] = ()
-        if default == amount:
-            demand = f"LimitRange {limit_range.name} sets its request to"
-            remark = f"{subject} {verb} no request, so the LimitRange's {key}.{resource} of {default} applies"
-            hint = f"Set resources.requests.{resource} on {subject} to what {need}, or lower {setting}"
-            hint += " and delete the pending pods" * exists
-        elif default < amount and exists and LIMIT_RANGER_ANNOTATION in pod.metadata.annotations:
-            demand = "an earlier LimitRange default set its request to"
-            remark = f"the pod keeps that request, although {setting} is now {default}"
-            commands = (kubectl_command("delete", "pod", pod.name, namespace=pod.namespace),)
-            hint = "Delete the pending pods, so that their replacements get the current default"
-        else:
-            continue
-        yield Origin(
-            owner=named(limit_range),
-            field=f"spec.limits.{key}.{resource}",
-            path=pointer("spec", "limits", index, key, resource),
-            remarks=(Remark("DefaultRequest", remark),),
-            hint=hint,
-            demand=demand,
-            commands=commands,
-        )
-
-
-def _default_requests(
-    resource: str, namespace: str, objects: ObjectStore
-) -> Iterator[tuple[LimitRange, int, str, Quantity]]:
-    """Yield the field of each container limit that gives the default request. The others are only fallbacks."""
-    for limit_range in (
-        limit_range for limit_range in objects.all(LimitRange).values() if limit_range.namespace == namespace
-    ):
-        for index, item in enumerate(limit_range.spec.limits):
-            fields = {
-                "defaultRequest": item.default_request,
-                "default": item.default,
-                "max": item.max,
-                "min": item.min,
-            }
-            key = next((key for key, values in fields.items() if resource in values), None)
-            if item.type == "Container" and key is not None:
-                yield limit_range, index, key, parse_quantities(fields[key])[resource]
+    setting = f"{key}.{resource} of {title(limit_range)}"
+    commands: tuple[str, ...] = ()
+    if default == amount:
+        demand = f"LimitRange {limit_range.name} sets its request to"
+        remark = f"{subject} {verb} no request, so the LimitRange's {key}.{resource} of {default} applies"
+        hint = f"Set resources.requests.{resource} on {subject} to what {need}, or lower {setting}"
+        hint += " and delete the pending pods" * exists
+    elif default < amount and exists and LIMIT_RANGER_ANNOTATION in pod.metadata.annotations:
+        demand = "an earlier LimitRange default set its request to"
+        remark = f"the pod keeps that request, although {setting} is now {default}"
+        commands = (kubectl_command("delete", "pod", pod.name, namespace=pod.namespace),)
+        hint = "Delete the pending pods, so that their replacements get the current default"
+    else:
+        return
+    origin = Origin(remarks=(Remark("DefaultRequest", remark),), hint=hint, demand=demand, commands=commands)
+    yield origin.set_by(inherited.source)
 
 
 def daemon_overhead(attempt: FailedAttempt) -> Iterator[Remark]:
@@ -199,10 +173,6 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
     if not is_sole_shortage or main.too_large or attempt.remarks:
         return
     resource = main.cause.key
-    # Freeing a node does not help if it lacks another of the pod's resources altogether.
-    extended = [name for name in attempt.decision.pod.pod_class.requests if "/" in name]
-    nodes = [node for node in nodes if all(name in attempt.node(node).status.allocatable for name in extended)]
-    attempt = replace(attempt, nodes=nodes)
     amounts = _amounts_by_owner(attempt, resource)
     movable = [_movable_amounts(attempt, node, resource) for node in nodes]
     if not amounts:

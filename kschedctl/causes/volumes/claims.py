@@ -13,6 +13,7 @@ from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin
 from kschedctl.causes.naming import alternatives, kubectl_command, requirement_text
 from kschedctl.causes.nodes.node_selection import terms_text
+from kschedctl.causes.volumes.claim_trace import ClaimTrace, trace_claim
 from kschedctl.causes.volumes.static_binding import (
     missing_default_texts,
     named_volume_origin,
@@ -24,7 +25,7 @@ from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import NodeSelector
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause
@@ -33,7 +34,6 @@ from kschedctl.scheduler.volumes.near_misses import static_volumes
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 
 _MAX_PV_NAME_LENGTH: Final = 30
-NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
 
 
 def unmatched_claim_origin(cause: Cause, _: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
@@ -100,10 +100,11 @@ def topology_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Ite
     if (claim := objects.find(PersistentVolumeClaim, cause.name, cause.namespace)) is None:
         yield from _missing_claim(cause)
         return
-    storage_class = objects.find(StorageClass, claim_class_name(claim))
-    if volume := objects.find(PersistentVolume, claim.spec.volume_name):
-        yield _bound_volume(claim, volume, storage_class, pod.spec, objects)
-    elif node := claim.metadata.annotations.get(SELECTED_NODE_ANNOTATION):
+    trace = trace_claim(claim, objects)
+    storage_class = trace.storage_class
+    if trace.volume:
+        yield _bound_volume(claim, trace.volume, trace, pod.spec, objects)
+    elif node := trace.selected_node:
         yield Origin(
             f"the selected node {node} of PVC {claim.name}",
             named(claim),
@@ -155,7 +156,8 @@ def _deleted_claim(claim: PersistentVolumeClaim) -> Iterator[Origin]:
 def _unbound_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterator[Origin]:
     if origin := unbound_claim_origin(claim, objects):
         yield replace(origin, owner=named(claim), is_static_binding=True)
-    volume = objects.find(PersistentVolume, claim.spec.volume_name)
+    trace = trace_claim(claim, objects)
+    volume = trace.volume
     if volume and (origin := named_volume_origin(claim, volume)):
         yield origin
     if claim.spec.volume_name and volume is None:
@@ -164,13 +166,13 @@ def _unbound_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterat
             hint=f"Create PV {claim.spec.volume_name}, or recreate the PVC with the volumeName of an existing PV",
         )
     if not claim.spec.volume_name:  # otherwise, the reason says what state it is in
-        yield from _unprovisioned_claim(claim, objects)
+        yield from _unprovisioned_claim(claim, trace, objects)
 
 
-def _unprovisioned_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterator[Origin]:
+def _unprovisioned_claim(claim: PersistentVolumeClaim, trace: ClaimTrace, objects: ObjectStore) -> Iterator[Origin]:
     name = f"PVC {claim.name}"
     class_name = claim_class_name(claim)
-    if (storage_class := objects.find(StorageClass, class_name)) is None:
+    if (storage_class := trace.storage_class) is None:
         problem = (
             f"names StorageClass {class_name}, which was not found"
             if class_name
@@ -190,10 +192,10 @@ def _unprovisioned_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> 
             recurs=default is not None,
             commands=(kubectl_command("get", "storageclass"),),
         )
-    elif storage_class.volume_binding_mode != "WaitForFirstConsumer":
+    elif trace.is_immediate:
         text = f"StorageClass {class_name} has volumeBindingMode: Immediate, so the pod waits until the PVC is bound"
         origin = Origin("", named(storage_class), "volumeBindingMode", remarks=(Remark("ImmediateBinding", text),))
-        if storage_class.provisioner == NO_PROVISIONER:
+        if not trace.is_provisioned:
             hint = f"Create a PV that matches {name}, and recreate the class with WaitForFirstConsumer"
             yield replace(origin, clause=f"{name} is not bound, and its StorageClass creates no volumes", hint=hint)
         else:
@@ -224,7 +226,7 @@ def _ignored_template(claim: PersistentVolumeClaim, pod: AdmittedPod, objects: O
 def _bound_volume(
     claim: PersistentVolumeClaim,
     volume: PersistentVolume,
-    storage_class: StorageClass | None,
+    trace: ClaimTrace,
     spec: PodSpec,
     objects: ObjectStore,
 ) -> Origin:
@@ -233,9 +235,8 @@ def _bound_volume(
     immediate_class = ""
     if others := [name for name in _claims_in(location, spec, claim.namespace, objects) if name != claim.name]:
         remarks.append(Remark("OtherClaims", f"PVC {' and '.join(others)} {'are' if others[1:] else 'is'} there too"))
-    is_provisioned = storage_class is not None and storage_class.provisioner != NO_PROVISIONER
-    if storage_class and is_provisioned and storage_class.volume_binding_mode != "WaitForFirstConsumer":
-        immediate_class = storage_class.name
+    if trace.is_provisioned and trace.is_immediate:
+        immediate_class = claim_class_name(claim)
         text = (
             f"StorageClass {immediate_class} has volumeBindingMode: Immediate, so it places volumes without regard "
             "to their pods"
@@ -267,7 +268,7 @@ def _required(volume: PersistentVolume | None) -> NodeSelector | None:
 def bound_volume_affinity(cause: Cause, objects: ObjectStore) -> NodeSelector | None:
     """Return the node affinity of the PV that is bound to the PVC of a reason."""
     claim = objects.find(PersistentVolumeClaim, cause.name, cause.namespace)
-    return _required(objects.find(PersistentVolume, claim.spec.volume_name)) if claim else None
+    return _required(trace_claim(claim, objects).volume) if claim else None
 
 
 def _domains(required: NodeSelector | None, key_suffix: str) -> list[str]:
@@ -291,7 +292,7 @@ def _claims_in(location: str, spec: PodSpec, namespace: str, objects: ObjectStor
     sources = (volume.persistent_volume_claim for volume in spec.volumes)
     for name in dict.fromkeys(source.claim_name for source in sources if source):
         claim = objects.find(PersistentVolumeClaim, name, namespace)
-        volume = objects.find(PersistentVolume, claim.spec.volume_name) if claim else None
+        volume = trace_claim(claim, objects).volume if claim else None
         if volume and location and _location(volume) == location:
             yield name
 
@@ -304,7 +305,8 @@ def with_lost_location(origin: Origin, attempt: FailedAttempt) -> Origin:
     if origin.is_on_one_host:
         return _with_lost_node(origin, _domains(required, HOSTNAME)[0], attempt)
     zones = _domains(required, "/zone")
-    nodes = attempt.cluster.nodes.objects
+    bystanders = attempt.origins.bystanders
+    nodes = [node for node in attempt.cluster.nodes.objects if node.name not in bystanders]
     # A node without a zone label may be there.
     if not zones or any(node.metadata.first_label(ZONE_KEYS) in (None, *zones) for node in nodes):
         return origin
@@ -314,7 +316,8 @@ def with_lost_location(origin: Origin, attempt: FailedAttempt) -> Origin:
             f". If another replica has the data, you can instead give up this one's by deleting PVC "
             f"{origin.bound_claim} and then the pod"
         )
-    return replace(origin, hint=hint, clause=f"{origin.demand}, which has no node")
+    none = "no node it can use" if bystanders.difference(attempt.main.nodes) else "no node"
+    return replace(origin, hint=hint, clause=f"{origin.demand}, which has {none}")
 
 
 def _with_lost_node(origin: Origin, host: str, attempt: FailedAttempt) -> Origin:

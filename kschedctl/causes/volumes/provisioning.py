@@ -192,8 +192,9 @@ def storage_capacity(facts: PodFacts) -> BlockCause | None:
     """Compare a PVC with what its driver publishes for the eligible nodes."""
     objects = facts.session.cluster.objects
     cause = facts.main.cause
-    if cause.code != CauseCode.STORAGE_CAPACITY or not (nodes := facts.blocked_nodes):
+    if cause.code != CauseCode.STORAGE_CAPACITY or not facts.has_one_obstacle:
         return None
+    nodes = facts.nodes
     claim = objects.find(PersistentVolumeClaim, cause.name, cause.namespace)
     if claim is None or (storage_class := objects.find(StorageClass, claim_class_name(claim))) is None:
         return None

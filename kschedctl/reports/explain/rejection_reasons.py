@@ -11,13 +11,13 @@ import numpy as np
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.units import format_request, format_resource_amount
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeReport
 from kschedctl.scheduler.cache.arrays import Column, Ints
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode, is_redundant_cordon_taint
+from kschedctl.whatif.own_nodes import marks_foreign_node, marks_out_of_service
 
 _DIGITS: Final = re.compile(r"([0-9]+)")
 _MAX_TAINT_ROWS: Final = 2
@@ -47,23 +47,23 @@ def group_reasons(nodes: Iterable[NodeReport]) -> list[ReasonGroup]:
 
 def reason_groups(rejections: Iterable[tuple[list[Failure], Ints]], node_names: Sequence[str]) -> list[ReasonGroup]:
     """Group failures that are already paired with the positions of their nodes in `node_names`."""
-    accumulators: dict[tuple[str, str], _ReasonAccumulator] = {}
+    accumulators: dict[tuple[str, str, bool], _ReasonAccumulator] = {}
     for failures, rows in rejections:
         keyed_details = [
             (failure.plugin, subject, detail) for failure in failures for subject, detail in _grouping_keys(failure)
         ]
-        is_otherwise_eligible = not any(
-            detail and detail.cause.code in NODE_EXCLUDING_CAUSES for _, _, detail in keyed_details
-        )
+        is_otherwise_eligible = not any(detail and excludes_node(detail) for _, _, detail in keyed_details)
         is_only_short = all(detail and detail.needs is not None for _, _, detail in keyed_details)
         seen_keys = set()
         for plugin, subject, detail in keyed_details:
             if detail is not None and is_cordon_taint(detail, failures):
                 continue
-            if (group := accumulators.get((plugin, subject))) is None:
-                group = accumulators[plugin, subject] = _ReasonAccumulator(plugin, subject)
-            if (plugin, subject) not in seen_keys:
-                seen_keys.add((plugin, subject))
+            # Nodes without any GPU are another matter than those whose GPUs are taken.
+            key = (plugin, subject, detail is not None and excludes_node(detail))
+            if (group := accumulators.get(key)) is None:
+                group = accumulators[key] = _ReasonAccumulator(plugin, subject)
+            if key not in seen_keys:
+                seen_keys.add(key)
                 group.rows.append(rows)
                 group.node_count += len(rows)
             if detail is not None:
@@ -77,9 +77,14 @@ def reason_groups(rejections: Iterable[tuple[list[Failure], Ints]], node_names: 
     return [_reason_group(group, *sorted_nodes) for group in largest_groups_first]
 
 
+def excludes_node(detail: FailureDetail) -> bool:
+    """Check whether a detail shows that the node is not the pod's own, or is out of service."""
+    return marks_foreign_node(detail.cause, detail.total) or marks_out_of_service(detail.cause)
+
+
 def eligible_first(reasons: Sequence[ReasonGroup]) -> list[ReasonGroup]:
     """Shorten reasons for one screen: why the eligible nodes fail, then what excludes the other nodes."""
-    excluding_reasons = [reason for reason in reasons if reason.cause.code in NODE_EXCLUDING_CAUSES]
+    excluding_reasons = [reason for reason in reasons if reason.excludes_nodes]
     excluded_nodes = {node for reason in excluding_reasons for node in reason.nodes}
     eligible_node_reasons = [
         replace(reason, text=reason.eligible_text or reason.text, nodes=nodes)

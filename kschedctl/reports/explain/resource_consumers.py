@@ -7,7 +7,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
 from kschedctl.causes.resources.request_parts import request_parts_text
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.grouping import group_pairs, sum_by_key
@@ -16,7 +15,7 @@ from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.units import amount_phrase, format_resource_amount
 from kschedctl.reports.explain.closest_node import nearest_nodes
 from kschedctl.reports.explain.model import DeviceHolder, Explanation, FailureDetail, Holder, NodeReport
-from kschedctl.reports.explain.rejection_reasons import group_by_failures
+from kschedctl.reports.explain.rejection_reasons import excludes_node, group_by_failures
 from kschedctl.reports.sentences import format_duration, join_names
 from kschedctl.scheduler.cache.affinity_terms import parse_affinity_terms
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -178,9 +177,9 @@ def device_consumers(decision: Decision, rejected_nodes: Sequence[NodeReport]) -
     """List the ResourceClaims that block the pod, on the closest eligible node that has any."""
     contended_nodes: set[str] = set()
     for failures, node_names in group_by_failures(rejected_nodes):
-        causes = [detail.cause for failure in failures for detail in failure.details]
-        is_contended = any(cause.code == CauseCode.DEVICES and cause.name for cause in causes)
-        if is_contended and all(cause.code not in NODE_EXCLUDING_CAUSES for cause in causes):
+        failed = [detail for failure in failures for detail in failure.details]
+        is_contended = any(detail.cause.code == CauseCode.DEVICES and detail.cause.name for detail in failed)
+        if is_contended and not any(map(excludes_node, failed)):
             contended_nodes.update(node_names)
     consumers: dict[str, DeviceHolder] = {}
     for node in nearest_nodes([node for node in rejected_nodes if node.name in contended_nodes], 1):

@@ -9,8 +9,10 @@ from typing import Final, get_args
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause
+from kschedctl.causes.pods.daemon_sets import DaemonSetRejection
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.rejection import DaemonSetRejection, FilterRejection, filter_rejection
+from kschedctl.causes.rejection import FilterRejection
+from kschedctl.causes.symptom import filter_rejection
 from kschedctl.errors import Place
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural

@@ -13,7 +13,7 @@ from kschedctl.causes.diagnose import find_symptom, trace_origins
 from kschedctl.causes.facts import Origins
 from kschedctl.causes.pools.scale_up import with_pool_reasons
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.rejection import filter_rejection
+from kschedctl.causes.symptom import filter_rejection
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.node_rejections import summarize_node_rejections
 from kschedctl.reports.explain.node_reports import node_reports
@@ -70,7 +70,7 @@ def cause_of_pod(pod: TrackedPod) -> BlockCause | None:
         return inspection.cause
     if not isinstance(inspection, Inspection) or pod.outcome is not Outcome.UNSCHEDULABLE or not inspection.reasons:
         return None
-    return inspection.cause or with_pool_reasons(inspection.find_symptom(), pod.no_scale_up_reasons)
+    return inspection.cause or with_pool_reasons(inspection.find_symptom(), pod.pod, pod.no_scale_up_reasons)
 
 
 class Inspector:

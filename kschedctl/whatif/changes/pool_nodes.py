@@ -17,6 +17,7 @@ from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node, NodeSpec
 from kschedctl.objects.node_pools import node_pool, pool_or_instance_type
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.well_known import ARCH, HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS
 from kschedctl.products.node_types import is_machine_label
 from kschedctl.simulation.api_state import ApiState
@@ -25,7 +26,7 @@ from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.nodes import add_nodes, daemon_pods, lasting_taints, replace_hardware
 from kschedctl.whatif.changes.pool_names import pool_members
 from kschedctl.whatif.changes.pool_types import PoolType, architecture
-from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES, unschedulable_reason
+from kschedctl.whatif.changes.utilization import unschedulable_reason
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
 from kschedctl.workloads.daemon_set import matches_node
 from kschedctl.workloads.uneven_labels import required_labels, uneven_labels

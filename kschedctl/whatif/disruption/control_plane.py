@@ -7,11 +7,11 @@ from collections.abc import Iterable, Set
 from typing import Final
 
 from kschedctl.objects.node import Node
+from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 from kschedctl.workloads.controllers import is_static_pod
 from kschedctl.workloads.daemon_set import matches_node
 from kschedctl.workloads.readiness import is_ready

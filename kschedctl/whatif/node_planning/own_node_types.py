@@ -13,12 +13,13 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool, pool_or_instance_type
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, ZONE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.products.platforms import is_fault_domain
 from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.simulation.nodes import lasting_taints
-from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES, is_tainted_control_plane
+from kschedctl.whatif.changes.utilization import is_tainted_control_plane
 from kschedctl.whatif.node_planning.shared_faults import shared_faults
 
 if TYPE_CHECKING:

@@ -13,13 +13,12 @@ from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVI
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.taint_roles import SYSTEM_POOL_TAINT
+from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES, SYSTEM_POOL_TAINT
 from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.attachments import host_data_volume, local_volumes_by_node
 from kschedctl.simulation.drain_requests import DrainRequests
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 from kschedctl.whatif.disruption.control_plane import ControlPlaneNodes
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules

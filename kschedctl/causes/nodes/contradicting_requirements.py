@@ -1,0 +1,106 @@
+"""A pod without nodes of its own, because its requirements select different ones."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from kschedctl.causes.base import Remark
+from kschedctl.causes.facts import Origin
+from kschedctl.causes.rejection import FilterRejection
+from kschedctl.objects.well_known import HOSTNAME, ZONE
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+
+
+class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict=True):
+    """Two requirements each select nodes, but no node satisfies both."""
+
+    @property
+    def _origins(self) -> tuple[Origin, ...]:
+        return self.origin, *self.limit_origins
+
+    @property
+    def is_split(self) -> bool:
+        """Whether all requirements are those of bound volumes."""
+        return all(origin.bound_claim for origin in self._origins)
+
+    @property
+    def misplaced(self) -> Origin | None:
+        """The volume that its StorageClass placed where the pod cannot run. The next one may be misplaced too."""
+        return None if self.is_split else next((origin for origin in self._origins if origin.immediate_class), None)
+
+    @property
+    def _fails_alone(self) -> bool:
+        """Whether no node at all has the selected label, so that the other requirements are beside the point."""
+        is_everywhere = self.origins.bystanders.union(self.main.nodes).issuperset(self.narrowing.all_nodes)
+        key = self.main.cause.key
+        # If a volume or another rule also names a zone, a node in the missing zone would not help.
+        has_rival = key == ZONE and any(
+            limit.cause.code == CauseCode.VOLUME_TOPOLOGY or limit.cause.key in (ZONE, HOSTNAME)
+            for limit in self.narrowing.limits
+        )
+        fails_as_whole = self.main.cause.code == CauseCode.NODE_AFFINITY and not key
+        return is_everywhere and (fails_as_whole or self._is_observed(self.main)) and key != HOSTNAME and not has_rival
+
+    def symptom_text(self) -> str:
+        """See `FilterRejection.symptom_text`."""
+        if self._fails_alone:
+            return super().symptom_text()
+        if not all(origin.demand for origin in self._origins):
+            return self._conflict
+        first, *others = self.limit_origins
+        if first.bound_claim and not (first.is_on_one_host or others or self.is_split):
+            return f"{first.demand}, where no node matches {self.origin.requirement}"
+        return f"{self.origin.demand}, but {' and '.join(origin.demand for origin in self.limit_origins)}"
+
+    @property
+    def _conflict(self) -> str:
+        return f"no node satisfies both {self.origin.requirement} and {self.limit_text}"
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        if self._fails_alone:
+            yield from self.origin.remarks
+            yield from (replace(remark, is_aside=True) for remark in (*self._selection_remarks(), *self.surroundings))
+            return
+        if any(origin.bound_claim for origin in self._origins):
+            yield Remark("Contradiction", "a bound volume cannot move to other nodes")
+        elif self.symptom_text() != self._conflict:
+            yield Remark("Contradiction", "no node satisfies both")
+        yield from (remark for origin in self._origins for remark in origin.remarks)
+        yield from self.surroundings
+        if self.is_split:
+            yield Remark("SplitVolumes", "new nodes do not help")
+
+    def summary(self) -> str:
+        """See `BlockCause.summary`."""
+        return "no node can reach all volumes of the pod" if self.is_split else self._conflict
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`. Editing the PV of a bound volume would not move the disk."""
+        if self._fails_alone and not self.misplaced:
+            return super().hint()
+        others = " and ".join(origin.requirement for origin in self._origins if not origin.bound_claim)
+        if volume := self.misplaced:
+            return (
+                f"Change {others} to allow a node {volume.scope}. If the data is not needed, instead recreate "
+                f"StorageClass {volume.immediate_class} with WaitForFirstConsumer, then PVC {volume.bound_claim} "
+                "and its pod"
+            )
+        if not (claims := sorted({origin.bound_claim for origin in self._origins if origin.bound_claim})):
+            hint = self.traced_hint or next(
+                (origin.hint for origin in self.limit_origins if origin.is_on_one_host), ""
+            )
+            return hint or f"Add a node that meets both requirements, or remove {self.origin.requirement}"
+        names = " and ".join(claims)
+        if others:
+            scope = next(origin.scope for origin in self._origins if origin.bound_claim)
+            return (
+                f"Change {others} to allow a node {scope}. "
+                f"Or copy the data of PVC {names} to storage that the pod's nodes can reach"
+            )
+        return (
+            f"Back up the data, which deleting a PVC can destroy, and recreate PVC {names} with a StorageClass that "
+            "has volumeBindingMode: WaitForFirstConsumer"
+        )

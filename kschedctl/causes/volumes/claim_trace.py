@@ -1,0 +1,43 @@
+"""Follow a PVC to the object that decides where its volume is. Comparisons and sentences both start from this."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.volumes.claims import SELECTED_NODE_ANNOTATION, claim_class_name
+from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
+
+
+class ClaimTrace(NamedTuple):
+    """What a PVC refers to, in order of precedence.
+
+    Attributes:
+        volume: The PV that it names, if that exists.
+        selected_node: The node that a scheduler has chosen for its volume, if any.
+        storage_class: Its StorageClass, if that exists.
+    """
+
+    volume: PersistentVolume | None
+    selected_node: str
+    storage_class: StorageClass | None
+
+    @property
+    def is_provisioned(self) -> bool:
+        """Whether the StorageClass creates volumes."""
+        return self.storage_class is not None and self.storage_class.provisioner != NO_PROVISIONER
+
+    @property
+    def is_immediate(self) -> bool:
+        """Whether the StorageClass binds a PVC without waiting for its pod."""
+        return self.storage_class is not None and self.storage_class.volume_binding_mode != "WaitForFirstConsumer"
+
+
+def trace_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> ClaimTrace:
+    """Look up what a PVC refers to."""
+    return ClaimTrace(
+        objects.find(PersistentVolume, claim.spec.volume_name),
+        claim.metadata.annotations.get(SELECTED_NODE_ANNOTATION, ""),
+        objects.find(StorageClass, claim_class_name(claim)),
+    )

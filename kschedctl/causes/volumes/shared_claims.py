@@ -1,0 +1,91 @@
+"""A PVC that another workload uses too, and so ties to nodes that this pod cannot use."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kschedctl.causes.base import ComparisonCause, Remark
+from kschedctl.causes.facts import FailedAttempt
+from kschedctl.causes.naming import title
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.volumes.unscheduled_claims import pvc_names
+from kschedctl.workloads import WorkloadKey
+
+
+class SharedClaim(ComparisonCause, frozen=True, kw_only=True):
+    """Two workloads that are meant for different nodes mount one PVC, whose volume only some nodes can reach.
+
+    Attributes:
+        claim: The name of the PVC.
+        user: The other workload.
+        node: A node on which that workload uses the PVC.
+        obstacle: Why this pod cannot run there, as a clause.
+    """
+
+    is_decisive: bool = True
+    # A new PVC would lose the other workload's data, and be bound in one place again.
+    rules_out: frozenset[str] = frozenset({FixKind.STORAGE_CLASS, FixKind.NEW_CLAIM, FixKind.DATA_LOSS})
+    claim: str
+    user: WorkloadKey
+    node: str
+    obstacle: str
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        return f"it shares PVC {self.claim} with {self.user.name}, which ties the volume to node {self.node}"
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        yield Remark("Selection", self.obstacle)
+        yield Remark("SharedClaim", f"the volume cannot move, and recreating it loses the data of {title(self.user)}")
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        return (
+            f"Move PVC {self.claim} to ReadWriteMany storage that all nodes can reach, such as NFS. "
+            "Or give each workload its own PVC, or run both on the same nodes"
+        )
+
+
+def shared_claim(attempt: FailedAttempt) -> SharedClaim | None:
+    """Detect a pod that would have nodes of its own, if another workload had not tied its PVC to other nodes."""
+    main = attempt.main
+    if not main.marks_foreign_nodes or len(main.nodes) == len(attempt.narrowing.all_nodes):
+        return None
+    for claim, user, node in _other_users(attempt):
+        if node not in main.nodes:
+            continue
+        if demand := attempt.origin.demand:
+            obstacle = f"{demand}, which rules out {node}"
+        else:
+            obstacle = attempt.origins.observed.get(main.cause) or f"node {node} has no {main.cause.key}"
+        return SharedClaim(
+            code=main.cause.code,
+            owner=attempt.origin.owner,
+            field=attempt.origin.field or ".".join(map(str, main.field_path)),
+            claim=claim,
+            user=user,
+            node=node,
+            obstacle=obstacle,
+        )
+    return None
+
+
+def claim_neighbor(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Name the other workload whose use of a PVC confines the pod to nodes that cannot take it now."""
+    if use := next(_other_users(attempt), None):
+        claim, user, node = use
+        yield Remark("SharedClaim", f"it shares PVC {claim} with {title(user)}, which uses it on {node}")
+
+
+def _other_users(attempt: FailedAttempt) -> Iterator[tuple[str, WorkloadKey, str]]:
+    """Yield each PVC that confines the pod, with another workload that mounts it, and the node where it does."""
+    for limit in attempt.narrowing.limits:
+        if limit.cause.code != CauseCode.VOLUME_TOPOLOGY:
+            continue
+        for node in attempt.eligible_nodes:
+            for record in attempt.pods_on([node]):
+                is_user = record.namespace == limit.cause.namespace and limit.cause.name in pvc_names(record.pod)
+                if is_user and (user := attempt.owner_of(record)) != attempt.workload:
+                    yield limit.cause.name, user, node
