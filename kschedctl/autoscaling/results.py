@@ -152,6 +152,7 @@ class NoScaleUpReason(Struct, frozen=True):
         is_too_small: Whether the pod suits the pool's labels and taints, but fits on none of its node types.
         shortages: If so, each resource of which a new node has too little, with the most that is free on one.
         template_labels: The labels of an empty group, if only they keep the pod off its nodes.
+        clause: The reason as a whole clause, if `message` is only a fragment.
         dead_zone_launch: The node that is meant for the pod, if its zone is down.
         backoff: The failure of the group's last scale-up, unless the pod is known not to suit the group.
     """
@@ -170,6 +171,7 @@ class NoScaleUpReason(Struct, frozen=True):
     outage: AutoscalerOutage | None = None
     shortages: tuple[tuple[str, int], ...] = ()
     template_labels: tuple[tuple[str, str], ...] = ()
+    clause: str = ""
     dead_zone_launch: DeadZoneLaunch | None = None
     backoff: GroupBackoff | None = None
 

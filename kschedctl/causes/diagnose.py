@@ -19,7 +19,7 @@ from kschedctl.causes.omissions import InputOmission, input_omission
 from kschedctl.causes.reasons import Narrowing
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import MAX_OBSTACLES
-from kschedctl.causes.symptom import filter_rejection
+from kschedctl.causes.symptom import filter_rejection, with_closest_obstacle_first
 from kschedctl.causes.volumes.published_capacity import with_capacity_advice
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.report_object import NamedObject
@@ -36,7 +36,7 @@ def diagnose(facts: PodFacts) -> BlockCause:
         return facts.symptom
     comparison = compare_with_closest(facts)
     cause = next(filter(None, (detect(facts) for detect in registry.DETECTORS)), None)
-    cause = cause or facts.symptom
+    cause = cause or with_closest_obstacle_first(facts.symptom, comparison.node)
     for refine in registry.REFINERS:
         cause = refine(cause, facts)
     cause = with_compared_values(replace(cause, mismatches=comparison.mismatches), facts)

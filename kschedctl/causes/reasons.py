@@ -113,7 +113,7 @@ def narrow(reasons: Sequence[ReasonGroup], ignored_nodes: frozenset[str] = froze
         ignored_nodes,
     )
     ordered = sorted(
-        obstacles, key=lambda pair: not _outranks_size(reasons[pair[0]], reasons[obstacles[0][0]], reasons)
+        obstacles, key=lambda pair: not outranks_size(reasons[pair[0]], reasons[obstacles[0][0]], reasons)
     )
     return Narrowing(
         all_nodes, nodes, [reasons[i] for i in limits], [(reasons[i], obstacle) for i, obstacle in ordered]
@@ -126,7 +126,7 @@ def narrow_to_pinned_nodes(reasons: Sequence[ReasonGroup]) -> Narrowing:
     return narrow(reasons, frozenset(rejected_nodes(pins)))
 
 
-def _outranks_size(reason: ReasonGroup, shortage: ReasonGroup, reasons: Sequence[ReasonGroup]) -> bool:
+def outranks_size(reason: ReasonGroup, shortage: ReasonGroup, reasons: Sequence[ReasonGroup]) -> bool:
     """Return whether only an attach limit rules out a node, while those with the `shortage` are too small anyway."""
     if reason.cause.code != CauseCode.VOLUME_ATTACH_LIMIT or shortage.cause.code not in SHORTAGES:
         return False

@@ -7,11 +7,11 @@ from typing import Final
 
 from msgspec.structs import asdict, replace
 
-from kschedctl.causes.base import Remark
+from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import Origin, Origins
 from kschedctl.causes.nodes.contradicting_requirements import ContradictingRequirements
 from kschedctl.causes.pods.daemon_sets import DaemonSetRejection
-from kschedctl.causes.reasons import ReasonGroup
+from kschedctl.causes.reasons import SHORTAGES, Narrowing, ReasonGroup, outranks_size
 from kschedctl.causes.rejection import FilterRejection, origin_of
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.report_object import NamedObject
@@ -38,7 +38,22 @@ def filter_rejection(
     reasons: Sequence[ReasonGroup], origins: Origins = _UNTRACED, surroundings: tuple[Remark, ...] = ()
 ) -> FilterRejection:
     """Return what stops a pod on the nodes where it belongs. There must be a reason."""
-    narrowing = origins.narrow(reasons)
+    return _rejection(reasons, origins.narrow(reasons), origins, surroundings)
+
+
+def with_closest_obstacle_first(cause: BlockCause, closest_node: str) -> BlockCause:
+    """If the pod's own nodes fail on different constraints, lead with that of the node which comes closest."""
+    if type(cause) is not FilterRejection or cause.is_decisive or cause.main.cause.code in SHORTAGES:
+        return cause
+    obstacles = sorted(cause.narrowing.obstacles, key=lambda obstacle: closest_node not in obstacle[1])
+    if obstacles[0][0] is cause.main or outranks_size(cause.main, obstacles[0][0], cause.reasons):
+        return cause
+    return _rejection(cause.reasons, cause.narrowing._replace(obstacles=obstacles), cause.origins, ())
+
+
+def _rejection(
+    reasons: Sequence[ReasonGroup], narrowing: Narrowing, origins: Origins, surroundings: tuple[Remark, ...]
+) -> FilterRejection:
     reason = narrowing.obstacles[0][0]
     origin = origin_of(reason, origins)
     code = reason.cause.code

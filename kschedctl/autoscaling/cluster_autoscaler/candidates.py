@@ -132,6 +132,7 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
         """Return why a class gets no node. Unlike upstream, name a limit only if the pods would otherwise fit."""
         filter_reasons = self.filter_reasons(pod_class)
         remedy = ""
+        clause = ""
         labels: tuple[tuple[str, str], ...] = ()
         if self.skip_reason is not None and not filter_reasons:
             return self.skip_reason
@@ -140,6 +141,7 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
             zones = join_with_or([fit.template.zone for fit in self.known_fits])
             message += f", because the autoscaler expects a new node in {zones}; use one node group per zone"
             remedy = f"Split node group {self.group.name} into one group per zone"
+            clause = f"the autoscaler expects its next node in {zones}, where the pod cannot run"
         elif self._lacks_only_labels(pod_class):
             message = "its template lacks the labels that the pod selects, although the pod tolerates its taints"
             remedy = _DECLARE_LABELS.format(self.group.name)
@@ -151,7 +153,8 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
             message += ", even on a new node"
             overhead = next((fit.overheads[pod_class] for fit in self.known_fits if fit.overheads), "")
             message += f", because {overhead}" if overhead and message.startswith("Insufficient") else ""
-        reason = no_scale_up_reason(self.group.name, NoScaleUpCode.INCOMPATIBLE, message)
+            clause = f'the autoscaler finds "{message}"'
+        reason = replace(no_scale_up_reason(self.group.name, NoScaleUpCode.INCOMPATIBLE, message), clause=clause)
         # NodeResourcesFit runs after the filters for taints and labels.
         is_too_small = not remedy and any(reason.startswith("Insufficient") for reason in filter_reasons)
         shortages = min((fit.shortages(pod_class) for fit in self.known_fits), key=len) if is_too_small else ()
@@ -261,7 +264,11 @@ def _skip_reason(
         return reason(NoScaleUpCode.UNAVAILABLE, "its nodes would be in a failed zone or domain")
     if unavailable_reason:
         backoff = group.backoff and replace(group.backoff, has_template=bool(template_fits))
-        return replace(reason(NoScaleUpCode.UNAVAILABLE, unavailable_reason), backoff=backoff)
+        return replace(
+            reason(NoScaleUpCode.UNAVAILABLE, unavailable_reason),
+            clause=f"it is {unavailable_reason}",
+            backoff=backoff,
+        )
     if group_size.size >= group_size.maximum:
         code = NoScaleUpCode.LIMIT if template_fits else NoScaleUpCode.UNAVAILABLE
         size_limit = PoolLimit("nodes", str(group_size.maximum), str(group_size.size))

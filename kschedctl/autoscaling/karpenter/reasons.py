@@ -187,7 +187,8 @@ class PoolDiagnosis:
                 return replace(reason, is_too_small=True, shortages=tuple(self._shortages(usable_types)))
             return self._with_obstacle(reason, requirements, ", or lower the pod's requests")
         if launchable_types:
-            reason = self._new_reason("too few instance types for minValues")
+            message = "too few instance types for minValues"
+            reason = replace(self._new_reason(message), clause=f"it has {message}")
             return self._with_remedy(reason, "more instance types", ", or lower minValues")
         keys = conflicting_keys(type_table, requirements)
         text = f"has {_terms_text(requirements, keys)}" if keys else "is available"

@@ -35,9 +35,6 @@ NODE_CHANGES: Final = frozenset(
     {FixKind.LABEL_NODE, FixKind.NEW_NODE, FixKind.TAINT, FixKind.SELECTOR_DROP, FixKind.SELECTOR_RELAX}
 )
 """The kinds of fix that put a pod on other nodes than those that are meant for it."""
-_STATE_OPENINGS: Final = ("in ", "not ")
-_CLAUSE_OPENINGS: Final = ("the ", "a ", "no ", "it ", "its ", "NodeClaim ", *AutoscalerName)
-"""An autoscaler's message is a state, a whole clause, or a fragment of its own Event, which is quoted."""
 _SELECTIONS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
 
 
@@ -103,12 +100,7 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
 
 
 def _refusal_text(reason: NoScaleUpReason) -> str:
-    pool = pool_title(reason.autoscaler, reason.pool)
-    if reason.message.startswith(_STATE_OPENINGS):
-        return f"{pool} is {reason.message}, so it adds no node"
-    if reason.message.startswith(_CLAUSE_OPENINGS):
-        return f"{pool} adds no node, because {reason.message}"
-    return f'{pool} adds no node, with the reason "{reason.message}"'
+    return f"{pool_title(reason.autoscaler, reason.pool)} adds no node, because {reason.clause or reason.message}"
 
 
 def with_pool_reasons(cause: BlockCause, pod: Pod, reasons: Sequence[NoScaleUpReason]) -> BlockCause:

@@ -76,7 +76,10 @@ class KarpenterInputs:
         self.types_by_pool: dict[str, NodeClassTypes] = {}
         self._usable_pools = []
         for pool in api_state.all(NodePool):
-            if pool_problem := unusable_reason(pool) or _node_pool_problem(api_state, pool):
+            if state := unusable_reason(pool) or _failed_domain_state(api_state, pool):
+                reason = _no_node_reason(NoScaleUpCode.UNAVAILABLE, state, pool.name)
+                self.unusable_pools.append(replace(reason, clause=f"it {state}"))
+            elif pool_problem := _node_class_problem(api_state, pool):
                 self.unusable_pools.append(_no_node_reason(NoScaleUpCode.UNAVAILABLE, pool_problem, pool.name))
             else:
                 types = self.types_by_pool[pool.name] = node_class_types(
@@ -277,10 +280,13 @@ def _stuck_claim_reason(api_state: ApiState, state_node: StateNode) -> NoScaleUp
     return replace(reason, remedy=f"{repair.format(instance_type)}. Then delete NodeClaim {claim.name}")
 
 
-def _node_pool_problem(api_state: ApiState, pool: NodePool) -> str:
+def _failed_domain_state(api_state: ApiState, pool: NodePool) -> str:
+    labels = pool.spec.template.metadata.labels | {NODE_POOL: pool.name}
+    return "is in a failed domain" if api_state.autoscaling.is_in_failed_domain(labels) else ""
+
+
+def _node_class_problem(api_state: ApiState, pool: NodePool) -> str:
     """Explain why a NodePool cannot launch nodes although its own status does not say so, or return ""."""
-    if api_state.autoscaling.is_in_failed_domain(pool.spec.template.metadata.labels | {NODE_POOL: pool.name}):
-        return "is in a failed domain"
     node_class_ref = pool.spec.template.spec.node_class_ref
     if pool.status.conditions or not node_class_ref.is_ec2:
         return ""
