@@ -119,8 +119,8 @@ def capacity(
 ) -> int:
     """Show how full each pool is, or count how many more replicas fit.
 
-    Without a workload, shows each pool's requests, what runs out first, and how much growth fits. With -n, only
-    that namespace grows.
+    Without a workload, shows each pool's requests, how much more fits, and whether it survives the loss of a
+    node. With -n, only that namespace grows.
 
     With one, replicas are scheduled one by one, without preemption, until one is unschedulable. Several pods or
     workloads are counted as complete sets.

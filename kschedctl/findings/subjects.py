@@ -448,6 +448,10 @@ class Disruptions(Subject, frozen=True):
     """The workloads whose risks in a node failure are accepted."""
     upgrade: DrainableExpectation | None = None
     """The one of `drains` that stands for an upgrade."""
+    harmless_assumptions: Collection[str] = ()
+    """The assumptions about autoscalers that cannot hide an effect as bad as `fail_on`."""
+    leaves_pods_pending: bool = False
+    """Whether a trial is known to leave a pod without a node."""
 
     def nodes_of(self, drain: DrainableExpectation) -> list[Node]:
         """Return the nodes of one of `drains`. An upgrade empties all its nodes, including those that were added."""

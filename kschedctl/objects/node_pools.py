@@ -21,3 +21,8 @@ def node_pool(node: Node) -> str | None:
 def pool_or_instance_type(node: Node) -> str | None:
     """Return the name under which a table groups a node."""
     return node_pool(node) or node.metadata.labels.get(INSTANCE_TYPE)
+
+
+def is_in_cloud_pool(node: Node) -> bool:
+    """Return whether a cloud provider's node group or Karpenter manages a node."""
+    return node.metadata.first_label((NODE_POOL, *CLOUD_GROUP_LABELS)) is not None

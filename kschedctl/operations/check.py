@@ -36,21 +36,20 @@ from kschedctl.operations.shortfalls import StuckWorkloads
 from kschedctl.reports.blocked import merged_entries
 from kschedctl.reports.cause.build import blocked_report, cause_report, chain_report
 from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.check.model import Check, CheckedWorkload, PoolReserve, RiskGroup, WorkloadRisk
+from kschedctl.reports.check.build import pool_reports, scale_up_reports
+from kschedctl.reports.check.model import Check, CheckedWorkload, RiskGroup, WorkloadRisk
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Caveat, ClusterSummary
-from kschedctl.reports.simulate.model import Load
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.targets import parse_selector
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
-from kschedctl.whatif.risks.pool_headroom import pool_usages
 from kschedctl.whatif.risks.search import RiskImpact
 from kschedctl.whatif.simulate import simulate
 from kschedctl.workloads import WorkloadKey
@@ -209,7 +208,8 @@ def _check_report(
         ],
         risks=[replace(risk, group=group_indexes[found_risk.group]) for risk, found_risk in rows],
         groups=[_group_report([risk.blocked for _, risk in group]) for group in groups],
-        pools=list(_pool_reports(risks)),
+        pools=list(pool_reports(risks.settled.session.cluster)),
+        scale_ups=list(scale_up_reports(risks.search.scale_ups.new_nodes)),
     )
 
 
@@ -381,21 +381,6 @@ def _group_report(entries: Sequence[BlockedWorkload]) -> RiskGroup:
     if isinstance(entry.cause, StageCause):
         return RiskGroup(facts=[*cause.lines(), *waiting], next_step=cause.next_step)
     return RiskGroup(facts=[*cause.lines(), *waiting], diagnosis=cause)
-
-
-def _pool_reports(risks: ClusterRisks) -> Iterator[PoolReserve]:
-    for usage in pool_usages(risks.settled.session.cluster):
-        now, after = (
-            Load(requested=side.requested, allocatable=side.allocatable) for side in (usage.now, usage.after)
-        )
-        yield PoolReserve(
-            pool=usage.pool,
-            nodes=usage.nodes,
-            resource=usage.resource,
-            now=now,
-            worst_node=usage.worst_node,
-            after=after,
-        )
 
 
 def _with_fixes(

@@ -4,7 +4,7 @@
 
     answer = capacity_overview(Cluster.load("prod.json.gz").since("last-week.json.gz"))
     for pool in answer.pools:
-        print(pool.pool, pool.runs_out_first, pool.growth and pool.growth.percent)
+        print(pool.pool, pool.room, pool.node_loss)
 
 The result is a `kschedctl.reports.overview.model.CapacityOverview`, the model that `-o json` prints.
 """
@@ -22,13 +22,14 @@ from kschedctl.causes.blocked import blocked_workloads
 from kschedctl.errors import InputError, Place
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.subjects import NodeAutoscaling, SettledCluster
+from kschedctl.findings.subjects import Disruptions, NodeAutoscaling, SettledCluster
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.answer import SimulatedQuestion, answer
 from kschedctl.operations.blocked import blocked_by_reason, blocked_cluster
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.pool_losses import PoolLosses
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.operations.risk_causes import blocked_by_growth
 from kschedctl.reports.model import Caveat
@@ -38,10 +39,12 @@ from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.whatif.changes.growth import Grow
+from kschedctl.whatif.growth.placeholders import is_placeholder_task
 from kschedctl.whatif.growth.pools import MeasuredPool, pools_of
 from kschedctl.whatif.growth.search import GrowthSearch
 from kschedctl.whatif.growth.trial import GrowthTrial, run_growth
 from kschedctl.whatif.orders import Question
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -99,10 +102,15 @@ def _overview(
         )
 
     pools = pools_of(simulator.session.cluster, simulator.api_state)
+    pool_losses = PoolLosses(cluster, simulator, question.fail_mode, observer)
+    losses = {pool.name: pool_losses.report(pool) for pool in pools}
+    growing = {workload.key for workload in search.workloads}
     growth, by_pool = search.run(pools, check_new_pods, observer)
     if cluster.session.has_autoscaler and not cluster.autoscales:
-        reason = "the cluster has a node autoscaler; use --autoscale to count the nodes that it can add"
+        reason = "to count the nodes that the autoscaler can add, use --autoscale"
         caveats += cluster.caveats(NodeAutoscaling(cluster.session, skipped=reason))
+    if any(loss.survives is False for loss in losses.values()):
+        caveats += cluster.caveats(Disruptions(cluster.input, settled, FailureTolerance(), leaves_pods_pending=True))
     if growth and not growth.percent and growth.obstacle and growth.obstacle.depends_on_order:
         caveats.append(
             caveat_of(ORDER_DEPENDENT.finding("depending on timing, some growth may fit"), cluster.allowed_caveats)
@@ -114,11 +122,15 @@ def _overview(
         changes=list(prepared.change_texts),
         namespace=question.growing_namespace,
         growing_workloads=len(search.workloads),
-        growing_share=_cpu_share(pools, {workload.key for workload in search.workloads}),
+        growing_share=_cpu_share(pools, growing),
         growth=growth_report(growth) if growth else None,
-        pools=[pool_report(simulator.session.cluster, pool, by_pool.get(pool.name)) for pool in pools],
+        pools=[
+            pool_report(simulator.session.cluster, pool, by_pool.get(pool.name), losses[pool.name], growing)
+            for pool in pools
+        ],
         other_nodes=[node.name for node in simulator.api_state.nodes if node.name not in counted_nodes],
         since=since,
+        pending_pods=sum(not is_placeholder_task(pod) for pod in settled.pending),
     )
     obstacle = growth.obstacle if growth and not growth.percent else None
     failed_growth = [Grow(max(obstacle.percent, 1), selection)] if obstacle else []
@@ -133,7 +145,7 @@ def _overview(
 
 
 def _cpu_share(pools: Sequence[MeasuredPool], keys: Container[WorkloadKey]) -> float:
-    requests = [(key, amounts["cpu"]) for pool in pools for key, amounts in pool.workloads.items()]
+    requests = [(key, amounts["cpu"]) for pool in pools for key, amounts in pool.load.items()]
     return round(sum(cpu for key, cpu in requests if key in keys) / max(sum(cpu for _, cpu in requests), 1), 4)
 
 

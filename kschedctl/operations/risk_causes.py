@@ -24,6 +24,7 @@ from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import add_causes
+from kschedctl.products.placeholder_pods import is_placeholder
 from kschedctl.reports.blocked_by import blocked_by_caveat, wording_of
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.pending_inspection import Inspector
@@ -37,6 +38,7 @@ from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count, workload_reason
 from kschedctl.whatif.growth.trial import GrowthTrial
+from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.whatif.risks.disruption import Disruption, refused_restarts
 from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
 from kschedctl.whatif.risks.search import RiskImpact
@@ -234,6 +236,9 @@ def without_control_plane(entry: BlockedWorkload) -> BlockedWorkload:
 
 def is_expected(impact: RiskImpact[BlockedWorkload], pods: Sequence[Pod], store: Store) -> bool:
     """Return whether a workload with these running `pods` was designed to take an impact."""
+    sample = next(iter(pods), impact.obstacle.pod if impact.obstacle else None)
+    if sample and is_placeholder(sample.spec) and (impact.obstacle is None or impact.obstacle.reasons):
+        return True
     if impact.obstacle is None:
         return not pods[1:] or pods[0].spec.restart_policy in ("Never", "OnFailure")
     if impact.obstacle.cause.code == JOB_FAILS.id:  # its owner chose not to have it retried
@@ -242,8 +247,7 @@ def is_expected(impact: RiskImpact[BlockedWorkload], pods: Sequence[Pod], store:
     confined_by = confining_code(impact.obstacle)
     if not confined_by or event not in (RiskEvent.NODE_LOSS, RiskEvent.DRAIN, RiskEvent.ZONE_LOSS):
         return False
-    own_node = store.find(Node, pods[0].spec.node_name if pods else impact.disruption.target)
-    if own_node and not pods[1:] and _is_only_control_plane_node(own_node, store):
+    if sample and not pods[1:] and _is_meant_for_only_control_plane_node(sample, store):
         return True
     if event is RiskEvent.ZONE_LOSS:
         # Its other pods run in the remaining zones, so a cordon or taint there came later.
@@ -254,10 +258,9 @@ def is_expected(impact: RiskImpact[BlockedWorkload], pods: Sequence[Pod], store:
     return bool(impact.running) and is_one_per_node
 
 
-def _is_only_control_plane_node(node: Node, store: Store) -> bool:
-    if CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels):
-        return False
-    return all(other is node or CONTROL_PLANE_ROLES.isdisjoint(other.metadata.labels) for other in store.nodes)
+def _is_meant_for_only_control_plane_node(pod: Pod, store: Store) -> bool:
+    control_plane = {node.name for node in store.nodes if not CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)}
+    return len(control_plane) == 1 and own_nodes(pod, store.nodes, store.find).names == control_plane
 
 
 def _has_local_volume(pod: Pod, store: Store) -> bool:

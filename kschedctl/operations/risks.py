@@ -138,6 +138,7 @@ class ClusterRisks:
     ) -> None:
         self._suspects = suspects
         self._fail_on = fail_on
+        self._leaves_pods_pending = False
         self._assumes_mode_for = assumes_mode_for
         self.cluster = cluster
         self.settled = settled
@@ -203,7 +204,13 @@ class ClusterRisks:
         # Autoscalers note what they had to assume only during the trials.
         unjudged = self._diagnoser.unjudged
         assumptions = Disruptions(
-            self.cluster.input, self.settled, FailureTolerance(), unjudged=unjudged, objections=self.search.objections
+            self.cluster.input,
+            self.settled,
+            FailureTolerance(),
+            unjudged=unjudged,
+            objections=self.search.objections,
+            harmless_assumptions=self.search.scale_ups.harmless_assumptions(self._fail_on),
+            leaves_pods_pending=self._leaves_pods_pending,
         )
         caveats = [*self._findings, *self._diagnoser.caveats, *self.cluster.caveats(assumptions)]
         is_covered = ("all-replicas-lost", "pods-not-replaced")
@@ -253,6 +260,7 @@ class ClusterRisks:
                 risk = FoundRisk(same, blocked, self._is_expected(same[0]), cycles=cycles)
                 risk = _with_group(risk, earlier.get(key, ()))
                 earlier.setdefault(risk.workload, []).append(risk)
+                self._leaves_pods_pending |= bool(blocked.reasons) and not risk.is_expected
                 yield risk
 
     def _is_expected(self, impact: RiskImpact[BlockedWorkload]) -> bool:

@@ -12,6 +12,7 @@ import numpy as np
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.apiserver.control import AdmissionControl
 from kschedctl.apiserver.request import SCHEDULER, AdmissionRequest, AdmissionResponse, Admitted, Refused
 from kschedctl.apiserver.state import AdmissionInputs
@@ -162,6 +163,8 @@ class ApiState(Store):
         replacement_nodes: The nodes that they add. Forks know these too.
         reported_pdb_statuses: The statuses in the input of the PDBs whose rule has changed since.
         cordoned_nodes: The nodes that changes have cordoned or drained. Forks know these too.
+        template_daemon_pods: The DaemonSet pods of Cluster Autoscaler's templates, by group and zone. A search whose
+            trials change no DaemonSet, admission rule or template sets it, so that they are admitted only once.
         later_phases: Each applies some more changes, once the cluster has settled.
         real_node_statuses: The statuses of the nodes from which a plan has subtracted its headroom.
     """
@@ -182,6 +185,7 @@ class ApiState(Store):
         self.max_equivalent_pods: int | None = None
         self.recreated: list[TopLevel] = []  # the manifests whose live objects were deleted first
         self.documents: Mapping[WorkloadKey, tuple[Mapping[str, Any], bool]] = {}
+        self.template_daemon_pods: dict[tuple[str, str], list[AdmittedPod]] | None = None
         self.load_factors: dict[WorkloadKey, float] = {}
         self.right_sizings: tuple[RightSizing, ...] = ()
         self.loaded = self.snapshot()

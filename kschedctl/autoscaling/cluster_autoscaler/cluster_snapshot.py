@@ -30,9 +30,15 @@ _CACHE_AFTER_REPEATS: Final = 4
 
 
 class ClusterSnapshot:
-    """Adds nodes and pods on trial. It never scores or preempts."""
+    """Adds nodes and pods on trial. It never scores or preempts. Snapshots can share their `daemon_pods`."""
 
-    def __init__(self, cluster: ClusterState, framework: Framework, launch_nodes: NodeLauncher) -> None:
+    def __init__(
+        self,
+        cluster: ClusterState,
+        framework: Framework,
+        launch_nodes: NodeLauncher,
+        daemon_pods: dict[tuple[str, str], list[AdmittedPod]] | None = None,
+    ) -> None:
         self.cluster = cluster
         self._framework = framework
         self._launch_nodes = launch_nodes
@@ -42,7 +48,7 @@ class ClusterSnapshot:
         self._next_row = 0
         self._last_results: dict[int, tuple[PodRecord, int, Evaluation | None]] = {}
         self._spare_nodes = SpareTrialNodes(cluster)
-        self._daemon_pods: dict[tuple[str, str], list[AdmittedPod]] = {}
+        self._daemon_pods = {} if daemon_pods is None else daemon_pods
 
     @contextmanager
     def fork(self) -> Iterator[None]:

@@ -165,7 +165,11 @@ def autoscalers_of_pod(single_pod: SinglePod) -> Iterator[Finding]:
 def autoscalers_of_disruptions(disruptions: Disruptions) -> Iterator[Finding]:
     """Report that a failure or drain may rely on new nodes, and the settings that those trials ignored."""
     session = disruptions.result.session
-    yield from _unmodeled_findings(disruptions.result.api_state.scale_up)
+    for message in disruptions.result.api_state.scale_up.unmodeled:
+        weight = unknown_if(message not in disruptions.harmless_assumptions)
+        yield AUTOSCALER_NOT_MODELED.finding(split_words(message), weight=weight)
+    if disruptions.leaves_pods_pending:
+        yield from _missing_node_pools(session, disruptions.cluster.gaps)
     has_trials = disruptions.survival.is_required or disruptions.drains
     if has_trials and session.autoscaling.enabled and session.has_autoscaler:
         yield _CLOUD_CAPACITY

@@ -13,6 +13,7 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, DrainedNodes, RepeatedQuestion, UpgradedPools
 from kschedctl.findings.wording import listed, titles_of
 from kschedctl.objects.node import Taint
+from kschedctl.objects.node_pools import is_in_cloud_pool
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
@@ -124,18 +125,20 @@ def assumed_fail_mode(disruptions: Disruptions) -> Iterator[Finding]:
 def _by_weight_of_a_lost_pod(disruptions: Disruptions) -> Iterator[tuple[set[WorkloadKey] | None, Weight]]:
     """Yield the workloads that fail the question if a node's pods are not replaced, and then the others.
 
-    For `check`, it is by design that one of several replicas waits for its node.
+    For `check`, it is by design that one of several replicas waits for its node. Nor is the mode in doubt for a node
+    of a cloud pool, since the provider removes a failed instance and its Node object.
     """
     if disruptions.restarted is None:
         yield None, Weight.UNKNOWN
         return
     api_state = disruptions.result.api_state
     workloads = set(disruptions.restarted).difference(disruptions.excused)
-
-    on_one_node = {
-        key for key in workloads if len({pod.spec.node_name for pod in api_state.descendant_pods(key)}) == 1
-    }
-    failing = on_one_node if RiskEffect.DOWN.rank <= disruptions.fail_on.rank else set()
+    unmanaged = {node.name for node in api_state.nodes if not is_in_cloud_pool(node)}
+    failing = set()
+    for key in workloads if RiskEffect.DOWN.rank <= disruptions.fail_on.rank else ():
+        hosts = {pod.spec.node_name for pod in api_state.descendant_pods(key)}
+        if len(hosts) == 1 and hosts <= unmanaged:
+            failing.add(key)
     yield failing, Weight.UNKNOWN
     yield workloads - failing, Weight.NOTE
 

@@ -75,8 +75,16 @@ def _blocks(report: Check) -> Iterator[Block]:
     yield from _matrix_blocks(report)
     if report.pools:
         yield _pool_table(report)
-    if report.risks:
-        yield MediaSpecificBlock(_NON_HTML_DETAIL, lambda: _risk_table(report))
+    if listed := [risk for risk in report.risks if not _is_plain_restart(risk)]:
+        yield MediaSpecificBlock(_NON_HTML_DETAIL, lambda: _risk_table(listed))
+    if restarted := dict.fromkeys(short_name(risk.workload) for risk in report.risks if _is_plain_restart(risk)):
+        text = f"by design, until they are rescheduled after a node or zone loss: {', '.join(restarted)}"
+        yield MediaSpecificBlock(_NON_HTML_DETAIL, lambda: FactList.from_pairs([("interrupted", text)]))
+
+
+def _is_plain_restart(risk: WorkloadRisk) -> bool:
+    """Return whether a risk only says that a single replica moves. Most workloads have two such risks."""
+    return risk.expected and risk.effect is RiskEffect.INTERRUPTED
 
 
 def _uncounted_blocks(report: Check) -> Iterator[Block]:
@@ -91,9 +99,9 @@ def _uncounted_blocks(report: Check) -> Iterator[Block]:
 
 
 def _matrix_blocks(report: Check) -> Iterator[Block]:
-    """Yield the HTML matrix of the workloads at risk, and a folded one of the others."""
+    """Yield the HTML matrix of the workloads that are at risk or stay down, and a folded one of the others."""
     open_risks = sorted((risk for risk in report.risks if risk.is_open), key=lambda risk: risk.group)
-    at_risk = dict.fromkeys(risk.workload for risk in open_risks)
+    at_risk = dict.fromkeys(risk.workload for risk in [*open_risks, *report.down_by_design])
     if at_risk:
         yield MediaSpecificBlock(_HTML, lambda: _matrix(report, list(at_risk)))
     if not_at_risk := [entry.workload for entry in report.workloads if entry.tried and entry.workload not in at_risk]:
@@ -128,13 +136,15 @@ def _event_table(risks: Sequence[WorkloadRisk]) -> Table:
     return Table(columns, rows, row_noun="risk")
 
 
-def _risk_table(report: Check) -> Table:
+def _risk_table(risks: Sequence[WorkloadRisk]) -> Table:
     def row(risk: WorkloadRisk) -> Row:
         effect = ", ".join(filter(None, (sentences.EFFECT_LABELS[risk.effect], sentences.status(risk))))
-        return Row([risk.title, effect, sentences.risk_text(risk), risk.cause.reason or risk.cause.text])
+        return Row(
+            [short_name(risk.workload), effect, sentences.risk_text(risk), risk.cause.reason or risk.cause.text]
+        )
 
     columns = [Column("workload", CellKind.NAME), Column("effect"), Column("when"), Column("cause")]
-    return Table(columns, LazyRows(report.risks, row), row_noun="risk")
+    return Table(columns, LazyRows(risks, row), row_noun="risk")
 
 
 def _matrix(report: Check, workloads: Sequence[NamedObject]) -> HeatMap:
@@ -154,6 +164,8 @@ def _cell(risks: Sequence[WorkloadRisk]) -> HeatCell:
         return HeatCell(0, "–", Tone.PLAIN)
     worst = risks[0]
     details = [f"{sentences.risk_text(risk)}: {risk.cause.text}" for risk in risks]
+    if worst.expected and worst.effect is RiskEffect.DOWN:
+        return HeatCell(_HEAT[RiskEffect.DEGRADED], "down, by design", Tone.MIXED, details)
     if not worst.is_open:
         return HeatCell(0, sentences.status(worst), Tone.PLAIN, details)
     tone = Tone.NO if worst.effect.rank <= RiskEffect.DOWN.rank else Tone.MIXED
@@ -175,9 +187,7 @@ def _pool_table(report: Check) -> Table:
     for pool in pools:
         first = next(iter(pool.values()))
         free = {name: sentences.free_text(headroom) for name, headroom in pool.items()}
-        rows.append(
-            Row([sentences.pool_name(first, report), first.nodes, *(free.get(name, "") for name in resources)])
-        )
+        rows.append(Row([sentences.pool_name(first), first.nodes, *(free.get(name, "") for name in resources)]))
     columns = [Column("pool", CellKind.NAME_CUT), Column("nodes", CellKind.NUMBER)]
     columns += (
         Column(name if "/" in name else f"free {name}", CellKind.NUMBER, keep_title_case="/" in name)
@@ -196,7 +206,7 @@ def _pool_charts(report: Check) -> list[PoolChart]:
 
     resources, pools = _by_pool(report)
     rows = [
-        (sentences.pool_name(next(iter(pool.values())), report), [change(pool.get(name)) for name in resources])
+        (sentences.pool_name(next(iter(pool.values()))), [change(pool.get(name)) for name in resources])
         for pool in pools
     ]
     return [PoolChart("Requests by pool, before and after its worst node loss", resources, rows)] if rows else []
@@ -208,4 +218,6 @@ def _key_figures(report: Check) -> list[KeyFigure]:
     for same in grouped(worst, lambda risk: risk.effect):
         tone = Tone.NO if same[0].effect.rank <= report.fail_on.rank else Tone.MIXED
         figures.append(KeyFigure(sentences.EFFECT_LABELS[same[0].effect].capitalize(), str(len(same)), tone))
+    if down := sentences.worst_by_workload(report.down_by_design):
+        figures.append(KeyFigure("Down by design", str(len(down)), Tone.MIXED))
     return figures

@@ -106,6 +106,15 @@ class PoolReserve(ReportObject, frozen=True, kw_only=True):
         return (self.after.allocatable - self.after.requested) / (self.after.allocatable or self.now.allocatable)
 
 
+class NeededScaleUp(ReportObject, frozen=True, kw_only=True):
+    """The events of one kind whose results count on new nodes."""
+
+    event: RiskEvent
+    autoscaler: Annotated[str, doc("The autoscaler that adds the nodes.")]
+    targets: Annotated[list[str], doc("The nodes, zones, pods or workloads of those events.")]
+    nodes: Annotated[int, doc("The most nodes that one of them needs.")]
+
+
 class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
     """What in a cluster would not come back."""
 
@@ -119,6 +128,7 @@ class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
     risks: Annotated[list[WorkloadRisk], doc("The risks: the open ones first, then by effect and event.")]
     groups: Annotated[list[RiskGroup], doc("Their causes, the most urgent first.")]
     pools: Annotated[list[PoolReserve], doc("The headroom of each pool.")]
+    scale_ups: Annotated[list[NeededScaleUp], doc("The events in which an autoscaler adds nodes.")] = []
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
 
     @property
@@ -138,6 +148,11 @@ class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
             for risk in risks
             if risk.likelihood != "possible" or risk.effect.rank < worst_rank.get(risk.group, inf)
         ]
+
+    @property
+    def down_by_design(self) -> list[WorkloadRisk]:
+        """The risks by which a workload stays down although nothing is wrong with it, as with a zonal volume."""
+        return [risk for risk in self.risks if risk.expected and risk.effect is RiskEffect.DOWN]
 
     @property
     def untried(self) -> list[NamedObject]:

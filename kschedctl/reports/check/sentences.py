@@ -7,7 +7,7 @@ from textwrap import shorten
 from typing import Final
 
 from kschedctl.objects.json_patch import split_pointer
-from kschedctl.objects.phrases import format_names, nodes_phrase, plural
+from kschedctl.objects.phrases import as_sentence, format_names, join_with_or, nodes_phrase, plural
 from kschedctl.objects.units import format_sum
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.check.model import Check, PoolReserve, RiskGroup, WorkloadRisk
@@ -16,6 +16,7 @@ from kschedctl.reports.grouping import grouped
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockCode
+from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
 
 EFFECT_LABELS: Final = {
@@ -92,7 +93,34 @@ def verdict(report: Check) -> str:
     if _has_old_risks(report):
         return f"No new risk in {total}"
     while_up = ", unless the control plane is lost" if control_plane_risk(report) else ""
+    if down := worst_by_workload(report.down_by_design):
+        events = " or ".join(dict.fromkeys(EVENT_LABELS[risk.event] for risk in down))
+        others = len(report.workloads) - len(down)
+        return (
+            f"{others} of {total} would come back{while_up}; {len(down)} would stay down after a {events}, by design"
+        )
     return f"{'All ' * bool(report.workloads[1:])}{total} would come back{while_up}"
+
+
+def down_by_design_sentence(report: Check) -> str:
+    """Name the workloads that stay down by design, with the cause of the first. Empty if there are none."""
+    if not (down := worst_by_workload(report.down_by_design)):
+        return ""
+    first, *others = down
+    text = as_sentence(f"{risk_state(first)}: {first.cause.reason or first.cause.text}")
+    names = format_names([short_name(risk.workload) for risk in others], 2)
+    return f"{text} The {'others are' if others[1:] else 'other is'} {names}." if others else text
+
+
+def scale_up_sentence(report: Check) -> str:
+    """Say which results count on an autoscaler. Empty if none does."""
+    scale_ups = [scale_up for scale_up in report.scale_ups if scale_up.event is not RiskEvent.NOW]
+    if not scale_ups:
+        return ""
+    events = join_with_or([EVENT_LABELS[scale_up.event] for scale_up in scale_ups])
+    count = max(scale_up.nodes for scale_up in scale_ups)
+    nodes = f"up to {count} nodes" if count > 1 else "1 node"
+    return f"This counts on {scale_ups[0].autoscaler} to add {nodes} in a {events}."
 
 
 def _has_old_risks(report: Check) -> bool:
@@ -199,9 +227,9 @@ def closed_risks_text(risks: Sequence[WorkloadRisk]) -> str:
     return f"{plural(len(names), 'workload')} with a single pod, or with pods that cannot move"
 
 
-def pool_name(pool: PoolReserve, report: Check) -> str:
+def pool_name(pool: PoolReserve) -> str:
     """Name a pool, which may have no label."""
-    return pool.pool or ("(no pool label)" if any(reserve.pool for reserve in report.pools) else "all nodes")
+    return pool.pool or UNNAMED_POOL
 
 
 def free_text(pool: PoolReserve) -> str:

@@ -52,7 +52,11 @@ def _subject(report: Check) -> ScreenSubject:
         warnings.append(f"{join_names(list(map(short_name, report.untried)), 2)} could not be tried.")
     if report.failing and (risk := sentences.control_plane_risk(report)):  # a pass shows it as a note
         warnings.append(as_sentence(risk))
+    if not report.failing and (scale_ups := sentences.scale_up_sentence(report)):
+        warnings.append(scale_ups)
+    by_design = "" if report.main_risks else sentences.down_by_design_sentence(report)
     return ScreenSubject(
+        evidence=[by_design] if by_design else [],
         result=sentences.verdict(report),
         short_result=sentences.verdict(report) if report.main_risks else "",
         question="whether every workload would come back",

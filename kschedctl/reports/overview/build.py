@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.reports.cause.build import blocked_report, cause_report
@@ -12,16 +12,20 @@ from kschedctl.reports.overview.model import (
     Growth,
     GrowthLimit,
     LargestPod,
+    PoolNodeLoss,
     PoolOverview,
     PoolTrend,
+    UsableRoom,
     WorkloadTrend,
 )
 from kschedctl.reports.simulate.model import Load
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.whatif.changes.utilization import ResourceUsage
-from kschedctl.whatif.growth.pools import MeasuredPool, largest_fitting_pod, pool_usage, pools_of
+from kschedctl.whatif.growth.pools import MeasuredPool, largest_fitting_pod, pods_on, pool_usage, pools_of
+from kschedctl.whatif.growth.room import MeasuredRoom, measure_room
 from kschedctl.whatif.growth.search import GrowthRange, PoolGrowth
 from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads.workload import WorkloadKey
 
 
 def growth_report(growth: GrowthRange[BlockedWorkload]) -> Growth:
@@ -38,12 +42,27 @@ def growth_report(growth: GrowthRange[BlockedWorkload]) -> Growth:
             lost_node=obstacle.lost_node or None,
             depends_on_order=obstacle.depends_on_order,
         )
-    return Growth(percent=None if growth.percent < 0 else growth.percent, estimated=growth.is_estimate, limit=limit)
+    return Growth(
+        percent=None if growth.percent < 0 else growth.percent,
+        estimated=growth.is_estimate,
+        limit=limit,
+        new_nodes=growth.new_nodes,
+    )
 
 
-def pool_report(cluster: ClusterState, pool: MeasuredPool, growth: PoolGrowth[BlockedWorkload] | None) -> PoolOverview:
-    """Describe one pool."""
-    usage = pool_usage(cluster, pool.nodes)
+def pool_report(
+    cluster: ClusterState,
+    pool: MeasuredPool,
+    growth: PoolGrowth[BlockedWorkload] | None,
+    node_loss: PoolNodeLoss,
+    growing: Container[WorkloadKey],
+) -> PoolOverview:
+    """Describe one pool. It was measured with its placeholder pods, which have since left the `cluster`."""
+    usage = pool.usage
+    remaining = pool_usage(cluster, pool.nodes)
+    freed = {name: usage[name].requested - amounts.requested for name, amounts in remaining.items()}
+    requests = (record.pod_class.requests for record in pods_on(cluster, pool.nodes))
+    without_cpu = [amounts for amounts in requests if not amounts.get("cpu")]
     full = growth.full if growth else None
     shares = {name: amounts.requested_fraction for name, amounts in (full.usage if full else usage).items()}
     largest = largest_fitting_pod(cluster, pool.nodes)
@@ -56,6 +75,23 @@ def pool_report(cluster: ClusterState, pool: MeasuredPool, growth: PoolGrowth[Bl
         growth=growth_report(growth.today) if growth else None,
         growth_after_node_loss=growth_report(growth.after_node_loss) if growth else None,
         growth_until_full=full.percent if full else None,
+        room=_room_report(measure_room(cluster, pool.nodes)),
+        node_loss=node_loss,
+        growing_share=round(pool.share_of(growing), 4),
+        placeholders={name: amount for name, amount in freed.items() if amount},
+        pods_without_requests=sum(not amounts.get("memory") for amounts in without_cpu),
+        pods_without_cpu_request=len(without_cpu),
+    )
+
+
+def _room_report(room: MeasuredRoom | None) -> UsableRoom | None:
+    if room is None:
+        return None
+    return UsableRoom(
+        resource=room.resource,
+        amount=room.amounts[room.resource],
+        percent=None if room.share is None else round(100 * room.share),
+        requests=room.amounts,
     )
 
 
@@ -67,8 +103,8 @@ def trend_report(source: str, before: SimulationResult, after: SimulationResult)
     for name in sorted(old_pools | new_pools):
         old = old_pools.get(name, MeasuredPool(name, (), {}))
         new = new_pools.get(name, MeasuredPool(name, (), {}))
-        old_loads = _loads(pool_usage(before.session.cluster, old.nodes))
-        new_loads = _loads(pool_usage(after.session.cluster, new.nodes))
+        old_loads = _loads(old.usage)
+        new_loads = _loads(new.usage)
         trends.append(
             PoolTrend(
                 pool=name,

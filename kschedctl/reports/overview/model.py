@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Annotated, Literal
+from typing import Annotated, Final, Literal
 
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
@@ -12,6 +12,9 @@ from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SchedulerSu
 from kschedctl.reports.simulate.model import Load
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 
+MAIN_RESOURCES: Final = ("cpu", "memory")
+_LITTLE_ROOM: Final = 10
+"""In percent of a pool's requests."""
 _LOADS = doc("By resource. `pods` are pod slots, and `attachments:DRIVER` is the attach limit of a CSI driver.")
 
 
@@ -28,11 +31,36 @@ class GrowthLimit(ReportObject, frozen=True, kw_only=True):
 
 
 class Growth(ReportObject, frozen=True, kw_only=True):
-    """How much growth fits without preemption, by the rules of the change `grow`."""
+    """How much growth fits if only placeholder pods are preempted, by the rules of the change `grow`."""
 
     percent: Annotated[int | None, doc("The growth that fits. Null if a node loss leaves pods pending even today.")]
     estimated: Annotated[bool, doc("Whether it was tried only step by step, and with the loss of only one node.")]
     limit: Annotated[GrowthLimit | None, doc("What stops more. Null if more was not tried.")]
+    new_nodes: Annotated[int, doc("For the growth of all workloads, the nodes that autoscalers add for it.")] = 0
+
+
+class UsableRoom(ReportObject, frozen=True, kw_only=True):
+    """How much more of its present mix of pods fits on a pool's nodes, by requests and node selection."""
+
+    resource: Annotated[str, doc("The resource that runs out.")]
+    amount: Annotated[int, doc("How much more of it fits, in the units of `resources`.")]
+    percent: Annotated[int | None, doc("That amount relative to the requests. Null if the pool has no pods to copy.")]
+    requests: Annotated[dict[str, int], doc("All requests of the pods that fit, and their number as `pods`.")]
+
+
+class PoolNodeLoss(ReportObject, frozen=True, kw_only=True):
+    """What the loss of one of a pool's nodes does without any growth."""
+
+    survives: Annotated[bool | None, doc("Whether all replacement pods get a node. Null if some were not evaluated.")]
+    nodes_tried: Annotated[int, doc("How many nodes were lost in turn. A large pool loses only its largest.")]
+    failing_nodes: Annotated[list[str], doc("The nodes whose loss leaves pods without a node, the worst first.")] = []
+    first: Annotated[Blocked | None, doc("The first of `workloads`, with its cause.")] = None
+    workloads: Annotated[list[NamedObject], doc("The workloads that lack pods after the worst loss.")] = []
+    lacks_capacity: Annotated[bool, doc("Whether free capacity on the other nodes would help the first.")] = False
+    depends_on_order: Annotated[bool, doc("Whether that loss is survived in some orders of events.")] = False
+    survives_with_autoscaler: Annotated[bool | None, doc("The result with `--autoscale`, if it was previewed.")] = None
+    new_nodes: Annotated[int, doc("The most nodes that the autoscaler adds, if the pool survives with them.")] = 0
+    autoscaler: Annotated[str, doc("The autoscaler that adds them.")] = ""
 
 
 class LargestPod(ReportObject, frozen=True, kw_only=True):
@@ -55,6 +83,37 @@ class PoolOverview(ReportObject, frozen=True, kw_only=True):
     growth_until_full: Annotated[
         int | None, doc("An estimate in percent, if workloads that reach a limit of their own just stop growing.")
     ]
+    room: Annotated[UsableRoom | None, doc("Null if its nodes report no resources.")] = None
+    node_loss: Annotated[PoolNodeLoss | None, doc("Null in reports of earlier releases.")] = None
+    growing_share: Annotated[
+        float | None, doc("The fraction of its requests that `growth` covers. Below 0.5, read `room` instead.")
+    ] = None
+    placeholders: Annotated[dict[str, int], doc("The part of `resources` that placeholder pods would give up.")] = {}
+    pods_without_requests: Annotated[int, doc("Its pods that request neither cpu nor memory.")] = 0
+    pods_without_cpu_request: Annotated[int, doc("Its pods that request no cpu.")] = 0
+
+    @property
+    def fullest(self) -> str:
+        """The resource of which the largest share is requested."""
+        return max(self.resources, key=lambda name: self.resources[name].share)
+
+    @property
+    def load_share(self) -> float:
+        """The largest share of a resource that pods other than placeholders request."""
+        loads = self.resources.items()
+        return max(
+            ((load.requested - self.placeholders.get(name, 0)) / load.allocatable for name, load in loads), default=0
+        )
+
+    @property
+    def is_nearly_full(self) -> bool:
+        """Whether the pool has little usable room."""
+        return self.room is not None and self.room.percent is not None and self.room.percent < _LITTLE_ROOM
+
+    @property
+    def lacks_spare_node(self) -> bool:
+        """Whether the pool is too full to lose a node."""
+        return self.node_loss is not None and self.node_loss.lacks_capacity
 
 
 class WorkloadTrend(ReportObject, frozen=True, kw_only=True):
@@ -97,7 +156,15 @@ class CapacityOverview(DiagnosedReport, frozen=True, kw_only=True):
     pools: Annotated[list[PoolOverview], doc("The pools, by name.")]
     other_nodes: Annotated[list[str], doc("The cordoned, not ready and control plane nodes, which no pool counts.")]
     since: Annotated[CapacityTrend | None, doc("Null without an earlier snapshot.")] = None
+    pending_pods: Annotated[int, doc("The pods that find no node even without growth, other than placeholders.")] = 0
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
+
+    @property
+    def ranked_pools(self) -> list[PoolOverview]:
+        """The pools, with the one that most needs attention first."""
+        return sorted(
+            self.pools, key=lambda pool: (not pool.is_nearly_full, not pool.lacks_spare_node, -pool.load_share)
+        )
 
     @property
     def changes_fit(self) -> bool:

@@ -1,112 +1,145 @@
-"""What a capacity overview adds to its diagnostic: how much growth fits, and what stops more."""
+"""What a capacity overview adds to its diagnostic: the pool that needs attention, and how much growth fits."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
-from typing import Final
 
 from kschedctl.causes.reasons import SHORTAGES
-from kschedctl.objects.phrases import as_sentence, lower_first, plural
-from kschedctl.reports.diagnostic.findings import untested_step
+from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import ScreenSubject, predicted_state, short_name
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.model import Blocked
-from kschedctl.reports.overview.model import CapacityOverview, CapacityTrend
+from kschedctl.reports.overview.model import MAIN_RESOURCES, CapacityOverview, CapacityTrend, Growth, PoolOverview
+from kschedctl.reports.overview.pool_wording import (
+    fullness_clause,
+    largest_pod_text,
+    loss_clause,
+    loss_sentence,
+    pool_name,
+    room_clause,
+)
 from kschedctl.whatif.changes.utilization import PODS
-from kschedctl.whatif.growth.pools import ATTACHMENTS
-
-MAIN_RESOURCES: Final = ("cpu", "memory")
+from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE
 
 
 def overview_subject(report: CapacityOverview) -> ScreenSubject:
-    """Return the growth that fits, with its limit."""
-    result = _result(report)
-    warnings = list(_node_loss_warnings(report))
-    if report.since and report.verdict == "no":
-        warnings.insert(0, f"Since {report.since.source}, {_trend_clause(report.since)}.")
+    """Lead with the pool that most needs attention."""
+    if not report.pools:
+        text = "No node takes ordinary pods: each is cordoned, not ready or in the control plane"
+        return ScreenSubject(result=text, question="how much more fits", failure=text)
+    pool = report.ranked_pools[0]
+    summary = _pool_summary(report, pool)
+    fullness = fullness_clause(pool, _title(report, pool))
+    outlook = [f"{_title(report, pool)} {room_clause(pool.room)}, and {loss_clause(pool)}."] if pool.room else []
+    result = summary
+    warnings = list(_warnings(report))
+    evidence = [] if report.verdict == "no" else list(_evidence(report, pool))
+    if report.simulated_answer() != "yes":
+        result = "No growth fits" if report.changes_fit else "The changes do not fit"
+        trend = [f"Since {report.since.source}, {_trend_clause(report.since)}."] if report.since else []
+        warnings = [*outlook, *trend, *warnings]
     elif report.since:
-        result += f", and {_trend_clause(report.since)} since {report.since.source}"
+        result = f"{fullness}, and the cluster's {_trend_clause(report.since)} since {report.since.source}"
+        evidence = outlook
+        warnings = list(_pending_warnings(report))
+    elif report.namespace and report.growth:
+        result = _growth_clause(report, report.growth)
+        evidence = [*_limit_evidence(report.growth), f"{summary}."]
 
     def state(entry: Blocked) -> str:
         if report.changes_fit and report.simulated_answer() == "no":
-            return f"No growth fits for {short_name(entry.workload)}"
+            return f"{fullness}, and no growth fits for {short_name(entry.workload)}"
         return f"After the changes, {predicted_state(entry)}"
 
     return ScreenSubject(
         result=result,
-        question="how much growth fits",
+        question="how much more fits",
         failure=result if report.simulated_answer() == "no" else "",
         state=state,
-        evidence=[] if report.verdict == "no" else list(_limit_evidence(report)),
+        evidence=evidence,
         warnings=warnings,
-        steps=[] if report.fixes else list(_steps(report)),
+        is_qualified=pool.is_nearly_full or bool(report.pending_pods) or bool(loss_sentence(pool)),
+        steps=[] if report.fixes else list(_steps(report, pool)),
     )
 
 
-def resource_title(resource: str) -> str:
-    """Name a resource of a pool."""
-    return "pod slots" if resource == PODS else "attachments" if resource.startswith(ATTACHMENTS) else resource
+def _title(report: CapacityOverview, pool: PoolOverview) -> str:
+    if pool.pool:
+        return f"Pool {pool.pool}"
+    return "The pool of unlabeled nodes" if report.pools[1:] else "The cluster"
 
 
-def _result(report: CapacityOverview) -> str:
-    growth = report.growth
-    if growth is None or not report.pools:
-        loads = [(load.share, name) for pool in report.pools for name, load in pool.resources.items()]
-        if not loads:
-            return "No node takes ordinary pods: each is cordoned, not ready or in the control plane"
-        share, resource = max(loads)
-        return f"The fullest pool has {share:.0%} of its {resource_title(resource)} requested"
-    subject = "growth"
+def _pool_summary(report: CapacityOverview, pool: PoolOverview) -> str:
+    fullness = fullness_clause(pool, _title(report, pool))
+    return f"{fullness}, {room_clause(pool.room)}, and {loss_clause(pool)}" if pool.room else fullness
+
+
+def _evidence(report: CapacityOverview, pool: PoolOverview) -> Iterator[str]:
+    if report.growth is not None:
+        yield " ".join([f"{_growth_clause(report, report.growth)}.", *_limit_evidence(report.growth)])
+    if pool.largest_pod:
+        place = f" in {pool_name(pool)}" if report.pools[1:] else ""
+        yield f"The largest pod that fits{place} requests {largest_pod_text(pool)}."
+
+
+def _growth_clause(report: CapacityOverview, growth: Growth) -> str:
+    """Say how far the replicas can grow, and how much of the cluster that is about."""
+    workloads = plural(report.growing_workloads, "workload")
     if report.namespace:
-        subject += f" of namespace {report.namespace}"
-    elif growth.percent and report.growing_share < 1 / 2:  # the figure says little about the whole cluster
-        subject += f" of {plural(report.growing_workloads, 'workload')}"
-    if growth.limit is None:
-        return f"At least {growth.percent}% {subject} fits"
-    if growth.limit.first.cause.code == "not-judged":
-        first = short_name(growth.limit.first.workload)
-        return f"More than {growth.percent}% {subject} cannot be evaluated for {first}"
-    if not report.changes_fit:
-        return "The changes do not fit"
-    return f"{f'{growth.percent}%' if growth.percent else 'No'} {subject} fits"
+        workloads += f" in namespace {report.namespace}"
+    elif report.growing_share < 1:
+        only = "only " if report.growing_share < MIN_GROWING_SHARE else ""
+        workloads += f" with {only}{report.growing_share:.0%} of the requested cpu"
+    nodes = f" on {plural(growth.new_nodes, 'more node')}" if growth.new_nodes else ""
+    return f"The replicas of {workloads} can grow {'' if growth.limit else 'at least '}{growth.percent}%{nodes}"
 
 
-def _limit_evidence(report: CapacityOverview) -> Iterator[str]:
-    if report.growth is None:
-        yield "No workload grows: single replicas and system components do so only with an HPA."
-        return
-    if limit := report.growth.limit:
+def _limit_evidence(growth: Growth) -> Iterator[str]:
+    if limit := growth.limit:
         reason = limit.first.cause.reason or limit.fact
         verb = "may be" if limit.depends_on_order else "is"
-        yield as_sentence(f"at {limit.percent}%, {short_name(limit.first.workload)} {verb} blocked first: {reason}")
-    count = plural(report.growing_workloads, "workload")
-    yield f"Growth means more replicas of {count} with {report.growing_share:.0%} of the requested cpu."
+        yield as_sentence(f"then {short_name(limit.first.workload)} {verb} blocked: {reason}")
 
 
-def _node_loss_warnings(report: CapacityOverview) -> Iterator[str]:
-    """Name the first node whose loss leaves pods pending without any growth. The table marks every such pool."""
-    for pool in report.pools:
-        limit = pool.growth_after_node_loss.limit if pool.growth_after_node_loss else None
-        if limit and limit.lost_node and not limit.percent:
-            verb = "may leave" if limit.depends_on_order else "leaves"
-            yield f"Even without growth, losing {limit.lost_node} {verb} {short_name(limit.first.workload)} pending."
-            return
+def _pending_warnings(report: CapacityOverview) -> Iterator[str]:
+    if report.pending_pods and report.changes_fit:
+        verb = "is" if report.pending_pods == 1 else "are"
+        yield f"{plural(report.pending_pods, 'pod')} {verb} already pending, and not counted."
 
 
-def _steps(report: CapacityOverview) -> Iterator[NextStep]:
+def _warnings(report: CapacityOverview) -> Iterator[str]:
+    """Name the first node loss that fails, and the pods that make the pools look fuller or emptier than they are."""
+    yield from _pending_warnings(report)
+    failing = (pool for pool in report.ranked_pools if pool.nodes > 1 and loss_sentence(pool))
+    if report.verdict != "no" and (pool := next(failing, None)):
+        is_rescued = pool.node_loss is not None and pool.node_loss.survives_with_autoscaler
+        yield loss_sentence(pool, with_reason=not (is_rescued or pool.lacks_spare_node))
+    if count := sum(pool.placeholders.get(PODS, 0) for pool in report.pools):
+        yield f"The requests of {plural(count, 'placeholder pod')} count as room."
+    if without_cpu := sum(pool.pods_without_cpu_request for pool in report.pools):
+        without_any = sum(pool.pods_without_requests for pool in report.pools)
+        missing = "no cpu or memory" if without_any == without_cpu else "no cpu"
+        if 0 < without_any < without_cpu:
+            missing += f" ({without_any} nothing at all)"
+        verb = "requests" if without_cpu == 1 else "request"
+        yield f"{plural(without_cpu, 'pod')} {verb} {missing}, so real usage may be higher."
+
+
+def _steps(report: CapacityOverview, pool: PoolOverview) -> Iterator[NextStep]:
+    """Ask for something only if the cluster needs it today."""
     command = partial(follow_up_command, cluster=report.cluster, has_changes=bool(report.changes))
     limit = report.growth.limit if report.growth else None
-    if not report.changes_fit:
+    is_rescued = pool.node_loss is not None and pool.node_loss.survives_with_autoscaler
+    if not report.changes_fit or report.pending_pods:
         yield NextStep.untested("List the pods that do not fit", command(["simulate"]))
-    elif limit and limit.first.cause.type in SHORTAGES:
+    elif pool.lacks_spare_node and not is_rescued and report.verdict != "no":
+        yield NextStep.untested("List the workloads at risk, and their fixes", command(["check"]))
+    elif limit and limit.first.cause.type in SHORTAGES and (pool.is_nearly_full or report.verdict == "no"):
         selection = f"namespace/{report.namespace}=" if report.namespace else ""
         growth = ["--grow", f"{selection}{limit.percent}%"]
         yield NextStep.untested("If you need more growth, find the nodes", command(["plan"], further_changes=growth))
-    elif limit and limit.next_step and report.verdict != "no":
-        instruction = f"For more growth, {lower_first(limit.next_step)}"
-        yield from filter(None, [untested_step(instruction, limit.first.cause.commands, report.cluster)])
 
 
 def _trend_clause(trend: CapacityTrend) -> str:

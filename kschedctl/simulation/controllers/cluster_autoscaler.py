@@ -48,7 +48,9 @@ def trial_cluster(api_state: ApiState) -> ClusterSnapshot:
     registry = configuration.registry
     (profile,) = load_configuration(None, version, gates, registry).profiles
     framework = Framework(profile, registry, version, gates)
-    return ClusterSnapshot(api_state.session.cluster, framework, partial(_launch_trial_nodes, api_state))
+    return ClusterSnapshot(
+        api_state.session.cluster, framework, partial(_launch_trial_nodes, api_state), api_state.template_daemon_pods
+    )
 
 
 def _launch_trial_nodes(

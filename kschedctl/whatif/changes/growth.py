@@ -13,11 +13,13 @@ from msgspec.structs import replace
 
 from kschedctl.errors import Place, UsageError
 from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
+from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.node_selection import did_you_mean, parse_selector
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.selectors import Selector
+from kschedctl.objects.selectors import Selector, lenient_selector
+from kschedctl.products.placeholder_pods import is_placeholder
 from kschedctl.products.platforms import is_system_component
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
@@ -39,7 +41,7 @@ from kschedctl.workloads.workload import (
 
 MAX_GROWTH: Final = 1000
 """In percent."""
-_PERCENTAGE: Final = re.compile(r"\+?(\d{1,6}(?:\.\d{1,2})?)%", re.ASCII)
+_PERCENTAGE: Final = re.compile(r"\+?(\d{1,6}(?:\.\d{1,2})?) ?%", re.ASCII)
 _NAMESPACE_KINDS: Final = ("ns", "namespace", "namespaces")
 _REPLICATED_KINDS: Final = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController")
 
@@ -88,7 +90,7 @@ class Grow(Change):
 
     Attributes:
         percent: The growth, such as 30.
-        workloads: `[NAMESPACE/]KIND/NAME`, `namespace/NAME` or a label selector. Empty for all.
+        workloads: `[NAMESPACE/]KIND/NAME`, `[namespace/]NAME` or a label selector. Empty for all.
     """
 
     percent: float
@@ -119,20 +121,27 @@ class Grow(Change):
         """
         if not 0 <= self.percent <= MAX_GROWTH:
             raise UsageError(f"cannot {self}: the percentage must be from 0% to {MAX_GROWTH}%")
-        targets = growing_workloads(api_state, self.workloads)
+        is_namespace = self.workloads and api_state.pod_names_in(self.workloads)
+        selection = self.workloads
+        targets = growing_workloads(api_state, selection)
+        if is_namespace and not targets:  # a bare word is a label key if any workload has it
+            selection = f"namespace/{selection}"
+            targets = growing_workloads(api_state, selection)
         if not targets and self.workloads:
-            namespaces = sorted({pod.namespace for pod in api_state.pods} - {_namespace_in(self.workloads)})
+            namespaces = sorted({pod.namespace for pod in api_state.pods} - {_namespace_in(selection)})
             raise UsageError(
                 f"{self.workloads} selects no workload that grows",
-                hint=did_you_mean(_namespace_in(self.workloads), namespaces)
-                or "A workload needs an autoscaler or at least 2 replicas, unless it is named as KIND/NAME.",
+                hint=did_you_mean(_namespace_in(selection) or selection, namespaces)
+                or "Single replicas, placeholders and stores of a fixed size grow only if named as KIND/NAME.",
             )
-        if missing := sorted(set(_missing_workloads(api_state, self.workloads))):
+        if missing := sorted(set(_missing_workloads(api_state, selection))):
             api_state.ignored_scaling.append(
                 f"the input has only the pods of {format_names(missing)}, which cannot grow"
             )
         elif self.percent and not targets:
-            api_state.ignored_scaling.append("nothing grows: no workload has an autoscaler or at least 2 replicas")
+            api_state.ignored_scaling.append(
+                "nothing grows: no workload has an autoscaler, or replicas that follow the load"
+            )
         return targets
 
     def __str__(self) -> str:
@@ -151,8 +160,9 @@ def parse_grow(argument_text: str, context: ChangeContext) -> list[Change]:
 def growing_workloads(api_state: ApiState, selection: str = "") -> list[GrowingWorkload]:
     """Return the selected workloads that follow the load, by name.
 
-    A single replica is often single by design, and system components follow the size of the cluster. They grow only
-    if they have an autoscaler or are named. DaemonSets, Jobs and workloads without replicas never do.
+    A single replica is often single by design, a store with one replica per node has a fixed size, and system
+    components follow the size of the cluster. They grow only if they have an autoscaler or are named. Placeholders
+    grow only if they are named. DaemonSets, Jobs and workloads without replicas never do.
     """
     is_named = _is_reference(selection)
     is_selected = _selects(selection)
@@ -171,7 +181,9 @@ def growing_workloads(api_state: ApiState, selection: str = "") -> list[GrowingW
         if bounds:
             follows_load = bounds.minimum < bounds.maximum and bounds.scales_out and not bounds.paused
         else:
-            follows_load = replicas > 1 and not is_system_component(workload.namespace, template.spec)
+            is_fixed = is_system_component(workload.namespace, template.spec) or _is_fixed_store(workload)
+            follows_load = replicas > 1 and not is_fixed
+        follows_load = follows_load and not _runs_placeholders(workload, api_state)
         is_match = is_selected(workload.metadata) or is_selected(
             replace(workload.metadata, labels=template.metadata.labels)
         )
@@ -179,6 +191,28 @@ def growing_workloads(api_state: ApiState, selection: str = "") -> list[GrowingW
             pods = api_state.pods_of(workload) if workload.metadata.controller else []
             growing.append(GrowingWorkload(api_state.workload_of(pods[0]) if pods else key, key, replicas, bounds))
     return sorted(growing, key=lambda workload: workload.scaled_key)
+
+
+def _is_fixed_store(workload: ReplicatedWorkload) -> bool:
+    """Return whether a workload is a StatefulSet of which no two replicas can share a node."""
+    if not isinstance(workload, StatefulSet):
+        return False
+    template = pod_template(workload)
+    spec = template.spec
+    anti_affinity = spec.affinity.pod_anti_affinity if spec.affinity else None
+    terms = anti_affinity.required if anti_affinity else ()
+    avoids_itself = any(lenient_selector(term.label_selector).matches(template.metadata.labels) for term in terms)
+    ports = (port for container in spec.containers for port in container.ports)
+    return avoids_itself or any(port.host_port or spec.host_network for port in ports)
+
+
+def _runs_placeholders(workload: ReplicatedWorkload, api_state: ApiState) -> bool:
+    """Return whether a workload's pods are placeholders. Its template has no priority, only the name of a class."""
+    spec = pod_template(workload).spec
+    if priority_class := api_state.find(PriorityClass, spec.priority_class_name):
+        return is_placeholder(replace(spec, priority=priority_class.value))
+    pods = api_state.pods_of(workload) if spec.priority_class_name else []
+    return is_placeholder(pods[0].spec if pods else spec)
 
 
 def _replicated_workloads(api_state: ApiState) -> Iterator[TopLevel]:

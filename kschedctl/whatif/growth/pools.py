@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from typing import Final
 
 import numpy as np
@@ -11,6 +11,9 @@ from msgspec import Struct
 
 from kschedctl.objects.pod import Pod
 from kschedctl.products.accelerators import names_accelerator
+from kschedctl.products.placeholder_pods import is_placeholder
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.csi_nodes import NO_LIMIT
@@ -21,6 +24,8 @@ from kschedctl.workloads.workload import WorkloadKey
 
 ATTACHMENTS: Final = "attachments:"
 """With the name of a CSI driver, the resource that stands for its attach limit."""
+MIN_GROWING_SHARE: Final = 0.5
+"""If the workloads that grow have less of a pool's requests, their growth says little about the pool."""
 
 
 class MeasuredPool(Struct, frozen=True):
@@ -30,11 +35,27 @@ class MeasuredPool(Struct, frozen=True):
         name: The pool or instance type, if any, and what sets these nodes apart from its others.
         nodes: The nodes. The one whose loss is likely to be the worst comes first.
         workloads: The total requests and the pod count of each workload on them.
+        usage: See `pool_usage`.
+        placeholders: The workloads whose pods only reserve capacity.
     """
 
     name: str
     nodes: tuple[str, ...]
     workloads: Mapping[WorkloadKey, Counter[str]]
+    usage: Mapping[str, ResourceUsage] = {}
+    placeholders: frozenset[WorkloadKey] = frozenset()
+
+    @property
+    def load(self) -> dict[WorkloadKey, Counter[str]]:
+        """The `workloads` without the placeholders."""
+        return {key: requests for key, requests in self.workloads.items() if key not in self.placeholders}
+
+    def share_of(self, keys: Container[WorkloadKey]) -> float:
+        """Return the fraction that some workloads have of the requests for the pool's fullest resource."""
+        resources = [name for name in self.usage if not name.startswith(ATTACHMENTS)]
+        resource = max(resources, key=lambda name: self.usage[name].requested_fraction, default=PODS)
+        total = sum(requests[resource] for requests in self.load.values())
+        return sum(requests[resource] for key, requests in self.workloads.items() if key in keys) / max(total, 1)
 
 
 def pools_of(cluster: ClusterState, store: Store) -> list[MeasuredPool]:
@@ -46,12 +67,38 @@ def pools_of(cluster: ClusterState, store: Store) -> list[MeasuredPool]:
     ]
     for name, rows in pool_rows(cluster):
         workloads: dict[WorkloadKey, Counter[str]] = {}
+        placeholders = set()
         for record in (cluster.pods.records[pod] for row in rows for pod in cluster.usage.pods[row]):
             key = store.workload_of(record.pod.source or Pod(metadata=record.pod.metadata))
             workloads.setdefault(key, Counter()).update(requests_by_class[record.pod_class.index])
+            if is_placeholder(record.pod.spec):
+                placeholders.add(key)
         nodes = tuple(cluster.nodes.names[row] for row in _worst_first(cluster, rows))
-        pools.append(MeasuredPool(name, nodes, workloads))
+        pools.append(MeasuredPool(name, nodes, workloads, pool_usage(cluster, nodes), frozenset(placeholders)))
     return pools
+
+
+def pods_on(cluster: ClusterState, nodes: Collection[str]) -> Iterator[PodRecord]:
+    """Yield the pods of some nodes."""
+    for name in nodes:
+        yield from (cluster.pods.records[pod] for pod in cluster.usage.pods[cluster.nodes.row_of[name]])
+
+
+def free_by_node(cluster: ClusterState, nodes: Sequence[str], resource: str) -> Ints:
+    """Return how much of a resource of `pool_usage` each node has free."""
+    rows = [cluster.nodes.row_of[name] for name in nodes]
+    if resource == PODS:
+        free = cluster.nodes.allowed_pods - cluster.usage.pod_count
+    elif resource.startswith(ATTACHMENTS):
+        driver = resource.removeprefix(ATTACHMENTS)
+        storage = ClusterStorage.of(cluster)
+        limits = storage.csi_nodes.attach_limits(driver)
+        attached = storage.attached_volumes(portworx_by_annotation=False).attached_counts(driver)
+        free = np.where(limits == NO_LIMIT, np.iinfo(np.int32).max, limits - attached)
+    else:
+        column = cluster.resources.names.index(resource)
+        free = cluster.nodes.allocatable[:, column] - cluster.usage.requested[:, column]
+    return np.asarray(np.maximum(free[rows], 0), np.int64)
 
 
 def _worst_first(cluster: ClusterState, rows: Sequence[int]) -> list[int]:
@@ -95,11 +142,11 @@ def largest_fitting_pod(cluster: ClusterState, nodes: Collection[str]) -> tuple[
     resources = [
         name for name, size in sizes.items() if size and (name in ("cpu", "memory") or names_accelerator(name))
     ]
-    free_by_node = {}
+    candidates = {}
     for row in rows:
         free = dict(zip(usage.resources, (usage.allocatable[row] - usage.requested[row]).tolist(), strict=True))
         if free.get(PODS, 0) > 0:
-            free_by_node[usage.nodes[row].name] = {name: max(free[name], 0) for name in resources}
+            candidates[usage.nodes[row].name] = {name: max(free[name], 0) for name in resources}
     return max(
-        free_by_node.items(), key=lambda item: sorted(item[1][name] / sizes[name] for name in resources), default=None
+        candidates.items(), key=lambda item: sorted(item[1][name] / sizes[name] for name in resources), default=None
     )

@@ -7,6 +7,7 @@ its figures are upper bounds, which are then lowered until the same growth also 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
+from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Final, Generic, TypeVar
 
@@ -25,8 +26,9 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.growth import MAX_GROWTH, Grow
 from kschedctl.whatif.changes.utilization import ResourceUsage
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
-from kschedctl.whatif.growth.pools import MeasuredPool, pool_usage
-from kschedctl.whatif.growth.trial import Demands, GrowthTrial, settle_for_growth
+from kschedctl.whatif.growth.placeholders import harmed_workloads
+from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE, MeasuredPool, pool_usage
+from kschedctl.whatif.growth.trial import Demands, GrowthTrial, prepare_growth, settle_for_growth
 from kschedctl.whatif.orders import ENOUGH_SLACK, can_repeat, options_for_order, slack_of
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import RiskEvent
@@ -42,6 +44,8 @@ _MAX_PODS_BEYOND_DOUBLING: Final = 1000
 _CYCLES_FOR_CONFIRMATION: Final = 6000
 """Work is counted and not timed, so that the result is the same on every machine."""
 _CYCLES_FOR_ORDERS: Final = 800
+_COST_WITH_AUTOSCALER: Final = 2
+"""A pod that needs a new node is tried again, and the node brings DaemonSet pods."""
 _MAX_ORDERS: Final = 12
 _ORDERS_FOR_FAILED_LOSS: Final = 3
 _PODS_STARTED_PER_CYCLE: Final = 20
@@ -84,11 +88,13 @@ class GrowthRange(Struct, Generic[T], frozen=True):
         percent: The growth that fits, or -1 if a node loss fails even without growth.
         obstacle: What stops more. None if the search ended first.
         is_estimate: Whether `percent` was only tried step by step.
+        new_nodes: The most nodes that autoscalers added for `percent` in any order.
     """
 
     percent: int
     obstacle: GrowthObstacle[T] | None = None
     is_estimate: bool = False
+    new_nodes: int = 0
 
 
 class FullPool(Struct, frozen=True):
@@ -140,6 +146,9 @@ class GrowthSearch(Generic[T]):
         self._stopped_at: dict[WorkloadKey, int] = {}
         self._estimates: dict[_Scope, GrowthRange[T]] = {}
         self._full_pools: dict[str, FullPool] = {}
+        self._new_nodes_by_pod_count: Counter[int] = Counter()
+        self._observer = SILENT
+        self._trial_count = 0
 
     def run(
         self, pools: Sequence[MeasuredPool], check: Callable[[GrowthTrial], None], observer: Observer = SILENT
@@ -147,27 +156,35 @@ class GrowthSearch(Generic[T]):
         """Return the growth of all workloads, and by pool. `check` gets the trials that may rest on assumptions."""
         everything = _Scope(frozenset(workload.key for workload in self.workloads))
         settled = SimulationResult(self.simulator, replace(self._spec, ignore_pending=True), self._session)
-        if keys := sorted(settled.affected_workloads):  # the changes do not fit even without growth
+        self._observer = observer
+        if keys := harmed_workloads(settled):  # the changes do not fit even without growth
             return GrowthRange(0, GrowthObstacle(0, keys, self._diagnose(settled, keys[0]))), {}
+        prepare_growth(self.simulator, self.workloads)
+        self.simulator.api_state.template_daemon_pods = {}
         if not everything.workloads:
             return None, {}
         losses = {pool.name: _Scope(everything.workloads.intersection(pool.workloads), pool.nodes) for pool in pools}
         losses = {name: scope for name, scope in losses.items() if scope.workloads}
         scopes = {name: _Scope(scope.workloads) for name, scope in losses.items()}
-        self._estimate([everything, *scopes.values(), *losses.values()], pools, check, observer)
+        self._estimate([everything, *scopes.values(), *losses.values()], pools, check)
         overall = self._confirm(everything, self._first_leap, is_required=True)
+        overall = replace(overall, new_nodes=self._new_nodes_by_pod_count[self._added_pods(overall.percent)])
+        # The figures of a pool whose requests mostly stay are not worth more simulations.
+        mostly_fixed = {pool.name for pool in pools if pool.share_of(everything.workloads) < MIN_GROWING_SHARE}
         today = {}
         for name, scope in scopes.items():
             if (obstacle := overall.obstacle) and obstacle.workloads[0] in scope.workloads:
                 own_keys = [key for key in obstacle.workloads if key in scope.workloads]
                 today[name] = replace(overall, obstacle=replace(obstacle, workloads=own_keys))
+            elif name in mostly_fixed and self._estimates[scope].percent > overall.percent:
+                today[name] = self._estimates[scope]
             else:
                 today[name] = self._confirm(scope, overall.percent)
         by_pool = {}
         for name, scope in losses.items():
             if today[name].percent <= self._estimates[scope].percent:
                 self._estimates[scope] = replace(today[name], is_estimate=True)
-            after_loss = self._confirm(scope)
+            after_loss = self._estimates[scope] if today[name].is_estimate else self._confirm(scope)
             after_loss = today[name] if after_loss.percent > today[name].percent else after_loss
             by_pool[name] = PoolGrowth(today[name], after_loss, self._full_pools.get(name))
         return overall, by_pool
@@ -177,7 +194,6 @@ class GrowthSearch(Generic[T]):
         scopes: Collection[_Scope],
         pools: Sequence[MeasuredPool],
         check: Callable[[GrowthTrial], None],
-        observer: Observer = SILENT,
     ) -> None:
         """Grow step by step, and note where each scope is blocked."""
         self._estimates = dict.fromkeys(scopes, GrowthRange(-1, is_estimate=True))
@@ -190,7 +206,7 @@ class GrowthSearch(Generic[T]):
                 scaled = (own for own in growing if own.replicas_at(percent) > own.replicas_at(previous))
                 if percent and (not growing or (percent > 100 and added_count > _MAX_PODS_BEYOND_DOUBLING)):
                     break
-                observer.progress("percent of growth", percent, None)
+                self._observer.progress("percent of growth", percent, None)
                 with cluster.fork() as fork:
                     fork.keep()
                     trial = GrowthTrial(fork, self._spec, [(workload, percent) for workload in scaled])
@@ -239,10 +255,12 @@ class GrowthSearch(Generic[T]):
         return percent
 
     def _record_step(self, trial: GrowthTrial, percent: int) -> None:
+        changed = {*trial.unscaled, *(pod.workload for pod in trial.tasks)}
+        hosts = {pod.node for pod in trial.tasks}
         for scope, estimate in self._estimates.items():
             if estimate.obstacle is not None:
                 continue
-            is_unchanged = percent and not (trial.tasks or trial.unscaled)
+            is_unchanged = percent and changed.isdisjoint(scope.workloads) and hosts.isdisjoint(scope.lost_nodes)
             obstacle = None if is_unchanged else self._obstacle(trial, scope.workloads, scope.lost_nodes[:1], percent)
             self._estimates[scope] = (
                 replace(estimate, obstacle=obstacle) if obstacle else replace(estimate, percent=percent)
@@ -309,14 +327,20 @@ class GrowthSearch(Generic[T]):
     def _try_orders(self, scope: _Scope, percent: int) -> GrowthObstacle[T] | None:
         """Grow at once, in several orders if that is tight. Stop as soon as two of them disagree."""
         cycles = self._cycles(scope, percent)
-        count = self._options.orders or max(1, min(_MAX_ORDERS, _CYCLES_FOR_ORDERS // cycles))
+        cost = cycles * (_COST_WITH_AUTOSCALER if self._session.autoscaling.enabled else 1)
+        count = self._options.orders or max(1, min(_MAX_ORDERS, _CYCLES_FOR_ORDERS // cost))
         obstacle = None
         has_passed = False
         for seed in range(count if can_repeat(self._session, self._options, self._spec) else 1):
             self._spare_cycles -= cycles
+            self._trial_count += 1
+            self._observer.progress("trials of growth", self._trial_count, None)
             with self._simulator_for(seed).fork() as fork:
                 fork.measure_slack()
                 trial = GrowthTrial(fork, self._spec, self._demands(percent))
+                self._new_nodes_by_pod_count |= Counter(
+                    {self._added_pods(percent): len(fork.api_state.scale_up.nodes)}
+                )
                 own = self._obstacle(trial, scope.workloads, scope.lost_nodes, percent, known=obstacle)
                 is_clear = (
                     own.workloads[0] in trial.unscaled
@@ -334,6 +358,7 @@ class GrowthSearch(Generic[T]):
             order = EventOrder(abs(self._options.seed) + seed)
             options = options_for_order(self._session, self._options, order)
             self._simulators[seed] = settle_for_growth(self._session, options, replace(self._spec, order=order))
+            prepare_growth(self._simulators[seed], self.workloads)
         return self._simulators[seed]
 
     def _obstacle(
@@ -351,7 +376,7 @@ class GrowthSearch(Generic[T]):
         for node in (node for node in lost_nodes if not (lost_nodes[1:] and is_safe([node], mode=self._fail_mode))):
             with trial.simulator.fork() as fork:
                 result = Disruption(RiskEvent.NODE_LOSS, (node,), fail_mode=self._fail_mode).simulate(fork)
-                if keys := sorted(result.affected_workloads):
+                if keys := harmed_workloads(result):
                     return known or GrowthObstacle(percent, keys, self._diagnose(result, keys[0]), node)
         return None
 

@@ -17,6 +17,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
 from kschedctl.whatif.changes.growth import Grow, GrowingWorkload
+from kschedctl.whatif.growth.placeholders import displace_placeholders
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
 from kschedctl.workloads.workload import WorkloadKey, workload_key
 
@@ -76,11 +77,16 @@ def _bounds_reason(workload: GrowingWorkload, percent: float) -> BlockReason:
 
 
 def settle_for_growth(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> Simulator:
-    """Settle a copy of a cluster with some changes. Later pods do not preempt, as that only moves a shortage."""
+    """Settle a copy of a cluster with some changes."""
     simulator = start_simulator(session, options, replace(spec, measures_slack=False, count_excess_pods=False))
     simulator.settle()
-    simulator.session.disable_preemption()
     return simulator
+
+
+def prepare_growth(simulator: Simulator, growing: Iterable[GrowingWorkload]) -> None:
+    """Free what placeholders hold. Later pods do not preempt, as that only moves a shortage."""
+    displace_placeholders(simulator, growing)
+    simulator.session.disable_preemption()
 
 
 def run_growth(
@@ -92,6 +98,7 @@ def run_growth(
         if spec.measures_slack:
             fork.measure_slack()
         demands = [(workload, change.percent) for change in changes for workload in change.targets(fork.api_state)]
+        prepare_growth(fork, (workload for workload, _ in demands))
         trial = GrowthTrial(fork, spec, demands)
         fork.explain(trial.unscheduled)
     return trial

@@ -38,6 +38,7 @@ from kschedctl.whatif.risks.disruption import (
     rollout_requests,
 )
 from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
+from kschedctl.whatif.risks.new_node_reliance import TrialScaleUps
 from kschedctl.whatif.risks.rivalry import have_no_rivals
 from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.whatif.simulate import SimulationResult
@@ -147,6 +148,7 @@ class RiskSearch(Generic[T]):
         self._admission = simulator.session.admission_control
         self.objections: list[AdmissionResponse] = []
         """What admission has said against the restarts so far."""
+        self.scale_ups = TrialScaleUps()
 
     def impacts(self, event: RiskEvent, observer: Observer = SILENT) -> Iterator[RiskImpact[T]]:
         """Yield the impacts of all disruptions of one kind."""
@@ -361,7 +363,7 @@ class RiskSearch(Generic[T]):
     def _simulate(self, disruption: Disruption, fork: Simulator) -> SimulationResult:
         if self._refusals:
             fork.informer.pod_creation.hooks.add(Refusals(self._refusals))
-        return disruption.simulate(fork)
+        return self.scale_ups.simulate(disruption, fork)
 
     def _impacts_of(self, disruption: Disruption, result: SimulationResult) -> list[RiskImpact[T]]:
         api_state = result.api_state

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from functools import partial
+from itertools import filterfalse
 from typing import Final
 
 from msgspec.structs import replace
@@ -13,6 +14,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_text import parse_change
 from kschedctl.whatif.changes.growth import Grow
+from kschedctl.whatif.growth.placeholders import is_placeholder_task
 from kschedctl.whatif.growth.trial import GrowthTrial, run_growth
 from kschedctl.whatif.orders import Question, slack_of, tightest
 from kschedctl.whatif.scenarios.baseline import by_workload, cause_key, displaced_amounts
@@ -28,7 +30,7 @@ def _check(changes: tuple[Grow, ...], context: CheckContext) -> Iterator[Expecta
     growth = " and ".join(
         f"{change.percent:g}% growth" + (change.workloads and f" of {change.workloads}") for change in changes
     )
-    stranded = _pending_violations(context.result.simulator.newly_unscheduled)
+    stranded = _pending_violations(filterfalse(is_placeholder_task, context.result.simulator.newly_unscheduled))
     violations = [violation.prefixed("even without growth, ") for violation in stranded]
     violations += (violation.prefixed(f"with {growth}, ") for violation in _violations(trial))
     question = Question(partial(run_growth, changes), title=growth)
@@ -67,13 +69,13 @@ def _parse(value: str | list[str], context: ChangeContext) -> tuple[Grow, ...]:
     return tuple(change for change in changes if isinstance(change, Grow))
 
 
-_PERCENTAGE: Final = {"type": "string", "pattern": r"^(.+=)?\+?(1000|\d{1,3}(\.\d{1,2})?)%$", "examples": ["30%"]}
+_PERCENTAGE: Final = {"type": "string", "pattern": r"^(.+=)?\+?(1000|\d{1,3}(\.\d{1,2})?) ?%$", "examples": ["30%"]}
 
 GROWTH: Final = ExpectationType[tuple[Grow, ...]](
     rule="growth",
     failure="the expected growth does not fit",
     key="growth",
-    description="Workloads can grow by a percentage, without preemption.",
+    description="Workloads can grow by a percentage, preempting only placeholder pods.",
     schema={
         "description": "The growth that must fit afterward, written as for the change `grow`. A list grows together.",
         "if": {"type": "array"},

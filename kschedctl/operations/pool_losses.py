@@ -1,0 +1,145 @@
+"""Try the loss of each node of a pool as it is today, and ask the autoscaler about the losses that fail."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.results import NewNode
+from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.observer import Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.risk_causes import Diagnoser, confining_code
+from kschedctl.reports.cause.build import blocked_report
+from kschedctl.reports.overview.model import PoolNodeLoss
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.disruption.spare_nodes import SpareNodes
+from kschedctl.whatif.growth.placeholders import harmed_workloads
+from kschedctl.whatif.growth.pools import MeasuredPool
+from kschedctl.whatif.orders import is_worth_repeating
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.rivalry import have_no_rivals
+
+_MAX_NODES: Final = 30
+_NODES_OF_LARGE_POOL: Final = 10
+_MAX_REPEATED_NODES: Final = 3
+_ORDERS: Final = 7
+
+
+class _LossTrial(Struct, frozen=True):
+    """What the loss of one node does in one order of events.
+
+    Attributes:
+        node: The lost node.
+        seed: The order of events.
+        blocked: The workloads that lack pods. Those that only lack capacity come first.
+        new_nodes: The nodes that autoscalers add.
+        is_judged: Whether every displaced pod could be evaluated.
+        is_tight: Whether another order could give another result.
+    """
+
+    node: str
+    seed: int
+    blocked: Sequence[BlockedWorkload]
+    new_nodes: Sequence[NewNode]
+    is_judged: bool
+    is_tight: bool
+
+    @property
+    def lacks_capacity(self) -> bool:
+        return any(map(_lacks_capacity, self.blocked))
+
+
+class PoolLosses:
+    """The node losses of one settled cluster, which they leave unchanged."""
+
+    def __init__(self, cluster: Cluster, simulator: Simulator, fail_mode: FailMode, observer: Observer) -> None:
+        self._cluster = cluster
+        self._simulator = simulator
+        self._fail_mode = fail_mode
+        self._observer = observer
+        simulator.api_state.commit_claims()  # once, not in every fork
+        simulator.sync()
+        self._spare_nodes = SpareNodes(simulator)
+
+    def report(self, pool: MeasuredPool) -> PoolNodeLoss:
+        """Return the worst loss of a pool's nodes. A large pool loses only those that are likely to be the worst."""
+        nodes = pool.nodes if len(pool.nodes) <= _MAX_NODES else pool.nodes[:_NODES_OF_LARGE_POOL]
+        trials = []
+        for done_count, node in enumerate(nodes):
+            self._observer.progress("node losses", done_count, len(nodes))
+            if not self._spare_nodes.covers_failure([node], self._fail_mode):
+                trials.append(self._try(node))
+        failed = [trial for trial in trials if trial.blocked] or self._failures_in_other_orders(trials)
+        if not failed:
+            survives = True if all(trial.is_judged for trial in trials) else None
+            return _with_new_nodes(PoolNodeLoss(survives=survives, nodes_tried=len(nodes)), trials)
+        failed.sort(key=lambda trial: (not trial.lacks_capacity, -len(trial.blocked), trial.node))
+        report = PoolNodeLoss(survives=False, nodes_tried=len(nodes))
+        if self._cluster.autoscales or not self._simulator.session.has_autoscaler:
+            return _with_failures(report, failed)
+        previews = []
+        for trial in failed:
+            preview = self._try(trial.node, trial.seed, is_preview=True)
+            if preview.blocked:  # a loss that no new node makes up for is the worst
+                others = [other for other in failed if other is not trial]
+                return _with_failures(replace(report, survives_with_autoscaler=False), [preview, *others])
+            previews.append(preview)
+        return _with_new_nodes(_with_failures(replace(report, survives_with_autoscaler=True), failed), previews)
+
+    def _failures_in_other_orders(self, passed: Sequence[_LossTrial]) -> list[_LossTrial]:
+        """Repeat the first tight trials, until one fails."""
+        order_count = (self._cluster.options.orders or _ORDERS) if self._cluster.transport is None else 1
+        for trial in [trial for trial in passed if trial.is_tight][:_MAX_REPEATED_NODES]:
+            for seed in range(1, order_count):
+                if (repeat := self._try(trial.node, seed)).blocked:
+                    return [repeat]
+        return []
+
+    def _try(self, node: str, seed: int = 0, *, is_preview: bool = False) -> _LossTrial:
+        loss = Disruption(RiskEvent.NODE_LOSS, (node,), fail_mode=self._fail_mode)
+        with self._simulator.fork() as fork:
+            api_state = fork.api_state
+            api_state.order = EventOrder(seed)
+            if is_preview:
+                api_state.autoscaling = replace(api_state.autoscaling, enabled=True)
+                api_state.scale_up.unmodeled = []  # the verdict does not rest on a preview
+            fork.measure_slack()
+            result = loss.simulate(fork)
+            keys = harmed_workloads(result)
+            blocked = Diagnoser(self._cluster, {}, diagnoses=False)(loss, result, keys) if keys else {}
+            return _LossTrial(
+                node,
+                seed,
+                sorted(blocked.values(), key=lambda entry: not _lacks_capacity(entry)),
+                api_state.scale_up.nodes,
+                is_judged=len(blocked) == len(keys),
+                is_tight=is_worth_repeating(result, passes=True) and not have_no_rivals(result),
+            )
+
+
+def _lacks_capacity(entry: BlockedWorkload) -> bool:
+    return bool(entry.reasons) and not confining_code(entry)
+
+
+def _with_new_nodes(report: PoolNodeLoss, trials: Sequence[_LossTrial]) -> PoolNodeLoss:
+    new_nodes = max((trial.new_nodes for trial in trials), key=len, default=())
+    return replace(report, new_nodes=len(new_nodes), autoscaler=new_nodes[0].autoscaler.value) if new_nodes else report
+
+
+def _with_failures(report: PoolNodeLoss, failed: Sequence[_LossTrial]) -> PoolNodeLoss:
+    worst = failed[0]
+    return replace(
+        report,
+        failing_nodes=[trial.node for trial in failed],
+        first=blocked_report(worst.blocked[0]),
+        workloads=[named(entry.workload) for entry in worst.blocked],
+        lacks_capacity=worst.lacks_capacity,
+        depends_on_order=bool(worst.seed),
+    )

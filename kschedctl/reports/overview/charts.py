@@ -1,0 +1,63 @@
+"""The key figures and charts of the overview in HTML."""
+
+from __future__ import annotations
+
+from kschedctl.objects.units import format_total
+from kschedctl.reports.charts import Chart, PoolChart, ShareChange, StackedBars
+from kschedctl.reports.document import KeyFigure
+from kschedctl.reports.overview.model import MAIN_RESOURCES, CapacityOverview, CapacityTrend, PoolTrend
+from kschedctl.reports.overview.pool_wording import difference_text, growth_text, pool_name, resource_title
+from kschedctl.reports.tone import Tone
+
+
+def key_figures(report: CapacityOverview) -> list[KeyFigure]:
+    """Return the totals of the cluster."""
+    figures = [KeyFigure("Nodes", str(sum(pool.nodes for pool in report.pools)))]
+    for resource, label in zip(MAIN_RESOURCES, ("CPU requested", "Memory requested"), strict=True):
+        loads = [pool.resources[resource] for pool in report.pools if resource in pool.resources]
+        requested = format_total(resource, sum(load.requested for load in loads))
+        allocatable = format_total(resource, sum(load.allocatable for load in loads))
+        figures.append(KeyFigure(label, f"{requested} of {allocatable}"))
+    if losses := [pool.node_loss for pool in report.pools if pool.node_loss]:
+        count = sum(bool(loss.survives) for loss in losses)
+        tone = Tone.YES if count == len(losses) else Tone.MIXED
+        figures.append(KeyFigure("Pools that survive a node loss", f"{count} of {len(losses)}", tone))
+    if report.growth:
+        figures.append(KeyFigure("Growth in replicas", growth_text(report.growth)))
+    return figures
+
+
+def overview_charts(report: CapacityOverview) -> list[Chart]:
+    """Return the trend, and one bar for each pool. All bars have the same scale, so that none dwarfs another."""
+    charts: list[Chart] = [_trend_chart(report.since)] if report.since else []
+    bars = []
+    for pool in report.ranked_pools:
+        if (room := pool.room) and (load := pool.resources.get(room.resource)):
+            requested = load.requested - pool.placeholders.get(room.resource, 0)
+            used = round(100 * requested / load.allocatable)
+            filled = round(100 * (requested + room.amount) / load.allocatable)
+            label = f"{pool_name(pool)}: {resource_title(room.resource)}"
+            bars.append((label, [used, filled - used, max(100 - filled, 0)]))
+    if bars:
+        title = "The resource that runs out first, in percent of each pool"
+        series = ["requested", "usable room", "free, but fragmented"]
+        charts.append(StackedBars(title, series, bars, [Tone.PLAIN, Tone.YES, Tone.MIXED]))
+    return charts
+
+
+def _trend_chart(trend: CapacityTrend) -> PoolChart:
+    def change(pool: PoolTrend, resource: str) -> ShareChange | None:
+        before = pool.before.get(resource)
+        after = pool.after.get(resource)
+        if before is None and after is None:
+            return None
+        added = (after.requested if after else 0) - (before.requested if before else 0)
+        return ShareChange(
+            before.share if before else None,
+            after.share if after else None,
+            difference_text(resource, added) if added else "",
+        )
+
+    resources = list(dict.fromkeys(name for pool in trend.pools for name in pool.after | pool.before))
+    rows = [(pool_name(pool), [change(pool, name) for name in resources]) for pool in trend.pools]
+    return PoolChart("Requests by pool", list(map(resource_title, resources)), rows)

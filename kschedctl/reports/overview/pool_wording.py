@@ -1,0 +1,129 @@
+"""The words for one pool of the overview: how full it is, what still fits, and what the loss of a node does."""
+
+from __future__ import annotations
+
+from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.objects.units import format_total
+from kschedctl.reports.diagnostic.subject import short_name
+from kschedctl.reports.overview.model import Growth, PoolOverview, PoolTrend, UsableRoom
+from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
+from kschedctl.whatif.changes.utilization import PODS
+from kschedctl.whatif.growth.pools import ATTACHMENTS
+
+
+def pool_name(pool: PoolOverview | PoolTrend) -> str:
+    """Name a pool in a table."""
+    return pool.pool or UNNAMED_POOL
+
+
+def growth_text(growth: Growth | None) -> str:
+    """Word the growth that fits for a table."""
+    if growth is None:
+        return "-"
+    if growth.percent is None:
+        return "pods pending"
+    return f"{'~' * growth.estimated}{growth.percent}%{'' if growth.limit else '+'}"
+
+
+def difference_text(resource: str, amount: int) -> str:
+    """Word a change of requests, with its sign."""
+    return f"{'+' * (amount > 0)}{format_total(resource, amount)}"
+
+
+def resource_title(resource: str) -> str:
+    """Name a resource of a pool."""
+    return "pod slots" if resource == PODS else "attachments" if resource.startswith(ATTACHMENTS) else resource
+
+
+def amount_text(resource: str, amount: int) -> str:
+    """Word an amount that fits, such as `3.5 cpu` or `12 pods`."""
+    if resource == PODS:
+        return plural(amount, "pod")
+    return f"{format_total(resource, _rounded_down(resource, amount))} {resource_title(resource)}"
+
+
+def _rounded_down(resource: str, amount: int) -> int:
+    """Drop the digits that would not be printed, since the printed amount must fit."""
+    if resource == "cpu":
+        return amount - amount % int(10 ** max(len(str(amount)) - 3, 0))
+    unit = 1 << (max(amount.bit_length() - 1, 0) // 10 * 10) if resource == "memory" else 1
+    return amount * 10 // unit * unit // 10
+
+
+def room_text(room: UsableRoom | None) -> str:
+    """Word a pool's usable room, as in `11 cpu (+50%)`."""
+    if room is None:
+        return ""
+    if not room.amount:
+        return "none"
+    amount = amount_text(room.resource, room.amount)
+    return amount if room.percent is None else f"{amount} (+{room.percent}%)"
+
+
+def largest_pod_text(pool: PoolOverview) -> str:
+    """List the requests of the largest pod that fits."""
+    if pool.largest_pod is None:
+        return "no free pod slot"
+    return ", ".join(amount_text(*request) for request in pool.largest_pod.requests.items())
+
+
+def fullness_clause(pool: PoolOverview, title: str) -> str:
+    """Say how full a pool is, as in `pool general is 64% full (cpu)`."""
+    if not pool.resources:
+        return f"{title} reports no allocatable resources"
+    return f"{title} is {pool.resources[pool.fullest].share:.0%} full ({resource_title(pool.fullest)})"
+
+
+def room_clause(room: UsableRoom) -> str:
+    """Say how much more fits, as the predicate of a pool."""
+    return f"has room for another {room_text(room)}" if room.amount else "has no usable room"
+
+
+def loss_clause(pool: PoolOverview) -> str:
+    """Say whether a pool survives the loss of a node, as its predicate."""
+    loss = pool.node_loss
+    if loss is None or loss.survives is None:
+        return "could not be tested for a node loss"
+    if loss.new_nodes:
+        return f"survives a node loss only if {loss.autoscaler} adds {plural(loss.new_nodes, 'node')}"
+    if loss.survives and pool.nodes == 1:
+        return "no pod depends on its only node"
+    if loss.survives:
+        nodes = "any node" if loss.nodes_tried == pool.nodes else f"any of its {loss.nodes_tried} largest nodes"
+        return f"survives the loss of {nodes}"
+    if pool.nodes == 1:
+        return "has only one node"
+    if loss.lacks_capacity:
+        return f"{'may lack' if loss.depends_on_order else 'lacks'} the capacity to lose a node"
+    return "has pods that cannot move if their node is lost"
+
+
+def loss_cell(pool: PoolOverview) -> str:
+    """Sum up the worst node loss for a table."""
+    loss = pool.node_loss
+    if loss is None or loss.survives is None:
+        return "unknown"
+    if loss.new_nodes:
+        return "needs new node"
+    if loss.survives:
+        return "survives"
+    if pool.nodes == 1:
+        return "no node left"
+    return "lacks capacity" if loss.lacks_capacity else "pods can't move"
+
+
+def loss_sentence(pool: PoolOverview, *, with_reason: bool = False) -> str:
+    """Say what the worst node loss leaves pending, and what the autoscaler changes. Empty if nothing is pending."""
+    loss = pool.node_loss
+    if loss is None or loss.first is None:
+        return ""
+    workloads = short_name(loss.first.workload)
+    if others := loss.workloads[1:]:
+        workloads += f" and {plural(len(others), 'other workload')}"
+    node = f"{loss.failing_nodes[0]} (pool {pool.pool})" if pool.pool else loss.failing_nodes[0]
+    text = f"losing {node} {'may leave' if loss.depends_on_order else 'leaves'} {workloads} short of pods"
+    if loss.survives_with_autoscaler:
+        text += f" until {loss.autoscaler} adds {plural(loss.new_nodes, 'node')}"
+    elif loss.survives_with_autoscaler is False:
+        text += ", even with --autoscale"
+    return as_sentence(f"{text}: {loss.first.cause.reason}" if with_reason else text)

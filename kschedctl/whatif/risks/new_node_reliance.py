@@ -1,0 +1,99 @@
+"""Tell how much the result of a trial rests on the nodes that an autoscaler adds in it.
+
+What the simulation assumes about an autoscaler is a doubt only if the question would fail without those nodes.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.autoscaling.results import NewNode
+from kschedctl.objects.node import Node
+from kschedctl.objects.node_group_members import CLOUD_GROUP_LABELS
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
+from kschedctl.whatif.simulate import SimulationResult
+
+
+class TrialScaleUps:
+    """What autoscalers do in the trials on one cluster.
+
+    Attributes:
+        new_nodes: The nodes that each disruption needs, in the order of the input.
+    """
+
+    def __init__(self) -> None:
+        self.new_nodes: dict[Disruption, list[NewNode]] = {}
+        self._effects_by_assumption: dict[str, set[RiskEffect]] = {}
+        self._daemon_pods: dict[tuple[str, str], list[AdmittedPod]] = {}
+
+    def simulate(self, disruption: Disruption, fork: Simulator) -> SimulationResult:
+        """Let a disruption happen in a fork, and note its new nodes and what they rest on."""
+        api_state = fork.api_state
+        api_state.template_daemon_pods = self._daemon_pods
+        scale_up = api_state.scale_up
+        of_all_trials = scale_up.unmodeled
+        scale_up.unmodeled = []
+        result = disruption.simulate(fork)
+        if scale_up.nodes and not api_state.order.seed:
+            self.new_nodes[disruption] = scale_up.nodes
+        effect = _effect_without_autoscaler(disruption, result) if scale_up.unmodeled else None
+        for assumption in scale_up.unmodeled:
+            if assumption not in of_all_trials:
+                of_all_trials.append(assumption)
+                self._effects_by_assumption[assumption] = set()
+            if effect and assumption in self._effects_by_assumption:
+                self._effects_by_assumption[assumption].add(effect)
+        return result
+
+    def harmless_assumptions(self, fail_on: RiskEffect) -> list[str]:
+        """Return the assumptions that only these trials make, and that hide no effect as bad as `fail_on`."""
+        return [
+            assumption
+            for assumption, effects in self._effects_by_assumption.items()
+            if all(effect.rank > fail_on.rank for effect in effects)
+        ]
+
+
+def _effect_without_autoscaler(disruption: Disruption, result: SimulationResult) -> RiskEffect | None:
+    """Return the worst that a trial could do if the autoscaler did not act as simulated. None means no harm."""
+    api_state = result.api_state
+    if disruption.event is RiskEvent.NOW or not api_state.scale_up.nodes:
+        return RiskEffect.STUCK
+    if disruption.event is RiskEvent.DRAIN:
+        return RiskEffect.BLOCKS_MAINTENANCE
+    if disruption.event is RiskEvent.NODE_LOSS and _only_replaces_lost_nodes(disruption, result):
+        return None
+    new_nodes = {new_node.node.name for new_node in api_state.scale_up.nodes}
+    for key in {pod.workload for pod in result.tasks if pod.node in new_nodes and pod.workload.kind != "DaemonSet"}:
+        running = filter(api_state.is_available, api_state.descendant_pods(key))
+        if all(pod.spec.node_name in new_nodes for pod in running):
+            return RiskEffect.DOWN
+    return RiskEffect.DEGRADED
+
+
+def _only_replaces_lost_nodes(loss: Disruption, result: SimulationResult) -> bool:
+    """Return whether each new node is one that its cloud group starts by itself, in place of a failed instance.
+
+    A group keeps its zones even, so the lost node's zone must have become its only smallest one.
+    """
+    api_state = result.api_state
+    new_node, *others = (new_node.node for new_node in api_state.scale_up.nodes)
+    lost_node = api_state.autoscaling.removed_nodes.get(loss.target)
+    if others or lost_node is None or not _group(lost_node):
+        return False
+    if (_group(new_node), _zone(new_node)) != (_group(lost_node), _zone(lost_node)):
+        return False
+    sizes = Counter(_zone(node) for node in api_state.nodes if _group(node) == _group(lost_node))
+    return sizes[_zone(new_node)] == min(sizes.values())
+
+
+def _group(node: Node) -> str | None:
+    return node.metadata.first_label(CLOUD_GROUP_LABELS)
+
+
+def _zone(node: Node) -> str | None:
+    return node.metadata.first_label(ZONE_KEYS)
