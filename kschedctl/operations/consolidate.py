@@ -33,6 +33,7 @@ from kschedctl.operations.answer import SimulatedQuestion, answer, diagnosed_sim
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.operations.scale_down_fixes import with_scale_down_fixes
 from kschedctl.reports.consolidation.build import consolidation_report, filter_reasons_by_node
 from kschedctl.reports.consolidation.model import Consolidation, LostTolerance
 from kschedctl.reports.drain.scale_down import ScaleDownReport, scale_down_reports
@@ -247,7 +248,7 @@ class _ShrinkPlanner:
             session,
             is_changed=any((cluster.changes, spec.changes, spec.manifests, spec.pruned)),
         )
-        return scale_down_reports(results)
+        return with_scale_down_fixes(scale_down_reports(results), self._prepared, session, spec)
 
 
 def _before_removals(prepared: PreparedSimulation, result: ConsolidationResult, mode: FailMode) -> SimulatedQuestion:

@@ -160,7 +160,12 @@ def _drain(prepared: PreparedSimulation, question: DrainQuestion, observer: Obse
         is_changed = bool(cluster.changes or spec.changes or spec.manifests or spec.pruned)
         checks = check_scale_down(cluster.session, options, spec, result.nodes)
         scale_down = with_records(checks, cluster.session, is_changed=is_changed)
-        return replace(report, scale_down=scale_down_reports(scale_down))
+        reports = scale_down_reports(scale_down)
+        if any(node.blockers for node in reports):
+            from kschedctl.operations.scale_down_fixes import with_scale_down_fixes  # slow to import
+
+            reports = with_scale_down_fixes(reports, prepared, cluster.session, spec)
+        return replace(report, scale_down=reports)
 
     main = Question(lambda *arguments: run_drain(*arguments, explains=False)[0])
     simulated = SimulatedQuestion(

@@ -146,7 +146,7 @@ class _PoolPlanner:
         if not self._is_searched:
             return None
         search = ReplacementSearch(self._options, self._requirements.survival, self._requirements.max_cost)
-        return search.estimates(self._requirements.max_trials, self._observer, min_types=1)[0]
+        return search.estimates(self._requirements.max_trials, self._observer, only_best=True)[0]
 
     def is_affordable(self, result: TypeResult) -> bool:
         """Return whether a result keeps to `--max-cost`."""

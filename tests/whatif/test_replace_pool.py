@@ -290,3 +290,17 @@ def test_pod_limit_is_a_range_unless_the_old_nodes_confirm_the_formula():
     assert estimate_pod_limit(29, 58, 58) == Estimate(29, 29, 29)
     assert estimate_pod_limit(29, 58, None) == Estimate(29, 29, 58)
     assert estimate_pod_limit(29, 44, 58) == Estimate(22, 29, 44)
+
+
+@pytest.mark.parametrize(("node_type", "cpu"), [("e2-medium", "940m"), ("e2-standard-2", "1930m")])
+def test_gke_reserves_more_on_shared_cores(node_type, cpu):
+    assert (
+        estimate_allocatable({"cpu": 2}, 110, RESERVATIONS["gke"], *parsed(GKE_POOL[0]), node_type)["cpu"].likely
+        == cpu
+    )
+
+
+@pytest.mark.parametrize(("version", "memory"), [("v1.36.2-gke.1", "58186Mi"), ("v1.37.0-gke.1", "61648Mi")])
+def test_memory_reservation_of_gke_follows_the_version(version, memory):
+    (node,) = parsed(patched(GKE_POOL[0], status={"nodeInfo": {"kubeletVersion": version}}))
+    assert estimate_allocatable({"memory": "64Gi"}, 110, RESERVATIONS["gke"], node)["memory"].likely == memory

@@ -63,31 +63,34 @@ def shrink_subject(report: Consolidation) -> ScreenSubject:
         return _failing_with_all_nodes(subject, report)
     subject = replace(subject, evidence=list(_evidence(report)))
     if not report.nodes and report.safety.minimum:
-        return replace(subject, result=_NO_SAFE_REMOVAL)
+        return replace(subject, result=_NO_SAFE_REMOVAL, evidence=[_minimum_sentence(report, report.safety.minimum)])
     if not report.nodes:
         with_autoscaler = with_scale_down(subject, report.scale_down, report.cluster, is_possible=False)
         return _without_removals(subject, report) if with_autoscaler is subject else with_autoscaler
-    saving = _saving_text(report, report.cost_after)
-    result = f"{count_of_total(len(report.nodes), report.total, 'node')} can be removed{saving}"
-    warnings = [*map(as_sentence, saving_lines(report)), *_lost_margins(report), *subject.warnings]
-    subject = replace(subject, result=result, warnings=warnings)
+    return _with_removals(subject, report)
+
+
+def _with_removals(subject: ScreenSubject, report: Consolidation) -> ScreenSubject:
+    """Lead with the removals. If the report still has a safe plan, that removes nothing, and it leads instead."""
+    unsafe = report.safe_plan.safety.minimum if report.safe_plan else None
+    if unsafe:
+        result = f"Keep all {report.total} nodes to survive a node loss as today"
+        losses = [_minimum_sentence(report, unsafe), *_lost_zone(report)]
+    else:
+        saving = _saving_text(report, report.cost_after)
+        result = f"{count_of_total(len(report.nodes), report.total, 'node')} can be removed{saving}"
+        losses = list(_lost_margins(report))
+    if report.safety.minimum:
+        losses.append(_minimum_sentence(report, report.safety.minimum))
+    warnings = [*map(as_sentence, saving_lines(report)), *losses, *subject.warnings]
+    subject = replace(subject, result=result, warnings=warnings, is_qualified=bool(unsafe))
     if any(caveat.code == "right-size-placement" and caveat.is_open for caveat in report.cluster.caveats):
         return subject  # which nodes can go is in doubt, and that finding has the step
-    if report.safe_plan and report.safe_plan.safety.minimum:  # or else the document would show that plan
-        subject = replace(
-            subject,
-            result=f"Keep all {report.total} nodes to survive a node loss as today",
-            evidence=[_minimum_sentence(report, report.safe_plan.safety.minimum), *subject.evidence],
-            warnings=[
-                *map(as_sentence, saving_lines(report)),
-                *_lost_zone(report),
-                *already_pending_warnings(report.cluster),
-            ],
-            is_qualified=True,
-        )
     # A pool at its minimum size has nothing to do with a plan that removes other nodes.
     above_minimum = [node for node in report.scale_down if all(why.code != "minimum-size" for why in node.blockers)]
-    return with_scale_down(replace(subject, steps=[_removal_step(report)]), above_minimum, report.cluster)
+    is_against_advice = bool(unsafe) and autoscaler_removes_nodes(above_minimum)
+    subject = replace(subject, steps=[_removal_step(report)])
+    return with_scale_down(subject, above_minimum, report.cluster, is_possible=not is_against_advice)
 
 
 def _saving_text(report: Consolidation, cost_after: float | None) -> str:
@@ -104,7 +107,7 @@ def _minimum_sentence(report: Consolidation, minimum: BareMinimum) -> str:
 def _lost_zone(report: Consolidation) -> Iterator[str]:
     for loss in report.no_longer_survives:
         if loss.kind == "zone":
-            yield f"With the bare minimum, the loss of zone {loss.name} leaves {plural(loss.pods, 'pod')} pending."
+            yield f"The loss of zone {loss.name} would then leave {plural(loss.pods, 'pod')} pending."
 
 
 def _failing_with_all_nodes(subject: ScreenSubject, report: Consolidation) -> ScreenSubject:
@@ -132,7 +135,7 @@ def _without_removals(subject: ScreenSubject, report: Consolidation) -> ScreenSu
         command = follow_up_command(["drain", main.nodes[0]], report.cluster, has_changes=bool(report.changes))
         steps = [NextStep.untested(f"Find out how to drain {main.nodes[0]}", command)]
     template = _KEEP_REASONS.get(main.hold, "{nodes} must stay ({text})")
-    nodes = f"each of {len(main.nodes)} nodes" if main.nodes[1:] else f"node {main.nodes[0]}"
+    nodes = f"each of {join_names(main.nodes, 3)}" if main.nodes[1:] else f"node {main.nodes[0]}"
     pod = next(iter(main.pods), "a pod")
     reason = template.format(nodes=nodes, node=main.nodes[0], text=lower_first(main.text), pod=pod)
     return replace(subject, result=f"{_NO_REMOVAL}: {reason}", steps=steps)
@@ -141,14 +144,14 @@ def _without_removals(subject: ScreenSubject, report: Consolidation) -> ScreenSu
 def _evidence(report: Consolidation) -> Iterator[str]:
     if report.nodes:
         yield from safety_sentences(report.safety)
-    if report.safety.minimum:
-        yield _minimum_sentence(report, report.safety.minimum)
-    elif (drainable := report.drainable or 0) > len(report.nodes):
+    if report.safety.minimum or report.safe_plan:
+        return
+    if (drainable := report.drainable or 0) > len(report.nodes):
         # The lower bound counts protected nodes as needed, so it says nothing here.
-        yield f"Without the scale-down rules, about {count_of_total(drainable, report.total, 'node')} could be drained."
+        yield f"Without the scale-down rules, about {drainable} of {report.total} nodes could be drained."
     elif report.right_sizing:
         yield from () if report.nodes else map(as_sentence, saving_lines(report))
-    elif report.bound is not None and report.nodes and not report.safe_plan:
+    elif report.bound is not None and report.nodes:
         gap = gap_to_lower_bound_text(report.cost_after, report.bound, report.survives, has_prices=report.priced)
         remaining = lower_bound_text(report.cost_after, has_prices=report.priced)
         if gap is not None:

@@ -10,6 +10,7 @@ from msgspec import Struct
 from kschedctl.objects.phrases import count_of_total, format_names
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.document import Block, FactList, ReasonsTable
+from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.whatif.disruption.scale_down.blockers import NodeScaleDown
 
 BlockerName = Literal[
@@ -75,6 +76,8 @@ class ScaleDownReport(ReportObject, frozen=True):
     allowed_by: Annotated[str, doc("The policy and budget under which it is removed. Empty if it has blockers.")] = ""
     needed_after_others: Annotated[str, doc("Why Cluster Autoscaler keeps it once other nodes are gone, if so.")] = ""
     recorded_before_change: Annotated[bool, doc("Whether `recorded` predates a change, and may not hold.")] = False
+    fix: Annotated[FixReport | None, doc("Tested changes that let it go. Only a few nodes are tried.")] = None
+    fix_fails: Annotated[bool, doc("Whether it stays even if the settings among its blockers are changed.")] = False
 
 
 def _preference_step(workloads: Sequence[str]) -> str:

@@ -43,7 +43,7 @@ def with_scale_down(
     first_node, blocker = groups[0][0]
     if _is_busy(first_node) and is_possible:  # an autoscaler is not expected to remove such a node
         return replace(subject, evidence=[*subject.evidence, *reasons])
-    step = None if _is_busy(first_node) else scale_down_step(blocker, first_node.node, cluster)
+    step = None if _is_busy(first_node) else scale_down_step(blocker, first_node, cluster)
     if managed[1:]:
         reasons[0] = f"That applies to {_kept_text(groups[0])}."
     return replace(
@@ -56,15 +56,20 @@ def with_scale_down(
 
 
 def _kept_nodes(managed: Sequence[ScaleDownReport]) -> list[list[tuple[ScaleDownReport, ScaleDownReason]]]:
-    """Group the nodes by blocker. Settings that keep the most nodes come first, and nodes that are in use last."""
+    """Group the nodes by blocker. Those with a tested fix come first, then other settings, and busy nodes last."""
     pairs = (
         (report, blocker)
-        for report in sorted(managed, key=lambda report: not _is_held(report))
+        for report in sorted(
+            managed, key=lambda report: (report.fix is None, not report.fix_fails, not _is_held(report))
+        )
         for blocker in report.blockers
         if blocker.code == "utilization" or not _is_busy(report)
     )
     groups = grouped(pairs, lambda pair: shared_message(pair[1]))
-    return sorted(groups, key=lambda group: (_is_busy(group[0][0]), not is_setting(group[0][1]), -len(group)))
+    return sorted(
+        groups,
+        key=lambda group: (group[0][0].fix is None, _is_busy(group[0][0]), not is_setting(group[0][1]), -len(group)),
+    )
 
 
 def _kept_text(group: Sequence[tuple[ScaleDownReport, ScaleDownReason]]) -> str:

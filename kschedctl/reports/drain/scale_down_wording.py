@@ -9,9 +9,10 @@ from typing import Final
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.diagnostic.model import NextStep
-from kschedctl.reports.drain.scale_down import ScaleDownReason
+from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport
 from kschedctl.reports.follow_up import with_context
 from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.suggest.next_step import step_of_fix
 from kschedctl.workloads.workload import WorkloadKey
 
 _ANTI_AFFINITY: Final = "spec.affinity.podAntiAffinity"
@@ -71,22 +72,16 @@ def is_setting(blocker: ScaleDownReason) -> bool:
     return _step_key(blocker) in _STEPS
 
 
-def scale_down_step(blocker: ScaleDownReason, node: str, cluster: ClusterSummary) -> NextStep | None:
+def scale_down_step(blocker: ScaleDownReason, report: ScaleDownReport, cluster: ClusterSummary) -> NextStep | None:
     """Return what lets the autoscaler go on. A kube-system pod that times out needs only patience."""
+    if report.fix is not None:
+        return step_of_fix(report.fix, cluster)
+    if report.fix_fails:
+        return None
     if not is_setting(blocker) or (blocker.code == "system-pod" and blocker.condition):
         return NextStep.untested(blocker.next_step) if blocker.next_step else None
-    if blocker.field == "spec.disruption.consolidationPolicy" and blocker.code == "disabled":
-        return _consolidation_step(blocker.subject.removeprefix("NodePool "), cluster)
-    commands = (with_context(shlex.join(words), cluster) for words in _commands(blocker, node))
+    commands = (with_context(shlex.join(words), cluster) for words in _commands(blocker, report.node))
     return NextStep.untested(_filled(_STEPS[_step_key(blocker)], blocker), *commands)
-
-
-def _consolidation_step(pool: str, cluster: ClusterSummary) -> NextStep:
-    patch = '{"spec":{"disruption":{"consolidationPolicy":"WhenEmptyOrUnderutilized"}}}'
-    command = shlex.join(["kubectl", "patch", _NODE_POOL, pool, "--type=merge", "-p", patch])
-    return NextStep.untested(
-        "Let Karpenter remove underused nodes too, if their pods may be evicted", with_context(command, cluster)
-    )
 
 
 def _commands(blocker: ScaleDownReason, node: str) -> Iterator[list[str]]:

@@ -147,7 +147,7 @@ def _with_keeping_setting(subject: ScreenSubject, report: NodeExplanation, setti
     assert scale_down is not None
     state = f"{report.node.name} {_short_state_text(report)}"
     others = [blocker for blocker in scale_down.blockers if blocker != setting]
-    step = scale_down_step(setting, report.node.name, report.cluster)
+    step = scale_down_step(setting, scale_down, report.cluster)
     return replace(
         subject,
         result=f"{state}, and {scale_down.autoscaler} keeps it because {reason_text(setting)}",

@@ -174,7 +174,7 @@ def _option_row(option: PoolOption, pool: PoolReplacement, *, has_prices: bool) 
     if pool.cost_before:
         cells.append("-" if cost is None else f"{cost / pool.cost_before - 1:+.0%}")
     limit = option.limited_by if option.fits else f"no fit: {option.limited_by}"
-    return Row([*cells, "; ".join(filter(None, (limit, option.uncertain)))])
+    return Row([*cells, option.uncertain or limit])
 
 
 def _nodes_text(count: int, node_type: str) -> str:

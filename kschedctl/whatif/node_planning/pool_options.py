@@ -95,8 +95,12 @@ class PoolOptions:
         if pool_type.max_nodes is None:
             return MAX_POOL_SIZE
         is_offered = self.pool.zones_for(pool_type) == self.pool.zones_for(replace(pool_type, zones=()))
-        kept_count = len(self.members) if is_offered and all(map(pool_type.describes, self.members)) else 0
+        kept_count = len(self.members) if is_offered and self.is_present(pool_type) else 0
         return min(pool_type.max_nodes + kept_count, MAX_POOL_SIZE)
+
+    def is_present(self, pool_type: PoolType) -> bool:
+        """Return whether all nodes of the pool already have a type."""
+        return all(map(pool_type.describes, self.members))
 
     def changes_architecture(self, pool_type: PoolType) -> bool:
         """Return whether a type has a CPU architecture that the pool does not have today."""
@@ -133,11 +137,11 @@ class PoolOptions:
         requests = cluster.pods.classes.requests[cluster.pods.pod_class[pod_ids]]
         return dict(zip(cluster.resources.names, requests.max(axis=0, initial=0).tolist(), strict=False))
 
-    def least_expense(self, pool_type: PoolType) -> tuple[float, ...]:
-        """Return an expense that no plan with a type can beat, unless its pods preempt others."""
+    def least_count(self, pool_type: PoolType) -> int:
+        """Return a count that every plan with a type needs, unless its pods preempt others."""
         resources = pool_type.allocatable("high")
         counts = [ceil(amount / (_size(resources, name) or inf)) for name, amount in self._requests_that_stay.items()]
-        return self.expense(pool_type, max(self.min_count(pool_type), *counts))
+        return max(self.min_count(pool_type), *counts)
 
     @cached_property
     def _requests_that_stay(self) -> dict[str, int]:

@@ -1,7 +1,7 @@
 """Find how many nodes of each type a pool needs, and rank the types.
 
 Each type first gets an estimate from one order of events. Only the best is then verified in all orders. If it fails
-there, it gets another node and competes again. Verifying never lowers a count, so the first verified type is the best.
+there, it gets another node and competes again. The search ends when a verified type is ahead of all estimates.
 """
 
 from __future__ import annotations
@@ -104,8 +104,10 @@ class ReplacementSearch:
             results.sort(key=self._rank)
         return results
 
-    def estimates(self, max_trials: int, observer: Observer, min_types: int = _MIN_COMPARED_TYPES) -> list[TypeResult]:
+    def estimates(self, max_trials: int, observer: Observer, *, only_best: bool = False) -> list[TypeResult]:
         """Return an estimate for each type, the best first. No further type is started after `max_trials`.
+
+        With `only_best`, a type is skipped if its count by requests alone makes it dearer than the best so far.
 
         Raises:
             UsageError: No type was found that the pool can use.
@@ -113,10 +115,14 @@ class ReplacementSearch:
         options = self.options
         request = options.request
         candidates = [options.types.get(request.node_type)] if request.node_type else options.catalog
+        min_types = 1 if only_best else _MIN_COMPARED_TYPES
         results: list[TypeResult] = []
-        for index, pool_type in enumerate(sorted(candidates or [options.types.get("")], key=options.promise)):
+        candidates = sorted(candidates or [options.types.get("")], key=options.promise)
+        if self.survival.is_required:  # the present type moves the fewest pods, and shows how much must be spare
+            candidates.sort(key=lambda pool_type: not options.is_present(pool_type))
+        for index, pool_type in enumerate(candidates):
             observer.progress("node types", index, len(candidates))
-            is_wanted = len(results) < min_types or self._could_beat(pool_type, results[0])
+            is_wanted = len(results) < min_types or self._could_beat(pool_type, results[0], is_guess=only_best)
             if is_wanted and self.trials < max_trials and options.pool.zones_for(pool_type):
                 results.append(self._estimate(pool_type))
                 results.sort(key=self._rank)
@@ -127,10 +133,11 @@ class ReplacementSearch:
             raise UsageError(message, hint="Check the zones in the catalogue.")
         return results
 
-    def _could_beat(self, pool_type: PoolType, best: TypeResult) -> bool:
+    def _could_beat(self, pool_type: PoolType, best: TypeResult, *, is_guess: bool) -> bool:
         if not best.fits or best.doubt or self._is_too_dear(best):
             return True
-        is_cheaper = self.options.least_expense(pool_type) < self.options.expense(best.pool_type, best.count)
+        count = self._first_guess(pool_type) if is_guess else self.options.least_count(pool_type)
+        is_cheaper = self.options.expense(pool_type, count) < self.options.expense(best.pool_type, best.count)
         return is_cheaper and not self.options.changes_architecture(pool_type)
 
     def _estimate(self, pool_type: PoolType) -> TypeResult:
@@ -145,6 +152,8 @@ class ReplacementSearch:
 
         lowest = options.min_count(pool_type)
         start = self._first_guess(pool_type, self._overhead)
+        if self.survival.is_required and options.is_present(pool_type):
+            start = min(len(options.members), options.max_count(pool_type))
         count = _first_passing(problem_with, start, min(2 * start + lowest, options.max_count(pool_type)))
         if count == start:
             count = _last_passing(problem_with, start, lowest)
