@@ -1,0 +1,213 @@
+"""The cause of a pending pod as kube-scheduler recorded it, for an input that has only a part of the cluster.
+
+A message such as `0/4 nodes are available: 1 node(s) had untolerated taint(s), 3 Insufficient cpu` gives each node's
+first failure. The nodes that passed the most filters came closest, so their reason leads: here, the cpu request.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.naming import kubectl_command
+from kschedctl.causes.recorded_reason_kinds import REASON_KINDS, UNFAMILIAR_REASON, ReasonKind
+from kschedctl.objects.node_affinity_text import selection_text
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod_requests import host_ports, pod_requests
+from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.units import format_quantity
+from kschedctl.objects.wording import Wording
+from kschedctl.scheduler.framework.fit_error import without_post_filter
+from kschedctl.scheduler.framework.recorded_message import parse_message
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.records import SCALE_UP_REASONS, Records, pvc_names
+from kschedctl.sources.evidence import bounded
+
+_UNBOUND_CLAIMS: Final = "pod has unbound immediate PersistentVolumeClaims"
+_ONE_POD_PER_NODE: Final = (CauseCode.HOST_PORT, CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY)
+
+
+class RecordedRejection(BlockCause, frozen=True, kw_only=True):
+    """Why kube-scheduler rejects a pod, going by its `message` alone."""
+
+    message: str
+    wording: Wording
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        return self.wording.reason
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        yield from (Remark("Recorded", fact) for fact in self.wording.evidence)
+        message = bounded(without_post_filter(self.message)).rstrip(". ")
+        yield Remark("Recorded", f"kube-scheduler recorded: {message}")
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        return self.wording.advice
+
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`."""
+        return list(self.wording.commands)
+
+
+class _CountedReason(NamedTuple):
+    kind: ReasonKind
+    text: str
+    node_count: int
+
+
+def recorded_rejection(pod: Pod, message: str, records: Records) -> RecordedRejection:
+    """Explain kube-scheduler's message about a pod with what the pod's own namespace shows."""
+    parsed = parse_message(message)
+    if not (parsed.nodes and parsed.reasons):  # the pod was rejected before any node was tried
+        return _claim_rejection(pod, message, records) or _unfamiliar_rejection(pod, message)
+    reasons = [_CountedReason(_kind_of(text), text, count) for text, count in parsed.reasons.items()]
+    leading = _leading_reasons(reasons)
+    clauses = [_clause(reason, pod, parsed.nodes, is_first=reason is leading[0]) for reason in leading]
+    main = leading[0]
+    owner = records.store.workload_of(pod)
+    advice = main.kind.advice.format(owner=owner.full_name, **_pod_settings(pod, main))
+    if main.kind.code == CauseCode.NODE_SELECTOR and leading[1:]:
+        advice += ". If only the other nodes match, ask whether the pod may use them"
+    wording = Wording(", and ".join(clauses), (), advice)
+    if main.kind.code in _ONE_POD_PER_NODE:
+        wording = _with_old_pods(wording, pod, main.node_count, records)
+    cause = RecordedRejection(
+        code=main.kind.code, field=main.kind.field, message=message, wording=_with_reactions(wording, pod, records)
+    )
+    if main.kind.code == CauseCode.NODE_SELECTOR and not pod.spec.node_selector:
+        return replace(cause, code=CauseCode.NODE_AFFINITY, field="spec.affinity.nodeAffinity")
+    return cause
+
+
+def _kind_of(text: str) -> ReasonKind:
+    """Look up a reason. One prefix may continue another, so the longest counts."""
+    matches = [kind for kind in REASON_KINDS if text.startswith(kind.prefix)]
+    return max(matches, key=lambda kind: len(kind.prefix), default=UNFAMILIAR_REASON)
+
+
+def _leading_reasons(reasons: Sequence[_CountedReason]) -> list[_CountedReason]:
+    """Return the one or two reasons for the headline, the one to act on first."""
+    filter_order = [*REASON_KINDS, UNFAMILIAR_REASON]
+    ranked = sorted(reasons, key=lambda reason: (-filter_order.index(reason.kind), -reason.node_count))
+    closest, *others = ranked
+    obstacles = [reason for reason in others if not reason.kind.is_routine]
+    if not closest.kind.points_elsewhere:
+        return [closest, *obstacles[:1]]
+    # The pod belongs on other nodes, such as those in its volume's zone, so what rejects it there is the cause.
+    return [obstacles[0], closest] if obstacles else ranked[:2]
+
+
+def _clause(reason: _CountedReason, pod: Pod, total: int, *, is_first: bool) -> str:
+    """Word a reason, as in `3 of 4 nodes are at their pod limit`."""
+    count = reason.node_count
+    if not is_first:
+        nodes = f"{count:,}"
+    elif count < total:
+        nodes = f"{count:,} of {total:,} nodes"
+    else:
+        nodes = {1: "the only node", 2: "both nodes"}.get(total, f"all {total:,} nodes")
+    verbs = {"are": "is", "have": "has", "fail": "fails"}
+    agreeing_verbs = verbs if count == 1 else {verb: verb for verb in verbs}
+    return f"{nodes} {reason.kind.predicate.format(**agreeing_verbs, **_pod_settings(pod, reason))}"
+
+
+def _pod_settings(pod: Pod, reason: _CountedReason) -> dict[str, str]:
+    """Return the values that the templates of a `ReasonKind` can name."""
+    spec = pod.spec
+    rest = bounded(reason.text.removeprefix(reason.kind.prefix))
+    constraints = spec.topology_spread_constraints
+    spread_keys = [rule.topology_key for rule in constraints if rule.when_unsatisfiable == "DoNotSchedule"]
+    labels = [f"{key}={value}" for key, value in (spec.node_selector or {}).items()]
+    selections = [f"nodeSelector {format_names(labels, 2)}"] if labels else []
+    if required_node_affinity(spec) is not None or not labels:
+        selections.append("node affinity")
+    return {
+        "rest": rest,
+        "request": format_quantity(rest, pod_requests(spec).get(rest, 0)),
+        "selection": " or ".join(selections),
+        "ports": format_names([str(port) for _, _, port in host_ports(spec)], 2),
+        "claims": format_names(list(pvc_names(pod)), 2),
+        "spread_keys": format_names(spread_keys, 2) or "the default keys",
+    }
+
+
+def _with_old_pods(wording: Wording, pod: Pod, node_count: int, records: Records) -> Wording:
+    """Point at the rollout if a Deployment's old pods are on as many nodes as reject the new one."""
+    owner = records.store.workload_of(pod)
+    siblings = records.store.descendant_pods(owner) if owner.kind == "Deployment" else ()
+    old_pods = [other for other in siblings if other.metadata.controller != pod.metadata.controller]
+    old_nodes = {other.spec.node_name for other in old_pods if is_ready(other) and not other.is_terminating}
+    if len(old_nodes) < node_count:
+        return wording
+    patch = '{"spec":{"strategy":{"rollingUpdate":{"maxUnavailable":1}}}}'
+    return Wording(
+        wording.reason,
+        (f"its own old pods run on {plural(len(old_nodes), 'node')}, and the rollout keeps them until it is ready",),
+        "Let the rollout remove an old pod first, if one replica may be down",
+        (kubectl_command("patch", "deployment", owner.name, "-n", owner.namespace, "-p", patch),),
+    )
+
+
+def _with_reactions(wording: Wording, pod: Pod, records: Records) -> Wording:
+    """Add what preemption, an autoscaler or a provisioner is doing about the pod."""
+    watch = (kubectl_command("get", "pod", pod.name, "--watch", namespace=pod.namespace),)
+    if node := pod.status.nominated_node_name:
+        return Wording(wording.reason, (f"it is preempting pods on {node}",), "Wait until those pods are gone", watch)
+    latest = next(iter(records.of_unbound_pod(pod)), None)
+    if latest is None:
+        return wording
+    evidence = (*wording.evidence, f"an Event says {latest.text}")
+    if latest.reason in SCALE_UP_REASONS and not records.is_older(SILENT_GRACE, latest.time):
+        return Wording(wording.reason, evidence, "Wait for the new node", watch)
+    return replace(wording, evidence=evidence)
+
+
+def _claim_rejection(pod: Pod, message: str, records: Records) -> RecordedRejection | None:
+    """Find the PVC that the message is about."""
+    for name in pvc_names(pod):
+        claim = records.store.find(PersistentVolumeClaim, name, pod.namespace)
+        if f'persistentvolumeclaim "{name}" not found' in message:
+            wording = missing_claim_wording(name, pod.namespace)
+        elif claim is not None and claim.status.phase != "Bound" and _UNBOUND_CLAIMS in message:
+            wording = _unbound_claim_wording(claim, records)
+        else:
+            continue
+        cause = RecordedRejection(code=CauseCode.PVC_UNUSABLE, field="spec.volumes", message=message, wording=wording)
+        return cause if claim is None else replace(cause, owner=named(claim), field="spec.storageClassName")
+    return None
+
+
+def missing_claim_wording(name: str, namespace: str) -> Wording:
+    """Word that a pod names a PVC which its namespace does not have."""
+    return Wording(
+        f"its PVC {name} does not exist",
+        (),
+        f"Create PVC {name}, or set claimName to one that exists",
+        (kubectl_command("get", "pvc", namespace=namespace),),
+    )
+
+
+def _unbound_claim_wording(claim: PersistentVolumeClaim, records: Records) -> Wording:
+    events = sorted(records.events_of(claim), key=lambda event: not event.is_warning)
+    storage_class = claim.spec.storage_class_name
+    if storage_class:
+        reason = f"its PVC {claim.name} gets no volume from StorageClass {storage_class}"
+        advice = f"Ask an administrator to check StorageClass {storage_class}, or recreate the PVC with another class"
+    else:
+        reason = f"its PVC {claim.name} is unbound and has no StorageClass"
+        advice = "Recreate the PVC with a storageClassName, or ask an administrator for a matching PersistentVolume"
+    return Wording(reason, tuple(f"the PVC's Event says {event.text}" for event in events[:1]), advice)
+
+
+def _unfamiliar_rejection(pod: Pod, message: str) -> RecordedRejection:
+    reason = bounded(without_post_filter(message)).split("nodes are available: ", 1)[-1].rstrip(". ")
+    describe = kubectl_command("describe", "pod", pod.name, namespace=pod.namespace)
+    wording = Wording(reason, (), "Read the pod's Events", (describe,))
+    return RecordedRejection(code=UNFAMILIAR_REASON.code, message=message, wording=wording)
