@@ -233,7 +233,7 @@ def _load_objects(
     connection = _connect(cluster, other_paths)
     options = TakeOptions(
         timeout=cluster.timeout,
-        namespace=explicit_namespace(namespace) or "",
+        namespace=explicit_namespace(namespace) or (scope.fallback_namespace() if scope else ""),
         given=supplied_kinds,
         keep_annotations=scheduler.plugin_annotations(),
         names=None if scope is None or cluster.earlier_snapshot else scope.name_scope(),

@@ -96,9 +96,7 @@ def _validate(arguments: dict[str, Any], schema: dict[str, Any]) -> None:
 def _answer(tool: str, call: dict[str, Any], load: Callable[..., Cluster]) -> dict[str, Any]:
     gc.collect()  # the last call's cluster; the program otherwise defers collection
     observer = _CallObserver()
-    # What to read if cluster-wide lists are forbidden. As in the commands, only explain accepts the context's default.
-    namespace = {"explain": str(call["namespace"] or ""), "drain": None}.get(tool, call["namespace"])
-    cluster = load(observer, namespace=namespace, every_failure=tool == "explain", scope=scope_of(tool, call))
+    cluster = load(observer, every_failure=tool == "explain", scope=scope_of(tool, call))
     return tool_result(ask(tool, call, cluster, observer), cluster, observer.warnings)
 
 

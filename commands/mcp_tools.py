@@ -30,7 +30,15 @@ def scope_of(tool: str, call: dict[str, Any]) -> QuestionScope:
     is_narrowed = tool in ("explain", "check") and (paths or names or explicit_namespace(call["namespace"]))
     if tool == "explain" and named_nodes(names, paths):
         return QuestionScope(call["namespace"], has_changes=has_changes, is_cluster_wide=True)
-    return QuestionScope(call["namespace"], paths, names, has_changes, not is_narrowed, is_release=tool != "explain")
+    return QuestionScope(
+        call["namespace"],
+        paths,
+        names,
+        has_changes,
+        not is_narrowed,
+        is_release=tool != "explain",
+        is_about_single_pods=tool == "explain",
+    )
 
 
 def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.Observer) -> ReportList:

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from kschedctl.errors import UsageError
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT
 from kschedctl.operations.manifests import read_manifests
@@ -159,7 +160,6 @@ def select_pods(
         observer,
         other_paths=manifest_paths,
         every_failure=every_failure,
-        namespace=_fallback_namespace(manifest_options),
         timings=timings,
         allowed=allowed,
         scope=_scope(manifest_options, manifest_paths, object_references, changes, with_victims=with_victims),
@@ -195,7 +195,8 @@ def select_after_changes(
     selection = SelectedPods(pending_requests, True, stuck, resize_requests, namespace)
     if pending_requests or (stuck and stuck.reports) or resize_requests:
         return selection
-    cluster.require_nodes()
+    if Pod in cluster.absent:  # the input is probably not a cluster at all
+        cluster.require_nodes()
     hint = _other_namespaces_hint(cluster, namespace)
     return replace(selection, hint=hint, caveats=caveats_if_none(cluster, namespace))
 
@@ -232,7 +233,6 @@ def explain_with_versions(
         versions,
         other_paths=manifest_paths,
         every_failure=True,
-        namespace=_fallback_namespace(manifest_options),
         allowed=allowed,
         scope=_scope(manifest_options, manifest_paths, references, changes),
     )
@@ -267,16 +267,10 @@ def _scope(
 ) -> QuestionScope:
     """Return what a selection of pods is about. The victims of a preemption can be in any namespace."""
     is_narrowed = not options.all_namespaces and (paths or references or explicit_namespace(options.namespace))
-    namespace = None if options.all_namespaces else options.namespace
-    return QuestionScope(namespace, paths, references, changes.options.has_changes, with_victims or not is_narrowed)
-
-
-def _fallback_namespace(manifest_options: ManifestOptions) -> str:
-    """Return the namespace to read if cluster-wide listing is forbidden.
-
-    For single pods, the context's namespace counts as explicit. Other commands read a partial cluster only with `-n`.
-    """
-    return str(manifest_options.namespace or "")
+    is_cluster_wide = with_victims or not is_narrowed
+    return QuestionScope(
+        options.namespace, paths, references, changes.options.has_changes, is_cluster_wide, is_about_single_pods=True
+    )
 
 
 def _pod_requests(

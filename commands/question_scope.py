@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from kschedctl.errors import KschedError
+from kschedctl.objects.kind_names import find_kind
 from kschedctl.sources.content import RenderedManifests
 from kschedctl.sources.load import load
 from kschedctl.sources.namespacing import explicit_namespace
@@ -28,6 +29,7 @@ class QuestionScope(Struct, frozen=True):
         has_changes: Whether it has changes or scenarios, which can name any object.
         is_cluster_wide: Whether its verdict also covers the pods of other namespaces.
         is_release: Whether it applies all manifests. `-n` does not confine those of kinds such as ConfigMap.
+        is_about_single_pods: Whether one namespace may be enough for an answer, as it is for `explain`.
     """
 
     namespace: str | None
@@ -36,6 +38,19 @@ class QuestionScope(Struct, frozen=True):
     has_changes: bool = False
     is_cluster_wide: bool = False
     is_release: bool = False
+    is_about_single_pods: bool = False
+
+    def fallback_namespace(self) -> str:
+        """Return the namespace to read if the whole cluster is forbidden, or an empty string to fail then.
+
+        A pipeline that has lost its role must not go on with a part of the cluster, so most questions need `-n`.
+        """
+        namespace = explicit_namespace(self.namespace)
+        if namespace or not self.is_about_single_pods:
+            return namespace or ""
+        prefixes = {reference.partition("/")[0] for reference in self.references if "/" in reference}
+        named = {prefix for prefix in prefixes if find_kind(prefix) is None} or _manifest_namespaces(self.manifests)
+        return min(named) if named else str(self.namespace or "default")
 
     def name_scope(self) -> NameScope | None:
         """Return the names to list, or None if the question may need any."""

@@ -64,6 +64,7 @@ KeepAnnotations = Annotated[
 
 TAKE_EXAMPLES = """
 kschedctl snapshot take -o prod.json.gz
+kschedctl snapshot take -n shop -o shop.json.gz
 kschedctl snapshot take --context prod --redact names -o prod.json.gz
 """
 INFO_EXAMPLES = "kschedctl snapshot info prod.json.gz"
@@ -112,6 +113,16 @@ def take(
     live: LiveOptions,
     redaction: RedactOptions,
     output: OutputFile,
+    namespace: Annotated[
+        str | None,
+        typer.Option(
+            "--namespace",
+            "-n",
+            metavar="NAME",
+            help="Save only this namespace, and the cluster-scoped kinds that you can list.",
+            show_default=False,
+        ),
+    ] = None,
     quiet: Annotated[bool, typer.Option("--quiet", "-q", help="Suppress progress and the summary.")] = False,
     keep_annotations: KeepAnnotations = None,
     debug: Debug = False,
@@ -122,6 +133,7 @@ def take(
     that you cannot list are skipped, and the summary on stderr explains how that affects results.
     """
     from kschedctl.live import TakeOptions, take_snapshot
+    from kschedctl.sources.namespacing import explicit_namespace
 
     from .live import connect_to_cluster
     from .progress import progress_observer
@@ -129,8 +141,13 @@ def take(
     check_redaction(redaction, keep_annotations or ())
     _check_file_name(output)
     connection = connect_to_cluster(live, quiet=quiet)
+    own_namespace = explicit_namespace(namespace) or ""
     options = TakeOptions(
-        chunk_size=live.chunk_size, timeout=live.timeout, keep_annotations=tuple(keep_annotations or ())
+        chunk_size=live.chunk_size,
+        timeout=live.timeout,
+        keep_annotations=tuple(keep_annotations or ()),
+        namespace=own_namespace,
+        only_namespace=bool(own_namespace),
     )
     with progress_observer(ReportOptions(quiet=quiet)) as observer:
         snapshot = take_snapshot(connection, datetime.now(UTC), options, observer)
@@ -331,6 +348,7 @@ def write_output(snapshot: Snapshot, target: ConversionTarget, output: str) -> N
 def summary_lines(snapshot: Snapshot, output: str) -> list[str]:
     """Return lines that summarize what was read and what is missing."""
     from kschedctl.objects.node import Node
+    from kschedctl.objects.phrases import format_names
     from kschedctl.objects.pod import Pod
 
     count_by_type = Counter(map(type, snapshot.objects))
@@ -340,7 +358,11 @@ def summary_lines(snapshot: Snapshot, output: str) -> list[str]:
     ]
     lines += (f"note: {note.text}" for note in snapshot.header.notes)
     missing_kinds = [kind for kind in snapshot.header.missing if kind.weakens]
-    lines += (f"missing: {kind.resource} ({kind.reason}): {kind.weakens}" for kind in missing_kinds)
+    if any(kind.resource == "nodes" for kind in missing_kinds):  # then the other effects make no difference
+        lines.append(f"missing: {format_names([kind.resource for kind in missing_kinds], 3)}")
+        lines.append("note: explain gives the causes that the cluster recorded, but no pod can be simulated on a node")
+    else:
+        lines += (f"missing: {kind.resource} ({kind.reason}): {kind.weakens}" for kind in missing_kinds)
     if any(kind.rule for kind in missing_kinds):
         lines.append("hint: `kschedctl snapshot rbac` prints the required permissions")
     return lines

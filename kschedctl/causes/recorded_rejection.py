@@ -14,18 +14,19 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.recorded_reason_kinds import REASON_KINDS, UNFAMILIAR_REASON, ReasonKind
-from kschedctl.objects.node_affinity_text import selection_text
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import host_ports, pod_requests
+from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.units import format_quantity
 from kschedctl.objects.wording import Wording
 from kschedctl.scheduler.framework.fit_error import without_post_filter
 from kschedctl.scheduler.framework.recorded_message import parse_message
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.simulation.records import SCALE_UP_REASONS, Records, pvc_names
+from kschedctl.simulation.records import SCALE_UP_REASONS, SILENT_GRACE, Records, pvc_names
 from kschedctl.sources.evidence import bounded
+from kschedctl.workloads.readiness import is_ready
 
 _UNBOUND_CLAIMS: Final = "pod has unbound immediate PersistentVolumeClaims"
 _ONE_POD_PER_NODE: Final = (CauseCode.HOST_PORT, CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY)
@@ -174,7 +175,7 @@ def _claim_rejection(pod: Pod, message: str, records: Records) -> RecordedReject
     for name in pvc_names(pod):
         claim = records.store.find(PersistentVolumeClaim, name, pod.namespace)
         if f'persistentvolumeclaim "{name}" not found' in message:
-            wording = missing_claim_wording(name, pod.namespace)
+            wording = _missing_claim_wording(name, pod.namespace)
         elif claim is not None and claim.status.phase != "Bound" and _UNBOUND_CLAIMS in message:
             wording = _unbound_claim_wording(claim, records)
         else:
@@ -184,7 +185,7 @@ def _claim_rejection(pod: Pod, message: str, records: Records) -> RecordedReject
     return None
 
 
-def missing_claim_wording(name: str, namespace: str) -> Wording:
+def _missing_claim_wording(name: str, namespace: str) -> Wording:
     """Word that a pod names a PVC which its namespace does not have."""
     return Wording(
         f"its PVC {name} does not exist",

@@ -20,9 +20,11 @@ from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.unread_kinds import Gaps, NodeResult, unevaluated_pods, why_rejected, why_unschedulable
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.references import ObjectNames
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.handwritten import Omissions
 from kschedctl.simulation.replacement import is_guessed, rebuild_from_template, replacement_pod, running_pod
+from kschedctl.sources.snapshot import NAMESPACE_ONLY
 from kschedctl.whatif.risks.effects import RiskEffect
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
@@ -55,6 +57,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 NO_NODES = "the input has no Nodes"
+NODES_FORBIDDEN = "the permission to list nodes is missing"
 
 
 class Subject(Struct, frozen=True, dict=True, eq=False):
@@ -117,7 +120,29 @@ class ClusterInput(Subject, frozen=True, kw_only=True):
 
     def lacks_nodes(self, session: Session) -> bool:
         """Return whether the Nodes were not collected, and neither a change nor an autoscaler supplies any."""
+        if Node in self.gaps:  # the cluster's own nodes may take a pod that the added ones reject
+            return not self.has_loaded_nodes
         return Node in self.absent and not session.cluster.nodes.count and not session.has_autoscaler
+
+    @cached_property
+    def has_loaded_nodes(self) -> bool:
+        """Whether the input had any Node before the changes."""
+        return any(type(obj) is Node for obj in self.session.autoscaling.loaded.objects)
+
+    @property
+    def why_no_nodes(self) -> str:
+        """The clause that says why it `lacks_nodes`."""
+        return NODES_FORBIDDEN if Node in self.gaps and self.gaps[Node].reason == "Forbidden" else NO_NODES
+
+    @property
+    def is_partial(self) -> bool:
+        """Whether it lacks the Nodes or the pods of some namespaces, so that free capacity is unknown."""
+        notes = (note for header in self.headers for note in header.notes)
+        return self.lacks_nodes(self.session) or any(note.code == NAMESPACE_ONLY for note in notes)
+
+    def has_namespace(self, namespace: str | None) -> bool:
+        """Return whether a namespace was read. A live read records the names in it even if it has no pods."""
+        return any(type(obj) in (Pod, ObjectNames) and obj.namespace == namespace for obj in self.objects)
 
 
 class AppliedObjects(Subject, frozen=True):
@@ -319,9 +344,10 @@ class SettledCluster(Subject, frozen=True):
     @cached_property
     def _unreadable(self) -> dict[str, str]:
         tracked_pods = () if self.is_preparation else self.result.unscheduled
-        if self.cluster.lacks_nodes(self.result.session) and not self.further.new_nodes:
+        plans_from_scratch = self.further.new_nodes and Node not in self.cluster.gaps
+        if self.cluster.lacks_nodes(self.result.session) and not plans_from_scratch:
             return {
-                tracked_pod.name: NO_NODES
+                tracked_pod.name: self.cluster.why_no_nodes
                 for tracked_pod in tracked_pods
                 if tracked_pod.outcome is Outcome.UNSCHEDULABLE
             }

@@ -67,7 +67,7 @@ def forbidden(server: str, kind: Kind, message: str) -> ClusterError:
         f"{server}: cannot list {kind.plural} (403): {message}",
         hint=f"you need a ClusterRole with apiGroups [{api_group}], resources [{kind.plural}], verbs [list]; "
         f"{RBAC_HINT}. "
-        "With access to only one namespace, use -n NAMESPACE --kubeconfig FILE --cluster NODES_FILE",
+        "With access to only one namespace, name it with -n NAMESPACE",
     )
 
 

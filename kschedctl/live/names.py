@@ -86,7 +86,9 @@ def _requests(objects: Sequence[TopLevel], scope: NameScope | None, own_namespac
     """Return what to list: the namespaces of the question first, and then the others by their number of pods."""
     counts = Counter(obj.namespace for obj in objects if type(obj) is Pod)
     counts.update(obj.name for obj in objects if type(obj) is Namespace)
-    namespaces = sorted(counts, key=lambda name: (name != own_namespace, -counts[name], name))
+    if own_namespace:  # the only one that could be read, which may have no pod yet
+        counts[own_namespace] += 1
+    namespaces = sorted(counts, key=lambda name: (-counts[name], name))
     if scope is None:
         return [_Request(namespace, NAMED_KINDS, True) for namespace in namespaces]
     requested_namespaces = scope.namespaces

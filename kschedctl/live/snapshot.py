@@ -29,6 +29,7 @@ from kschedctl.live.policy_inputs import PolicyInputs
 from kschedctl.live.retry import RetryingReader
 from kschedctl.objects.admission_policies import ValidatingAdmissionPolicy
 from kschedctl.objects.apps import Deployment
+from kschedctl.objects.core import Namespace
 from kschedctl.objects.kinds import (
     AUTOSCALER_CONFIG_MAPS,
     CUSTOM_RESOURCE_DEFINITIONS,
@@ -42,10 +43,12 @@ from kschedctl.objects.kinds import (
 )
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_selection import did_you_mean
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.sources import missing_kinds
+from kschedctl.sources.completeness import partial_note
 from kschedctl.sources.content import paused_gc
 from kschedctl.sources.evidence import custom_owner_types, without_irrelevant_events
 from kschedctl.sources.snapshot import NAMESPACE_ONLY, Header, MissingKind, Note, RecordedOrigin, Snapshot
@@ -62,10 +65,11 @@ class TakeOptions(Struct, frozen=True):
         chunk_size: Objects per request; 0 disables paging.
         timeout: The overall time limit in seconds.
         workers: The number of kinds to list concurrently.
-        namespace: The namespace to list if cluster-wide listing is forbidden.
+        namespace: The namespace to list if cluster-wide listing is forbidden. If set, Nodes may be forbidden too.
         given: Kinds to skip because files supply them.
         keep_annotations: Patterns for extra annotations to keep.
         names: Limits the lists of ServiceAccounts and ConfigMaps to what one question needs.
+        only_namespace: List only `namespace`, even if more is allowed.
     """
 
     chunk_size: int = 500
@@ -75,6 +79,7 @@ class TakeOptions(Struct, frozen=True):
     given: frozenset[type[TopLevel]] = frozenset()
     keep_annotations: tuple[str, ...] = ()
     names: NameScope | None = None
+    only_namespace: bool = False
 
 
 def take_snapshot(
@@ -86,7 +91,8 @@ def take_snapshot(
     is the snapshot's timestamp. It is corrected if this machine's clock differs from the server's.
 
     Raises:
-        ClusterError: The cluster is unreachable, rejects the credentials, or forbids listing nodes or pods.
+        ClusterError: The cluster is unreachable, rejects the credentials, or forbids listing pods. Without a
+            namespace, it must also allow listing nodes.
     """
     options = options or TakeOptions()
     observer = _LockedObserver(observer)
@@ -115,8 +121,10 @@ def take_snapshot(
         if isinstance(missing_kind, MissingKind)
         and (missing_kind.weakens or not (kind.is_add_on or kind in _EVIDENCE_KINDS))
     }
+    own_namespace = listings[Pod].namespace if Pod in listings else ""
+    _check_namespace(own_namespace, listings)
     for kind, listing in list_results:
-        if kind.auxiliary and isinstance(listing, Listing) and listing.namespace:
+        if kind.auxiliary and isinstance(listing, Listing) and listing.namespace not in ("", own_namespace):
             reason = f"only namespace {listing.namespace} could be read"
             missing_by_type[kind.type] = missing_kinds.forbidden(kind, reason)
     for kind, get_objects in (
@@ -130,8 +138,9 @@ def take_snapshot(
         custom_types = custom_owner_types(obj for listing in listings.values() for obj in listing.objects)
         listings[CUSTOM_RESOURCE_DEFINITIONS.type] = Listing(discover_definitions(reader, custom_types))
     listed = [obj for listing in listings.values() for obj in listing.objects]
+    name_scope = NameScope(frozenset({own_namespace}), has_manifests=True) if own_namespace else options.names
     listings[OBJECT_NAMES.type], unlisted_kinds = list_names(
-        reader, listed, options.names, options.namespace, options.workers
+        reader, listed, name_scope, own_namespace, options.workers
     )
     listed_kinds = [kind for kind in STORED_KINDS if kind.type in listings]
     header = Header(
@@ -145,7 +154,7 @@ def take_snapshot(
         ),
         notes=(
             *(note for kind in listed_kinds for note in listings[kind.type].notes),
-            *_namespace_only_notes(listings),
+            *_namespace_only_notes(listings, options),
             *relist_notes,
         ),
         resource_versions={
@@ -158,6 +167,13 @@ def take_snapshot(
     objects = [obj for kind in listed_kinds for obj in listings[kind.type].objects]
     full_objects = policy_inputs.with_parameters(reader, objects)
     return Snapshot(header, without_irrelevant_events(objects) if Pod in listings else objects, full_objects)
+
+
+def _check_namespace(namespace: str, listings: dict[type[TopLevel], Listing]) -> None:
+    """Reject a misspelled namespace, for which the API server returns empty lists."""
+    names = [obj.name for obj in listings.get(Namespace, Listing()).objects]
+    if namespace and names and namespace not in names and not listings[Pod].objects:
+        raise ClusterError(f"namespace {namespace!r} not found", hint=did_you_mean(namespace, names))
 
 
 def _server_time(now: datetime, reader: RetryingReader, observer: Observer) -> datetime:
@@ -178,8 +194,10 @@ def _warn_of_failures(missing: Sequence[MissingKind], observer: Observer) -> Non
         observer.warning(f"continuing without {names_text}: {failures[0].message or 'unexpected response'}")
 
 
-def _namespace_only_notes(listings: dict[type[TopLevel], Listing]) -> list[Note]:
+def _namespace_only_notes(listings: dict[type[TopLevel], Listing], options: TakeOptions) -> list[Note]:
     """Return a note if some kinds could be listed in only one namespace."""
+    if options.only_namespace:
+        return [partial_note(f"the snapshot has only namespace {options.namespace}")]
     restricted_kinds = [kind for kind in KINDS if kind.type in listings and listings[kind.type].namespace]
     restricted_kinds = [kind for kind in restricted_kinds if not kind.auxiliary]
     if not restricted_kinds:
@@ -212,6 +230,8 @@ def _list_or_record_missing(
         on_source=on_source,
     )
     try:
+        if options.only_namespace and kind.namespaced:
+            return kind, list_objects(namespace=options.namespace)
         try:
             return kind, list_objects()
         except Forbidden:
@@ -219,7 +239,7 @@ def _list_or_record_missing(
                 raise
             return kind, list_objects(namespace=options.namespace)
     except Forbidden as error:
-        if not is_optional:
+        if kind.type is Pod or (kind.type is Node and not options.namespace):
             raise forbidden_error(str(reader.connection), kind, str(error)) from None
         if kind.is_add_on and is_group_missing(reader, kind):  # authorization also denies resources that do not exist
             return kind, missing_kinds.not_served(kind)

@@ -371,9 +371,16 @@ class Cluster(Struct, frozen=True, dict=True):
         Raises:
             InputError: The input has no Nodes.
         """
-        if self.input.lacks_nodes(self.session):
+        if not self.input.lacks_nodes(self.session):
+            return
+        if self.input.why_no_nodes == NO_NODES:
             hint = "Export them with kubectl get nodes -o yaml, and pass that file with -c too."
-            raise InputError(NO_NODES, place=self.place, hint=hint)
+        else:
+            hint = (
+                "This question needs the nodes and the pods of all namespaces; `kschedctl snapshot rbac` prints that "
+                "role. Without it, explain shows why pods are stuck, and gate checks quotas and references."
+            )
+        raise InputError(self.input.why_no_nodes, place=self.place, hint=hint)
 
     def for_sizing(self) -> Cluster:
         """Return a copy for a question that supplies the nodes, so that an input without any is complete."""

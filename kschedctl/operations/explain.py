@@ -213,6 +213,11 @@ def explain_request(
         )
     summary = scale_up.summarize(report.cluster) if scale_up else report.cluster
     report = replace(report, cluster=summary, kueue=kueue)
+    if evaluation_request.cluster.input.is_partial:
+        from kschedctl.operations.partial_input import explain_from_record  # most inputs are whole
+
+        if (recorded := explain_from_record(evaluation_request, report)) is not None:
+            return recorded
     if report.verdict == "no":
         from kschedctl.operations import blocked  # only a failure needs it
 

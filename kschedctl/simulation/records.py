@@ -39,7 +39,7 @@ SILENT_GRACE: Final = 600
 
 STARTING_REASONS: Final = ("ContainerCreating", "PodInitializing")
 """The waiting reasons of a container that is starting normally."""
-_SCALE_UPS: Final = ("TriggeredScaleUp", "Nominated")
+SCALE_UP_REASONS: Final = ("TriggeredScaleUp", "Nominated")
 _PVC_FAILURES: Final = ("FailedBinding", "ExternalProvisioning")
 """Normal Events that explain a PVC which stays Pending."""
 _POD_ENDINGS: Final = re.compile(r"^$|Evict|Preempt|Shutdown|Terminat|Deadline|NodeLost|OOMKilled|^Error$")
@@ -248,7 +248,7 @@ class Records:
             return []
         events = [event for event in self.events_of(pod) if not is_from_scheduler(event, pod)]
         # A scale-up ends what autoscalers recorded before it.
-        scale_up = next((index for index, event in enumerate(events) if event.reason in _SCALE_UPS), len(events))
+        scale_up = next((index for index, event in enumerate(events) if event.reason in SCALE_UP_REASONS), len(events))
         return [*filter(None, map(self.pvc_failure, self.pvcs_of(pod))), *events[: scale_up + 1]]
 
     def start_failure(self, pod: Pod) -> Record | None:

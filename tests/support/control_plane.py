@@ -21,7 +21,7 @@ _CONTROLLERS = (
     "daemonset", "deployment", "disruption", "ephemeral-volume", "garbage-collector", "job", "namespace",
     "node-lifecycle", "persistentvolume-binder", "persistentvolume-protection", "persistentvolumeclaim-protection",
     "pod-garbage-collector", "replicaset", "resourcequota", "serviceaccount", "statefulset", "taint-eviction",
-    "horizontal-pod-autoscaler", "resourceclaim",
+    "horizontal-pod-autoscaler", "resourceclaim", "clusterrole-aggregation",
 )  # fmt: skip
 _AUDIT_POLICY = {
     "apiVersion": "audit.k8s.io/v1",

@@ -7,12 +7,21 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.findings.checks.kinds import KIND_ABSENT
+from kschedctl.findings.checks.kinds import KIND_ABSENT, unread_nodes_finding
 from kschedctl.findings.finding import CheckResult, Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
+from kschedctl.findings.subjects import NODES_FORBIDDEN, AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.findings.unread_kinds import uncollected_claim
-from kschedctl.findings.wording import EXPORT_STEP, agreeing, export_command, listed, split_words, titles_of
+from kschedctl.findings.wording import (
+    EXPORT_STEP,
+    GRANT_ACCESS,
+    PRINT_ROLE,
+    agreeing,
+    export_command,
+    listed,
+    split_words,
+    titles_of,
+)
 from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.objects.meta import TimedCondition
 from kschedctl.objects.node import Node
@@ -104,7 +113,11 @@ def note_finding(note: Note) -> Finding:
 def recorded_notes(cluster: ClusterInput) -> Iterator[Finding]:
     """Report what went wrong while the input was collected or read."""
     for header in cluster.headers:
-        yield from map(note_finding, header.notes)
+        is_forbidden = any(gap.reason == "Forbidden" for gap in header.missing)
+        for finding in map(note_finding, header.notes):
+            # An export would fail for a user who may not list the other namespaces.
+            needs_role = is_forbidden and finding.check.id == NAMESPACE_ONLY
+            yield replace(finding, next_step=GRANT_ACCESS, commands=(PRINT_ROLE,)) if needs_role else finding
     if cluster.skipped_directories:
         yield note_finding(completeness.skipped_directories_note(cluster.skipped_directories))
 
@@ -119,6 +132,9 @@ def skipped_manifest_directories(manifests: AppliedObjects) -> Iterator[Finding]
 @runs_on(ClusterInput)
 def missing_pods_or_nodes(cluster: ClusterInput) -> Iterator[Finding]:
     """Report nodes without any pods, and pods without their node, which kube-scheduler ignores too."""
+    if cluster.why_no_nodes == NODES_FORBIDDEN and cluster.lacks_nodes(cluster.session):
+        yield replace(unread_nodes_finding(cluster), check=PODS_ON_UNKNOWN_NODES)
+        return
     cluster_state = cluster.session.cluster
     if Pod in cluster.absent and cluster_state.nodes.count:
         yield NO_PODS.finding(
@@ -144,9 +160,11 @@ def missing_pods_or_nodes(cluster: ClusterInput) -> Iterator[Finding]:
 
 def missing_pod_findings(cluster: ClusterInput, namespace: str | None = None) -> list[Finding]:
     """Return the evidence that the input lacks pods, of the whole cluster or of one namespace."""
-    has_namespace = any(type(obj) is Pod and obj.namespace == namespace for obj in cluster.objects)
-    ignored = {completeness.OBJECT_MALFORMED, *([NAMESPACE_ONLY] if has_namespace else ())}
-    ignored.add(completeness.CLUSTER_FIELD_UNKNOWN)
+    ignored = {completeness.OBJECT_MALFORMED, completeness.CLUSTER_FIELD_UNKNOWN}
+    if cluster.has_namespace(namespace):
+        ignored.add(NAMESPACE_ONLY)
+    if cluster.has_namespace(namespace) or Node in cluster.gaps:  # unread Nodes hide no pod
+        ignored.add(PODS_ON_UNKNOWN_NODES.id)
     findings = (*recorded_notes(cluster), *missing_pods_or_nodes(cluster))
     return [finding for finding in findings if finding.weight is Weight.UNKNOWN and finding.check.id not in ignored]
 

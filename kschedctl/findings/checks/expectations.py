@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kschedctl.findings.checks.cluster_input import uncollected_claims
-from kschedctl.findings.checks.kinds import NOT_JUDGED
+from kschedctl.findings.checks.kinds import NOT_JUDGED, unread_nodes_finding
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import NO_NODES, CheckedScenario
+from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.findings.wording import agreeing, export_command, listed, title_of, titles_of
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.simulation.stages import Stage
@@ -107,9 +107,7 @@ def unevaluated_violations(scenario: CheckedScenario) -> Iterator[Finding]:
     if scenario.cluster.lacks_nodes(scenario.result.session) and not all(
         outcome.passed for outcome in scenario.outcomes
     ):
-        yield NOT_JUDGED.finding(
-            f"{NO_NODES}, so the expectations cannot be evaluated", commands=[export_command("nodes")]
-        )
+        yield unread_nodes_finding(scenario.cluster)
     violations = (
         violation
         for outcome in scenario.outcomes

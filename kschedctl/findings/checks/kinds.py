@@ -8,7 +8,7 @@ from typing import Final
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.required_kinds import Reading, readings_of
-from kschedctl.findings.subjects import NO_NODES, AppliedObjects, CreatedPods
+from kschedctl.findings.subjects import NO_NODES, NODES_FORBIDDEN, AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.findings.unread_kinds import Gaps, UnreadKind, unread_versions
 from kschedctl.findings.wording import (
     EXPORT_STEP,
@@ -19,13 +19,21 @@ from kschedctl.findings.wording import (
     listed,
 )
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, ReplicationController, StatefulSet
-from kschedctl.objects.core import Namespace, PodDisruptionBudget, PriorityClass, ResourceQuota, RuntimeClass
+from kschedctl.objects.core import (
+    LimitRange,
+    Namespace,
+    PodDisruptionBudget,
+    PriorityClass,
+    ResourceQuota,
+    RuntimeClass,
+)
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import as_sentence, format_names
-from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim
 from kschedctl.objects.wording import Wording
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler
 from kschedctl.simulation.stages import Stage
@@ -86,6 +94,13 @@ _SILENT_IF_ABSENT: Final[frozenset[type[TopLevel]]] = frozenset(
     }
 )
 """Kinds whose absence nothing else shows. A missing PVC, for example, appears in the scheduler's message."""
+_CHECKED_WITHOUT_NODES: Final = {
+    Pod: "validation",
+    ResourceQuota: "quotas",
+    LimitRange: "LimitRanges",
+    PersistentVolumeClaim: "references to PVCs and other objects",
+}
+"""The checks that work within one namespace, by the kind that each needs."""
 _MAX_NAMES: Final = 4
 
 
@@ -131,9 +146,27 @@ def unreadable_kinds(created: CreatedPods) -> Iterator[Finding]:
     gaps = {kind: gap for kind, gap in created.cluster.gaps.items() if gap.reason != UNAVAILABLE}
     readings = [*_dependencies(created, gaps), *_blocking_kinds(created), *_unlisted_classes(created)]
     yield from gap_findings(gaps, readings, changes=created.effects.changes)
-    yield from unevaluated_findings(created.unevaluated, created.cluster.gaps)
-    if not (created.simulator or created.is_trial) and created.cluster.lacks_nodes(created.session):
-        yield NOT_JUDGED.finding(f"{NO_NODES}, so no pod can be evaluated", commands=[export_command("nodes")])
+    cluster = created.cluster
+    causes = {pod: cause for pod, cause in created.unevaluated.items() if cause != cluster.why_no_nodes}
+    yield from unevaluated_findings(causes, cluster.gaps)
+    if len(causes) < len(created.unevaluated) or _single_pods_lack_nodes(created):
+        yield unread_nodes_finding(cluster)
+
+
+def _single_pods_lack_nodes(created: CreatedPods) -> bool:
+    """Return whether pods that are evaluated alone need the Nodes. A gated or refused pod does not get that far."""
+    if created.simulator or created.is_trial or not created.cluster.lacks_nodes(created.session):
+        return False
+    return any(not record.pod.spec.scheduling_gates for record in created.pods)
+
+
+def unread_nodes_finding(cluster: ClusterInput) -> Finding:
+    """Say that no pod can be placed, what was checked all the same, and how to get the Nodes."""
+    if cluster.why_no_nodes == NO_NODES:
+        return NOT_JUDGED.finding(f"{NO_NODES}, so no pod can be evaluated", commands=[export_command("nodes")])
+    checked = ", ".join(words for kind, words in _CHECKED_WITHOUT_NODES.items() if kind not in cluster.gaps)
+    evidence = [f"Only the checks that need no nodes were made: {checked}."]
+    return NOT_JUDGED.finding(NODES_FORBIDDEN, evidence=evidence, next_step=GRANT_ACCESS, commands=[PRINT_ROLE])
 
 
 def _blocking_kinds(created: CreatedPods) -> Iterator[Reading]:
@@ -195,11 +228,7 @@ def unevaluated_findings(cause_by_pod: Mapping[str, str], gaps: Gaps | None = No
     """Yield one finding per cause, given the cause for each pod."""
     pods_by_cause = group_pairs((cause, pod_name) for pod_name, cause in cause_by_pod.items())
     for cause, pod_names in pods_by_cause.items():
-        if cause == NO_NODES:
-            step = EXPORT_STEP
-            commands = [export_command("nodes")]
-        else:
-            step, commands = _step_for_gaps((gaps or {}).values())
+        step, commands = _step_for_gaps((gaps or {}).values())
         evidence = f"So {format_names(pod_names, _MAX_NAMES)} cannot be evaluated."
         yield NOT_JUDGED.finding(cause, evidence=[evidence], next_step=step, commands=commands)
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from kschedctl.apiserver.object_names import ABSENT, PRUNED, MissingName, Suppliers, find_missing
 from kschedctl.apiserver.pod_requests import pod_request
 from kschedctl.apiserver.request import AdmissionRequest
@@ -43,7 +45,8 @@ PVC_MISSING = register(
     "pvc-missing",
     Stage.SCHEDULE,
     Weight.BLOCKER,
-    "The release prunes a PVC that a remaining workload uses. Its running pods stay, but cannot be replaced.",
+    "The release prunes a PVC that a remaining workload uses. Its running pods stay, but cannot be replaced. "
+    "Without Nodes, also any PVC that a new pod needs and its namespace lacks.",
     "{} would be deleted",
     "Restore the PVC in the manifests, or remove its volume from the workload",
     alternative="Remove that volume from the workload",
@@ -83,6 +86,29 @@ def missing_configuration(created: CreatedPods) -> Iterator[Finding]:
                 weight = blocker_if(problem.is_certain and pod.is_needed)
                 missing.append(_Missing(pod.workload, reference, path, weight, problem.text, problem.is_pruned))
     return _findings(missing, state.inputs.release)
+
+
+@runs_on(CreatedPods)
+def missing_claims(created: CreatedPods) -> Iterator[Finding]:
+    """Check the PVCs of every new pod if the Nodes are unknown. With Nodes, the scheduler does that."""
+    cluster = created.cluster
+    if not cluster.lacks_nodes(created.session) or PersistentVolumeClaim in (*cluster.gaps, *cluster.absent):
+        return
+    objects = created.session.cluster.objects
+    for requested in created.cached(requested_pods):
+        pod = requested.pod
+        # A pod that was never created may wait for an earlier step of the release, which brings its PVC.
+        is_created = any(record.full_name == pod.full_name for record in created.pods)
+        if not (is_created and cluster.has_namespace(pod.namespace)):
+            continue
+        for source in filter(None, (volume.persistent_volume_claim for volume in pod.spec.volumes)):
+            if objects.find(PersistentVolumeClaim, source.claim_name, pod.namespace) is None:
+                yield replace(PVC_MISSING, summary="a PVC was not found").finding(
+                    f"{requested.workload.in_words} uses PVC {source.claim_name}, which does not exist",
+                    [WorkloadKey("PersistentVolumeClaim", pod.namespace, source.claim_name)],
+                    blocks=[requested.workload],
+                    next_step=f"Create PVC {source.claim_name}, or set claimName to one that exists",
+                )
 
 
 def required_configuration(request: AdmissionRequest) -> dict[str, str]:

@@ -14,7 +14,7 @@ from kschedctl.objects.upstream_bug import UpstreamBug
 from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.cause.build import cause_report
 from kschedctl.reports.explain.closest_node import closest_node, nearest_nodes
-from kschedctl.reports.explain.events import scheduler_event
+from kschedctl.reports.explain.events import failure_event, scheduler_event
 from kschedctl.reports.explain.implicit_behavior import implicit_behavior_notes
 from kschedctl.reports.explain.model import (
     Comparison,
@@ -166,6 +166,12 @@ def bound_explanation(not_started_state: NotStarted, header: ReportHeader, pod: 
         selected_node=not_started_state.node,
         not_started=not_started_state,
     )
+
+
+def recorded_explanation(message: str, scheduler_name: str, header: ReportHeader, pod: PodSummary) -> Explanation:
+    """Build the report for a pending pod from the message that its scheduler recorded."""
+    report = _explanation_without_nodes(Outcome.UNSCHEDULABLE, header, pod)
+    return replace(report, event=failure_event(message, scheduler_name), from_record=True)
 
 
 def shortfall_explanation(shortfall: ShortfallReport, header: ReportHeader, pod: PodSummary) -> Explanation:

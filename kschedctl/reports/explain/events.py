@@ -21,17 +21,15 @@ def scheduler_event(decision: Decision) -> Event | None:
                 type="Normal", reason="Scheduled", source=scheduler_name, note=event_message, message=event_message
             )
         case Outcome.UNSCHEDULABLE | Outcome.ERROR:
-            event_message = decision.event or decision.message
-            truncated_note = truncate_note(event_message)
-            return Event(
-                type="Warning",
-                reason="FailedScheduling",
-                source=scheduler_name,
-                note=truncated_note,
-                message=event_message,
-            )
+            return failure_event(decision.event or decision.message, scheduler_name)
         case _:
             return None
+
+
+def failure_event(message: str, scheduler_name: str) -> Event:
+    """Build a FailedScheduling event."""
+    note = truncate_note(message)
+    return Event(type="Warning", reason="FailedScheduling", source=scheduler_name, note=note, message=message)
 
 
 def truncate_note(event_message: str) -> str:

@@ -420,6 +420,9 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
     ] = []
     kueue: Annotated[KueueDecision | None, doc("Kueue's decision, if the pod's workload is in a queue.")] = None
     cause: Annotated[RootCause | None, doc("For an unschedulable pod: the setting that is responsible.")] = None
+    from_record: Annotated[
+        bool, doc("Whether the cause and the event are the recorded ones, since the input is partial.")
+    ] = False
 
     @property
     def fixes_for_question(self) -> list[FixReport]:

@@ -67,18 +67,20 @@ def _with_daemon_sets_together(workloads: Sequence[WorkloadOnNode]) -> list[list
 
 
 def _requests_table(node: NodeRoom, groups: Sequence[Sequence[WorkloadOnNode]]) -> Table:
-    """Tabulate the requests of groups of workloads. The total comes first, because a screen may cut the table short."""
+    """Tabulate the requests of groups of workloads. The total comes first, since a screen may cut the table."""
     resources = _shown_resources(node)
     columns = [Column("requested by", CellKind.NAME_CUT)]
     columns += (Column(resource, CellKind.NUMBER, keep_title_case="/" in resource) for resource in resources)
     totals = [_total_text(node, resource) for resource in resources]
     rows = [Row(["All pods", *totals])]
     for group in groups:
-        cells = [plural(len(group), group[0].workload.kind) if group[1:] else short_name(group[0].workload)]
-        for resource in resources:
-            cells.append(format_sum(resource, sum(workload.requests.get(resource, 0) for workload in group)))
-        rows.append(Row(cells))
+        title = plural(len(group), group[0].workload.kind) if group[1:] else short_name(group[0].workload)
+        rows.append(Row([title, *(_requests_text(group, resource) for resource in resources)]))
     return Table(columns, rows, row_noun="row")
+
+
+def _requests_text(workloads: Sequence[WorkloadOnNode], resource: str) -> str:
+    return format_sum(resource, sum(workload.requests.get(resource, 0) for workload in workloads))
 
 
 def _total_text(node: NodeRoom, resource: str) -> str:
