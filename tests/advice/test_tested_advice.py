@@ -5,8 +5,9 @@ import pytest
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
-from tests.support.cases import Case, annotated, labeled, patched, web
+from tests.support.cases import Case, annotated, gate, labeled, patched, web
 from tests.support.check_clusters import app, running
+from tests.support.failed_launches import make_unreachable
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -120,3 +121,89 @@ def test_second_replica_is_not_advised_for_a_singleton(strategy, helps):
     _, screen = fixes_and_screen(Case("drain a1", cluster))
 
     assert ("2 replicas" in screen or "second replica" in screen) is helps
+
+
+@pytest.mark.parametrize(
+    "expectation",
+    [
+        {"onNodes": [{"workload": "shop/deployment/web", "nodes": f"{m.ZONE}=b"}]},
+        {"spread": [{"workload": "shop/deployment/web", "over": m.ZONE, "minDomains": 2}]},
+    ],
+)
+@pytest.mark.parametrize(("cpu", "proofs"), [(4000, ["passes"]), (100, [])])
+def test_placement_is_changed_only_if_the_expected_nodes_take_the_pods(expectation, cpu, proofs):
+    avoided = m.node("b1", "b", cpu) | {"spec": {"taints": [{"key": "spare", "effect": "PreferNoSchedule"}]}}
+
+    fixes, _ = fixes_and_screen(gate(expectation, [m.node("a1"), avoided], [web(2)]))
+
+    assert [fix["proof"] for fix in fixes] == proofs
+
+
+@pytest.mark.parametrize("command", ["explain", "simulate"])
+@pytest.mark.parametrize(("agent_cpu", "kinds"), [(100, [["node-agent"]]), (9000, [])])
+def test_repair_of_a_node_agent_is_a_fix_only_if_the_agent_then_runs(command, agent_cpu, kinds):
+    agent = m.workload("DaemonSet", "nvidia-device-plugin", m.pod_spec(agent_cpu))
+    containers = [{"name": "main", "image": "example.com/app:1", "resources": {"limits": {"nvidia.com/gpu": "1"}}}]
+    release = [web(containers=containers, tolerations=[m.POOL_TAINT])]
+
+    fixes, _ = fixes_and_screen(Case(command, [m.node("a1", tainted=True), agent], release))
+
+    assert [fix["kinds"] for fix in fixes] == kinds
+
+
+@pytest.mark.parametrize(
+    ("selector", "kinds"),
+    [({}, [["out-of-service"]]), ({m.ZONE: "b"}, [["out-of-service", "new-node"]]), ({m.HOSTNAME: "b1"}, [])],
+)
+def test_out_of_service_taint_is_a_fix_only_if_the_released_pod_gets_a_node(selector, kinds):
+    dead = s.node("b1", zone="b")
+    make_unreachable(dead)
+    owner = s.observed(m.stateful_set("web", 1, m.pod_spec(100, nodeSelector=selector)), replicas=1)
+    pod = s.pod("web-0", owner, on="b1", ready=False, deletionTimestamp=s.ago(15))
+
+    fixes, _ = fixes_and_screen(Case("explain", [s.node("a1"), dead, owner, pod]))
+
+    assert [fix["kinds"] for fix in fixes] == kinds
+
+
+@pytest.mark.parametrize(("cpu", "passes"), [(4000, True), (100, False)])
+def test_force_is_offered_only_if_the_drain_then_succeeds(cpu, passes):
+    cluster = [m.node("a1"), m.node("a2", cpu=cpu), s.pod("debug"), *app("web", "a1")]
+
+    report = Case("drain a1", cluster).run().report
+
+    forced = {"addedFlags": ["--force"], "command": "kubectl drain a1 --ignore-daemonsets --force"}
+    assert report["passesWith"] == (forced if passes else None)
+
+
+@pytest.mark.parametrize(("nodes", "is_offered"), [(["a1"], True), (["a1", "a2"], False)])
+def test_pdb_is_bypassed_only_on_the_only_node(nodes, is_offered):
+    cluster = [*map(m.node, nodes), labeled(s.pod("engine"), {"app": "engine"}), m.pdb("engine", minAvailable=1)]
+
+    assert bool(Case("drain a1 --force", cluster).run().report["passesWith"]) == is_offered
+
+
+def before_and_after_bad_image(**fields):
+    old, old_set = s.deployment("web")
+    new, new_set = s.deployment("web", 1, m.pod_spec(100, image="example.com/app:typo"), **fields)
+    new_set["metadata"]["name"] = "web-new"
+    shared = [s.node("a1"), old_set, s.pod("web-abc-1", old_set)]
+    return [*shared, old], [*shared, new, new_set, s.pod("web-new-1", new_set, waiting="ImagePullBackOff")]
+
+
+@pytest.mark.parametrize("paused", [False, True])
+def test_rollback_is_advised_only_if_it_passes_its_test(paused):
+    _, after = before_and_after_bad_image(paused=paused)
+
+    cause = Case("explain", after).run().report["blocked"][0]["cause"]
+
+    assert cause["nextStepTested"] != paused
+    assert any("rollout undo" in command for command in cause["commands"]) != paused
+
+
+def test_since_names_the_image_that_cannot_be_pulled():
+    before, after = before_and_after_bad_image()
+
+    cause = Case("explain --since before.json", after, before=before).report()["blocked"][0]["cause"]
+
+    assert "example.com/app:1" in [setting["before"] for setting in cause["settings"]]

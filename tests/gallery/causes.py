@@ -11,6 +11,7 @@ from tests.support.cases import Case, container, job, labeled, patched, web
 from tests.support.causes import bound_claim, gpu_spec, owned
 from tests.support.check_cases.common import CLAIM, CORDONED, MOUNT, elsewhere, hook, repelling
 from tests.support.check_clusters import app, running
+from tests.support.failed_launches import group_in_backoff, zone_outage
 
 SHOWN_BY = {
     "AdmissionDenied": "admission-denied",
@@ -209,6 +210,8 @@ _CLASSES = {
     "LostZone": ask(f"simulate --fail-domain {m.ZONE}=eu-west-1b", cluster=app("web", "b1", pod=IN_ZONE_B)),
     "MissingNamespaceObject": affinity_to_unlisted_namespace(),
     "MissingNodeField": Case("explain", [m.manifest("v1", "Node", "a1")], [web()]),
+    "GroupInBackoff": ask("explain", nodes=group_in_backoff()),
+    "LaunchesIntoDeadZone": ask("explain", nodes=zone_outage()),
     "NewNodeTooSmall": ask(
         "gate --autoscale", [web(1, 3600)], running(AGENT, "a1", "b1"), autoscaled(cluster_autoscaler, 2)
     ),
