@@ -12,13 +12,14 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.owners import SettingOwners
 from kschedctl.causes.stages.base import StageCause
-from kschedctl.causes.stages.rollback import is_template_fault, rollback_completes, running_replica_set, with_rollback
+from kschedctl.causes.stages.rollback import is_template_fault, running_replica_set, with_rollback
 from kschedctl.causes.witnesses import Witnesses
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.records import Records
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
 
@@ -31,6 +32,7 @@ class BlockedCluster(Struct, frozen=True, dict=True):
         records: What its components recorded.
         diagnose: Returns why the nodes reject another unbound pod of the session, if they do.
         describe: Returns the causes of other pods that the simulation has left without a node.
+        can_roll_back: Returns whether a Deployment gets all its pods at the revision of a ReplicaSet.
         result: The simulation that settled it, if the command ran one.
     """
 
@@ -39,6 +41,7 @@ class BlockedCluster(Struct, frozen=True, dict=True):
     records: Records
     diagnose: Callable[[PodRecord], BlockedWorkload | None]
     describe: Callable[[Sequence[TrackedPod]], Iterable[BlockedWorkload]]
+    can_roll_back: Callable[[WorkloadKey, str], bool]
     result: SimulationResult | None = None
 
     @cached_property
@@ -64,9 +67,8 @@ class BlockedCluster(Struct, frozen=True, dict=True):
             return cause
         key = ("rollback", cause.workload)  # each of its failing pods has a cause
         if key not in self.cache:
-            store = self.records.store
-            running = running_replica_set(cause.workload, store)
-            passes = running is not None and rollback_completes(cause.workload, running, self.session, store)
+            running = running_replica_set(cause.workload, self.records.store)
+            passes = running is not None and self.can_roll_back(cause.workload, running)
             self.cache[key] = running if passes else None
         if (replica_set := self.cache[key]) is None:
             return cause

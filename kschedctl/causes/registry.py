@@ -13,7 +13,7 @@ from kschedctl.causes.nodes import cordons, missing_nodes, node_agents, node_sel
 from kschedctl.causes.pods import awaited_pods, daemon_sets, jobs, other_pods, preemptors
 from kschedctl.causes.pools import autoscalers, failed_launches, scale_up
 from kschedctl.causes.resources import default_requests, shortages
-from kschedctl.causes.volumes import claims, provisioning, shared_claims
+from kschedctl.causes.volumes import claims, planned_nodes, provisioning, shared_claims
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
@@ -35,6 +35,7 @@ REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
     daemon_sets.with_other_short_nodes,
     awaited_pods.with_awaited_pods,
     rollouts.with_old_pods,
+    planned_nodes.with_planned_attach_limit,
     failed_launches.with_backoff,
     scale_up.with_scale_up,
     autoscalers.with_outage,

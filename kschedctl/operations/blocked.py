@@ -64,8 +64,15 @@ def blocked_cluster(
         cluster.records,
         partial(_diagnose_pod, cluster, session),
         partial(_describe_pods, cluster, session),
+        partial(_can_roll_back, cluster),
         result,
     )
+
+
+def _can_roll_back(cluster: Cluster, workload: WorkloadKey, replica_set: str) -> bool:
+    from kschedctl.advice.rollbacks import rollback_completes  # few causes have a rollback
+
+    return rollback_completes(workload, replica_set, cluster.session, cluster.records.store)
 
 
 def _describe_pods(cluster: Cluster, session: Session, pods: Sequence[TrackedPod]) -> Iterator[BlockedWorkload]:

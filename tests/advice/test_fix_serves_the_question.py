@@ -5,7 +5,7 @@ import pytest
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import Case, labeled, patched, web
-from tests.support.check_clusters import app, running
+from tests.support.check_clusters import app
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -54,8 +54,8 @@ def test_priority_that_repairs_a_daemon_set_is_not_undone(command):
 @pytest.mark.parametrize(("cpu", "alternative"), [(100, "pod-limit"), (1200, "new-node")])
 def test_uncordoning_has_an_alternative(cpu, alternative):
     full = patched(labeled(m.node("a1"), {"pool": None}), status={"allocatable": {"pods": "2"}})
-    cluster = [full, m.node("a2") | {"spec": {"unschedulable": True}}, *running(web(3, cpu), "a1", "a1", "")]
+    cluster = [full, m.node("a2") | {"spec": {"unschedulable": True}}, *app("api", "a1", "a1", cpu=cpu)]
 
-    fixes = Case("explain", cluster).run().report["fixes"]
+    fixes = Case("explain", cluster, [web(1, 100)]).run().report["fixes"]
 
     assert [fix["kinds"] for fix in fixes[:2]] == [["uncordon"], [alternative]]

@@ -134,3 +134,9 @@ def test_refusal_does_not_outlast_the_maximum_size_that_it_blames(status_time, v
     event = s.event(workloads[-1], "NotTriggerScaleUp", message, 4, "cluster-autoscaler", "Normal")
 
     assert Case("simulate --autoscale", [*nodes, config_map, *workloads, event]).report()["verdict"] == verdict
+
+
+def test_node_pool_that_still_allows_a_dead_zone_is_a_doubt():
+    cluster = [obj for obj in zone_outage() if obj["kind"] != "NodeClaim"]
+
+    assert "autoscaler-not-modeled" in doubts(Case("explain --autoscale", cluster).report())

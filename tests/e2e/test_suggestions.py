@@ -480,3 +480,30 @@ def test_spread_fix_edits_the_existing_constraint(cluster):
     cluster.kubectl("rollout", "status", "deployment/web")
     cluster.settle(lambda: len(set(cluster.nodes_of("web"))) == len(cluster.pods("web")) == 2)
     assert len(cluster.pods("web")[0]["spec"]["topologySpreadConstraints"]) == 1
+
+
+def run_first_fix(cluster, kind):
+    fix = cluster.snapshot().predict("explain", "-n", cluster.namespace).report["fixes"][0]
+    assert fix["kinds"] == [kind]
+    for command in fix["steps"][0]["commands"]:
+        cluster.shell(command)
+
+
+def test_toleration_starts_the_device_plugin(cluster):
+    cluster.add_nodes("a1", tainted=True)
+    containers = [{"name": "main", "image": "app", "resources": {"limits": {"nvidia.com/gpu": "1"}}}]
+    plugin = m.workload("DaemonSet", "nvidia-device-plugin", m.pod_spec(100))
+    cluster.apply(plugin, web("Deployment", {"containers": containers, "tolerations": [m.POOL_TAINT]}))
+    run_first_fix(cluster, "node-agent")
+    cluster.settle(lambda: cluster.nodes_of("nvidia-device-plugin") == ["a1"])
+
+
+def test_out_of_service_taint_releases_the_pod_of_a_dead_node(cluster):
+    cluster.add_nodes("a1")
+    cluster.apply(web("StatefulSet", m.pod_spec(500)))
+    cluster.expect(web=Pods(running=1))
+    cluster.add_nodes("a2")
+    cluster.make_unreachable("a1")
+    cluster.kubectl("delete", "pod", "web-0", "--wait=false", "--grace-period=1")
+    run_first_fix(cluster, "out-of-service")
+    cluster.settle(lambda: cluster.nodes_of("web") == ["a2"])

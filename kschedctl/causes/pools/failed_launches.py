@@ -15,6 +15,7 @@ from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_with_parents, to_document
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.phrases import duration_phrase
+from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import ZONE
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
@@ -109,7 +110,7 @@ def with_backoff(cause: BlockCause, facts: PodFacts) -> BlockCause:
     events = (record.message for record in facts.records if record.reason == "FailedScaleUp")
     error = backoff.error or next(events, "")
     if backoff.has_template and all(reason.code is not NoScaleUpCode.LIMIT for reason in facts.pool_reasons):
-        return GroupInBackoff(group=group, error=error, symptom=cause)
+        return GroupInBackoff(owner=NamedObject(kind="NodeGroup", name=group), group=group, error=error, symptom=cause)
     return cause.with_remarks(_recorded_error(error, f"for node group {group}, ")) if error else cause
 
 

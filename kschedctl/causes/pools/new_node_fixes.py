@@ -10,6 +10,7 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
+from kschedctl.causes.nodes.taint_fixes import untolerated_taints
 from kschedctl.causes.pools.lost_groups import nodes_of_failing_groups, retired_pools, zones_without_new_nodes
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectCreation
@@ -263,6 +264,12 @@ def _own_workers(context: FixContext) -> list[Node]:
     """
     pod = Pod(metadata=context.pod.metadata, spec=replace(context.spec, volumes=()))
     nodes = own_nodes(pod, context.nodes, context.cluster.objects.find).nodes
+    # A copy loses only the taints of the node controller, and not one that a faulty agent has left.
+    nodes = [
+        node
+        for node in nodes
+        if all(taint.key.startswith("node.kubernetes.io/") for taint in untolerated_taints(context, node))
+    ]
     workers = [node for node in nodes if CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)]
     return workers or [node for node in nodes if not is_system_node(node)]
 

@@ -9,16 +9,13 @@ from msgspec.structs import replace
 
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.owners import deployment_source
-from kschedctl.objects.apps import Deployment, ReplicaSet
+from kschedctl.objects.apps import Deployment
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.wording import Wording
-from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.simulation.store import Store
-from kschedctl.whatif.simulate import SimulationSpec, simulate
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.replica_sets import HASH_LABEL
 from kschedctl.workloads.revisions import outdated_pods
 
 _REVISION: Final = r"jsonpath={..annotations.deployment\.kubernetes\.io/revision}"
@@ -41,22 +38,6 @@ def running_replica_set(workload: WorkloadKey, store: Store) -> str | None:
     if len(replica_sets) != 1 or {pod.name for pod in old_pods} != {pod.name for pod in ready_pods}:
         return None
     return replica_sets.pop()
-
-
-def rollback_completes(workload: WorkloadKey, replica_set: str, session: Session, store: Store) -> bool:
-    """Simulate `kubectl rollout undo`, which applies the template of a ReplicaSet without its hash label."""
-    deployment = store.find(Deployment, workload.name, workload.namespace)
-    running = store.find(ReplicaSet, replica_set, workload.namespace)
-    if deployment is None or running is None or deployment.spec.paused:  # kubectl refuses a paused one
-        return False
-    if session.scheduler.transport is not None:  # a trial must not call extenders
-        return False
-    template = running.spec.template
-    labels = {key: value for key, value in template.metadata.labels.items() if key != HASH_LABEL}
-    template = replace(template, metadata=replace(template.metadata, labels=labels))
-    rolled_back = replace(deployment, spec=replace(deployment.spec, template=template))
-    spec = SimulationSpec(manifests=[rolled_back], pending_of=frozenset([workload]))
-    return simulate(session, session.scheduler.options, spec).succeeds
 
 
 def with_rollback(words: Wording, workload: WorkloadKey, replica_set: str) -> Wording:

@@ -6,13 +6,12 @@ from collections.abc import Hashable, Iterator, Sequence
 from typing import Final
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_clause, as_sentence, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.cause.settings import setting_location
 from kschedctl.reports.diagnostic.findings import finding_statement, untested_step
-from kschedctl.reports.diagnostic.model import Statement
+from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.grouping import grouped, taking_turns
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat, ChainRoot
@@ -145,7 +144,7 @@ def _of_workloads(
     statement = Statement(
         text,
         list(dict.fromkeys(evidence)),
-        replace(step, proof="tested") if step and cause.next_step_tested else step,
+        NextStep(step.actions, "tested") if step and cause.next_step_tested else step,
         location=finding.location if finding else _location(first),
         asks_for_edit=finding is not None and finding.asks_for_edit,
         workload=short_name(first.workload),

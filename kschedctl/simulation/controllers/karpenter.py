@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import partial
 from math import inf
 from typing import Final
@@ -14,13 +14,14 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.karpenter.assumptions import cluster_caveats, launch_caveats, launch_notes
 from kschedctl.autoscaling.karpenter.cluster_view import StateNode, state_nodes
 from kschedctl.autoscaling.karpenter.daemon_set_pods import daemon_pods
-from kschedctl.autoscaling.karpenter.hosts import ExistingHost
+from kschedctl.autoscaling.karpenter.hosts import ExistingHost, PlannedClaim
 from kschedctl.autoscaling.karpenter.launch import launch_claim, node_from_launched_claim
 from kschedctl.autoscaling.karpenter.node_claim_template import unusable_reason
 from kschedctl.autoscaling.karpenter.node_classes import NodeClassTypes
 from kschedctl.autoscaling.karpenter.pod_batch import PodData
 from kschedctl.autoscaling.karpenter.provisioner import Provisioner
 from kschedctl.autoscaling.karpenter.reasons import PoolDiagnosis
+from kschedctl.autoscaling.karpenter.requirements import ANY_VALUE
 from kschedctl.autoscaling.karpenter.resources import NANOS_PER_UNIT, NODES, scheduler_unit
 from kschedctl.autoscaling.karpenter.settings import KarpenterSettings
 from kschedctl.autoscaling.results import (
@@ -185,6 +186,7 @@ class _KarpenterPass:
                 launch_caveats(self._api_state, claim, instance_types, new_node),
                 launch_notes(instance_types, new_node),
             )
+            self._scale_up.add_assumptions(_dead_zone_doubts(self._api_state, claim))
             if self._api_state.autoscaling.is_in_failed_domain(new_node.node.metadata.labels):
                 self._record_no_scale_up(
                     claim.pods, _no_node_reason(NoScaleUpCode.UNKNOWN, "the node may be in a failed domain", pool.name)
@@ -250,6 +252,13 @@ def _dead_zone_reason(api_state: ApiState, state_node: StateNode) -> NoScaleUpRe
     launch = DeadZoneLaunch(claim.name, zone, loaded_records(loaded).age(claim.metadata.creation_timestamp))
     message = f"it waits for NodeClaim {claim.name} in zone {zone}, which is down"
     return replace(_no_node_reason(NoScaleUpCode.UNAVAILABLE, message, pool.name), dead_zone_launch=launch)
+
+
+def _dead_zone_doubts(api_state: ApiState, claim: PlannedClaim) -> Iterator[str]:
+    """Point out that Karpenter does not avoid a zone whose nodes are down."""
+    for zone in sorted(zones_down_in(api_state.autoscaling.loaded)):
+        if zone in claim.labels.requirements.get(ZONE, ANY_VALUE):
+            yield f"NodePool {claim.template.pool.name} still allows zone {zone}, which is down"
 
 
 def _excludes_zone(pool: NodePool, zone: str) -> bool:

@@ -1,0 +1,29 @@
+"""The trial of a rollback. It is no list of changes, because a snapshot has only a part of the old template."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from kschedctl.advice.trials import trial_options
+from kschedctl.objects.apps import Deployment, ReplicaSet
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.simulate import SimulationSpec, simulate
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.replica_sets import HASH_LABEL
+
+
+def rollback_completes(workload: WorkloadKey, replica_set: str, session: Session, store: Store) -> bool:
+    """Simulate `kubectl rollout undo`, which applies the template of a ReplicaSet without its hash label."""
+    deployment = store.find(Deployment, workload.name, workload.namespace)
+    running = store.find(ReplicaSet, replica_set, workload.namespace)
+    if deployment is None or running is None or deployment.spec.paused:  # kubectl refuses a paused one
+        return False
+    if session.scheduler.transport is not None:  # a trial must not call extenders
+        return False
+    template = running.spec.template
+    labels = {key: value for key, value in template.metadata.labels.items() if key != HASH_LABEL}
+    template = replace(template, metadata=replace(template.metadata, labels=labels))
+    rolled_back = replace(deployment, spec=replace(deployment.spec, template=template))
+    spec = SimulationSpec(manifests=[rolled_back], pending_of=frozenset([workload]))
+    return simulate(session, trial_options(session.scheduler.options), spec).succeeds
