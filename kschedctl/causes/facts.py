@@ -61,6 +61,7 @@ class Origin(Struct, frozen=True):
         demand: The requirement as a clause, such as `its nodeSelector asks for pool=gpu`.
         scope: What the nodes that meet it have in common, such as `with pool=gpu`.
         commands: The shell commands for `hint`.
+        alternative: What to do if the new node that it calls for cannot be had.
         is_drained: Whether it is a cordon that the question itself sets.
     """
 
@@ -84,6 +85,7 @@ class Origin(Struct, frozen=True):
     scope: str = ""
     commands: tuple[str, ...] = ()
     is_drained: bool = False
+    alternative: str = ""
 
     @property
     def pointer(self) -> str:

@@ -313,6 +313,10 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             )
         return self._local_volume_hint() or self.traced_hint or wording_of(self.main)[1].format_map(self._values)
 
+    def alternative(self) -> str:
+        """See `BlockCause.alternative`."""
+        return self.origin.alternative
+
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""
         hint = self.hint()

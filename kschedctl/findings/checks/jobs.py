@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
@@ -103,6 +104,8 @@ def _job_failure_findings(
 ) -> Iterator[Finding]:
     losses = ((cluster_state.objects.find(Job, *key), count) for key, count in evictions_by_job.items())
     if failing_jobs := sorted(workload_key(job) for job, count in losses if job and fails_after_evictions(job, count)):
+        _, namespace, name = failing_jobs[0]
+        wait = ["kubectl", "wait", f"job/{name}", "-n", namespace, "--for=condition=Complete", "--timeout=24h"]
         yield JOB_FAILS.finding(
             f"{titles_of(failing_jobs)} would fail instead of replacing evicted pods",
             failing_jobs,
@@ -111,4 +114,5 @@ def _job_failure_findings(
             ],
             weight=weight,
             blocks=failing_jobs,
+            commands=[shlex.join(wait)],
         )

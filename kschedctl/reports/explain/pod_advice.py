@@ -33,7 +33,8 @@ def _advised(entry: Blocked, report: Explanation) -> Blocked:
     # A new node would only work around a placeholder that the pod may not preempt.
     spared_pod = _pod_spared_by_never_policy(report)
     comes_first = entry.cause.next_step_first or (spared_pod is not None and spared_pod.priority < 0)
-    return replace(entry, cause=replace(entry.cause, next_step=advice, commands=[], next_step_first=comes_first))
+    cause = replace(entry.cause, next_step=advice, commands=[], next_step_first=comes_first)
+    return replace(entry, cause=replace(cause, alternative=cause.alternative or _move_step(report)))
 
 
 def _specific_advice(report: Explanation) -> str:
