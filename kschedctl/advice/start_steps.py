@@ -16,7 +16,7 @@ from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.objects.phrases import format_names
 from kschedctl.scheduler.volumes.multi_attach import are_revisions
-from kschedctl.simulation.attachments import waiting_for_volumes
+from kschedctl.simulation.pod_start import StartRule
 from kschedctl.simulation.records import loaded_records
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.disruption.drain import DrainSimulation
@@ -48,8 +48,8 @@ def recreate_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
 
 
 def _waits_for_own_volume(key: WorkloadKey, result: SimulationResult) -> bool:
-    conflicts = waiting_for_volumes(result.session, (pod for pod in result.tasks if pod.workload == key))
-    return any(are_revisions(conflict.pod, conflict.holder) for conflict in conflicts.values())
+    conflicts = map(StartRule(result.session).attach_conflict, result.api_state.descendant_pods(key))
+    return any(are_revisions(conflict.pod, conflict.holder) for conflict in conflicts if conflict)
 
 
 def _can_change_strategy_type(key: WorkloadKey, failures: Failures) -> bool:

@@ -135,6 +135,8 @@ def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
     are_terminating = all(record.pod.is_terminating for record in pods)
     if facts.is_settled and (are_terminating or max_unavailable):
         return cause  # the rollout has removed what it may
+    if max_unavailable and not are_terminating and not _rollout_ends(facts, key):
+        return cause
     subject = f"old pods {listed(names, 2)} are" if pods[1:] else f"old pod {names[0]} is"
     old_pods = OldPods(
         "OldPods",
@@ -153,6 +155,14 @@ def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
     if _outlasts_rollout(cause):
         return cause.with_remarks(old_pods, replace(strategy, text="", hint=""))
     return cause.with_remarks(_with_reason(strategy, old_pods, facts), old_pods)
+
+
+def _rollout_ends(facts: PodFacts, key: WorkloadKey) -> bool:
+    """Let the rollout of an existing pod go on. A manifest's pod meets old pods only if its rollout gets stuck."""
+    from kschedctl.whatif.stalled_rollouts import rollout_ends  # slow to import
+
+    exists = facts.session.find(facts.pod.namespace, facts.pod.name) is not None
+    return exists and rollout_ends(facts.session, key)
 
 
 def _outlasts_rollout(cause: BlockCause) -> bool:
@@ -199,10 +209,8 @@ def _strategy_remark(old: OldPods, workload: Workload | None) -> Remark:
     if old.are_terminating:
         return Remark("Terminating", "", "Wait for the old pod to terminate", commands=watch)
     if old.max_unavailable:
-        text = (
-            f"the rollout may remove {old.max_unavailable} of {old.replicas} replicas first, so this may be temporary"
-        )
-        return Remark("Strategy", text, "Watch whether the rollout continues", commands=watch)
+        text = f"the rollout removes {old.max_unavailable} of {old.replicas} replicas first, and then completes"
+        return Remark("Strategy", text, "Wait for the rollout to finish", commands=watch)
     text = _no_removal_text(workload) if old.max_unavailable == 0 else ""
     if old.workload.kind == "Deployment" and len(old.pods) == 1:
         return Remark("Strategy", text)  # the search tries that strategy for every stuck Deployment

@@ -29,6 +29,7 @@ SIMULATION_TOPICS: Final = frozenset(
         "pool_replacements",
         "right_sizing",
         "rollouts",
+        "starts",
         "trials",
         "upgrades",
     }

@@ -15,7 +15,7 @@ from kschedctl.causes.blocked_cluster import BlockedCluster
 from kschedctl.causes.diagnose import diagnose
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.stages.base import StageCause
-from kschedctl.causes.stages.controllers import RolloutStuck
+from kschedctl.causes.stages.controllers import RolloutStuck, stuck_rollout_cause
 from kschedctl.causes.stages.evictions import blocked_evictions
 from kschedctl.causes.stages.gangs import gang_wordings
 from kschedctl.causes.stages.registry import cause_of_reason
@@ -29,7 +29,7 @@ from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import blocked_by_caveat, wording_of, workload_of_pod
 from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.model import Caveat
-from kschedctl.reports.simulate.build import filter_reasons, on_all_nodes, stuck_reasons
+from kschedctl.reports.simulate.build import filter_reasons, on_all_nodes
 from kschedctl.reports.simulate.pending_inspection import Inspector, cause_of_pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Outcome
@@ -41,6 +41,7 @@ from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.risks.disruption import Disruption, pending_first
 from kschedctl.whatif.scenarios.baseline import by_workload
 from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.unstarted_pods import unstarted_in_question
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
@@ -139,7 +140,7 @@ def _with_checks(entry: BlockedWorkload, blockers: Sequence[Caveat]) -> BlockedW
         reason = replace(cause.reason, next_step=same.next_step, wording=wording_of(same))
         return replace(entry, cause=replace(cause, reason=reason))
     other = blocked_by_finding(blockers[0], entry.workload)
-    if isinstance(cause, RolloutStuck):
+    if isinstance(cause, RolloutStuck) and cause.reason.wording is None:
         return replace(entry, stage=other.stage, cause=other.cause, general_code=cause.code)
     stages = [*Stage, None]
     is_earlier = stages.index(other.stage) < stages.index(entry.stage)
@@ -195,14 +196,18 @@ def blocked_pods(unscheduled: Iterable[TrackedPod]) -> Iterator[BlockedWorkload]
 def blocked_in(result: SimulationResult) -> Iterator[BlockedWorkload]:
     """Yield what blocks workloads in an inspected simulation. A workload's first entry has its cause."""
     gangs = gang_wordings(result.pending, result.session.cluster)
+    unstarted = {shortfall.workload: shortfall for shortfall in unstarted_in_question(result)}
     for entry in blocked_pods(result.unscheduled):
         cause = entry.cause
+        if entry.workload in unstarted and cause.code == BlockCode.EARLIER_REPLICA:
+            continue  # the replica that does not start is the cause
         if entry.workload in gangs and isinstance(cause, StageCause) and cause.reason.wording is None:
             cause = replace(cause, reason=replace(cause.reason, wording=gangs[entry.workload]))
         yield replace(entry, cause=cause)
     yield from kept_on_nodes(result)
-    for key, reason in stuck_reasons(result.stuck_rollouts).items():
-        yield blocked_by_reason(reason, key)
+    for key, shortfall in unstarted.items():
+        yield cause_of_reason(shortfall.reason, key).entry(shortfall.count, shortfall.pods[0])
+    yield from (stuck_rollout_cause(rollout).entry() for rollout in result.stuck_rollouts)
 
 
 def kept_on_nodes(result: SimulationResult) -> list[BlockedWorkload]:

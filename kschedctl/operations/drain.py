@@ -116,6 +116,7 @@ def _drain(prepared: PreparedSimulation, question: DrainQuestion, observer: Obse
                 question.nodes,
                 drain_options=drain_options,
                 spec=spec,
+                may_be_under_way=True,
                 make_inspector=make_inspector,
                 observer=observer,
             )

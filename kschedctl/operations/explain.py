@@ -14,7 +14,7 @@ Each result is a `kschedctl.reports.explain.model.Explanation`, the model that `
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, BinaryIO
@@ -27,7 +27,6 @@ from kschedctl.causes.base import BlockCause
 from kschedctl.causes.steps.costs import COSTS
 from kschedctl.errors import Place
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.wording import Wording
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster, announce_failure
 from kschedctl.operations.feature_gate_effects import feature_gate_notes
@@ -42,21 +41,18 @@ from kschedctl.operations.spread_policies import spread_policy_notes
 from kschedctl.reports.cause.build import cause_report
 from kschedctl.reports.explain.build import (
     ReportHeader,
-    bound_explanation,
     explanation_and_symptom,
     invalid_pod_explanation,
 )
-from kschedctl.reports.explain.model import Explanation, NotStarted, RecordReport
-from kschedctl.reports.explain.not_started import is_not_started, not_started_report
+from kschedctl.reports.explain.model import Explanation, RecordReport
+from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.explain.queue_state import queue_state, under_other_configuration
 from kschedctl.reports.explain.shortfalls import record_report
-from kschedctl.reports.explain.start_cause import volume_wording
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.cycle.node_search import num_feasible_nodes_to_find
 from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration
-from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
 from kschedctl.whatif.evaluation.evaluate_pod import current_node_name, evaluate_pod
 
 if TYPE_CHECKING:
@@ -113,57 +109,9 @@ def explain_not_started(cluster: Cluster, namespace: str | None = None) -> list[
     not_started = [
         record for record in records if is_not_started(record.pod) and namespace in (None, record.namespace)
     ]
+    from kschedctl.operations.bound_pods import explain_bound  # slow to import
+
     return explain_bound(cluster, not_started)
-
-
-def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Explanation]:
-    """Explain pods that are bound to a node but still Pending."""
-    if not pod_records:
-        return []
-    cluster_state = cluster.session.cluster
-    report_header = ReportHeader(cluster.scheduler_summary(None), cluster.summary)
-    claim_users = ClaimUsers(cluster_state)
-    reports = []
-    for record in pod_records:
-        not_started = not_started_report(record, cluster_state, claim_users)
-        old_revision = _old_revision(cluster, record) if not_started.node_ready else None
-        not_started = replace(not_started, wording=_start_wording(cluster, record, not_started, old_revision))
-        request = PodEvaluationRequest(cluster, record, cluster.place)
-        pod = request.pod_summary(priority=record.priority, running_on=record.pod.node_name)
-        report = bound_explanation(not_started, report_header, pod)
-        reports.append(
-            replace(
-                report,
-                records=_records_of(cluster, record),
-                cause=cause_report(old_revision) if old_revision else None,
-            )
-        )
-    return reports
-
-
-def _start_wording(
-    cluster: Cluster, pod_record: PodRecord, state: NotStarted, old_revision: BlockCause | None
-) -> Wording | None:
-    from kschedctl.whatif.shortfall_wording import down_node_wording, start_wording  # only a bound pod needs them
-
-    if (pod := pod_record.pod.source) is None:
-        return None
-    if not state.node_ready:
-        return down_node_wording(pod)
-    if (cause := old_revision) is not None:
-        return Wording(cause.text(), tuple(cause.evidence()), cause.advice(), tuple(cause.hint_commands()))
-    record = cluster.records.start_failure(pod)
-    return volume_wording(state) or (start_wording(pod, record) if record else None)
-
-
-def _old_revision(cluster: Cluster, pod_record: PodRecord) -> BlockCause | None:
-    from kschedctl.causes.stages.registry import cause_of_reason  # only a pod that has not started needs these
-    from kschedctl.whatif.stuck_revisions import stuck_revision
-
-    records = cluster.records
-    if (pod := pod_record.pod.source) and (reason := stuck_revision(records, pod, records.start_failure(pod))):
-        return cause_of_reason(reason, records.store.workload_of(pod))
-    return None
 
 
 def _records_of(cluster: Cluster, pod_record: PodRecord) -> list[RecordReport]:
@@ -204,6 +152,8 @@ def explain_request(
     """
     pod = evaluation_request.pod
     if detail_nodes is None and isinstance(pod, PodRecord) and is_not_started(pod.pod):
+        from kschedctl.operations.bound_pods import explain_bound  # slow to import
+
         return explain_bound(evaluation_request.cluster, [pod])[0]
     kueue = evaluation_request.kueue_decision()
     scale_up = evaluation_request.simulate_scale_up()

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockedWorkload
 from kschedctl.causes.reasons import SHORTAGES, main_reason
 from kschedctl.causes.stages.base import StageCause
-from kschedctl.causes.stages.controllers import ReplicasTogether
+from kschedctl.causes.stages.controllers import ReplicasTogether, stuck_rollout_cause
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST, spread_step
 from kschedctl.findings.checks.jobs import JOB_FAILS
@@ -203,7 +203,7 @@ def _cause_of_scheduled(key: WorkloadKey, result: SimulationResult) -> StageCaus
         reason = replace(blocked_by_caveat(caveat_of(multi_attach(conflict))).reason, text=str(conflict))
         return cause_of_reason(reason, key)
     for rollout in (rollout for rollout in result.stuck_rollouts if rollout.workload == key):
-        return cause_of_reason(BlockReason(Stage.CREATE, BlockCode.ROLLOUT_STUCK, key, rollout.stuck), key)
+        return stuck_rollout_cause(rollout)
     return None
 
 

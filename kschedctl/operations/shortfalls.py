@@ -12,14 +12,16 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.findings.checks.recorded_failures import WORKLOAD_WAITING
-from kschedctl.objects.apps import CronJob, Job
+from kschedctl.objects.apps import Job
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.kueue import KueueWorkload, is_queued
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording
+from kschedctl.operations.bound_pods import StartFixes, bound_pod_reports
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain import explain_bound, explain_request
+from kschedctl.operations.explain import explain_request
 from kschedctl.operations.pod_selection import PodEvaluationRequest, requests_for_pending_pods
+from kschedctl.operations.progressing_rollouts import progressing_rollouts
 from kschedctl.reports.explain.build import ReportHeader, shortfall_explanation
 from kschedctl.reports.explain.model import Explanation, ShortfallReport
 from kschedctl.reports.explain.not_started import is_not_started
@@ -31,8 +33,8 @@ from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import BlockCode, Stage
-from kschedctl.whatif.shortfalls import Shortfall, desired_count, find_shortfalls, next_pod
-from kschedctl.whatif.stuck_revisions import OLD_REVISION
+from kschedctl.whatif.missing_pods import ready_and_desired
+from kschedctl.whatif.shortfalls import Shortfall, find_shortfalls, next_pod
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.workload import pod_template
@@ -139,6 +141,10 @@ def _holds_for_each_pod(fix: Fix, stuck: StuckWorkloads | None) -> bool:
     return False
 
 
+def _is_consequence(report: Explanation) -> bool:
+    return report.shortfall is not None and report.shortfall.blocked_by.code in CONSEQUENCES
+
+
 def _with_rule(shortfall: Shortfall) -> Shortfall:
     if shortfall.record is None or shortfall.reason.stage is not Stage.CREATE:
         return shortfall
@@ -164,9 +170,16 @@ class StuckWorkloads:
 
     @cached_property
     def pending(self) -> list[PodEvaluationRequest]:
-        """One request for each set of equivalent unscheduled pods."""
-        requests = requests_for_pending_pods(self.cluster, self.namespace, self._is_selected)
+        """One request for each set of equivalent unscheduled pods, unless they only wait for their rollout."""
+        transient = {pod.full_name for shortfall in self._progressing for pod in shortfall.pods}
+        requests = requests_for_pending_pods(
+            self.cluster, self.namespace, lambda pod: self._is_selected(pod) and pod.full_name not in transient
+        )
         return [replace(request, statuses=self._statuses(request)) for request in requests]
+
+    @cached_property
+    def _progressing(self) -> list[Shortfall]:
+        return progressing_rollouts(self.cluster, filter(self._is_selected, self.cluster.session.pending()))
 
     def _is_selected(self, pod_record: PodRecord) -> bool:
         pod = pod_record.pod.source
@@ -183,58 +196,35 @@ class StuckWorkloads:
 
     @cached_property
     def reports(self) -> list[Explanation]:
-        """The reports on everything but unscheduled pods: first the shortfalls, then the bound Pending pods."""
+        """The reports on everything but unscheduled pods: shortfalls, bound Pending pods, and their consequences."""
         cluster = self.cluster
-        records = self._records
         bound_pods = [pod for pod in cluster.session.loaded_pods if is_not_started(pod.pod) and self._is_selected(pod)]
         bound_names = {pod.full_name for pod in bound_pods}
-        shortfall_by_pod = {}
         groups = dict[object, list[Shortfall]]()
         queued = self._queued_workloads()
         queued_keys = {workload.key for workload in queued}
-        for shortfall in self._shortfalls:
+        for shortfall in (*self._shortfalls, *self._progressing):
             is_in_queue = shortfall.workload in queued_keys or shortfall.reason.blocker in queued_keys
             if shortfall.reason.code == "job-suspended" and is_in_queue:
                 continue
-            if shortfall.reason.code != "rollout-stuck" and {pod.full_name for pod in shortfall.pods} & bound_names:
-                shortfall_by_pod[shortfall.pods[0].full_name] = self._report([shortfall])
-            else:
+            has_own_report = any(pod.full_name in bound_names for pod in shortfall.pods)
+            if shortfall.reason.code == "rollout-stuck" or not has_own_report:
                 groups.setdefault((shortfall.workload, shortfall.reason.text), []).append(shortfall)
-        # Without a clock, a pod that seems new may only be the newest object in the input.
-        has_clock = records.time.is_known
-        bound_reports = []
-        for pod, report in zip(bound_pods, explain_bound(cluster, bound_pods), strict=True):
-            assert report.not_started is not None
-            stuck_report = shortfall_by_pod.get(pod.full_name)
-            if stuck_report and stuck_report.blocked_by.code == "not-started":
-                reason = replace(stuck_report.blocked_by, wording=report.not_started.wording)
-                stuck_report = replace(stuck_report, blocked_by=reason)
-            is_new = (
-                has_clock and records.age(pod.pod.status.start_time, pod.pod.metadata.creation_timestamp) is not None
-            )
-            is_starting = is_new and stuck_report is None and not report.not_started.unbound_pvc
-            not_started = replace(report.not_started, starting=is_starting)
-            bound_reports.append(replace(report, not_started=not_started, shortfall=stuck_report))
+        bound_reports = bound_pod_reports(cluster, bound_pods)
         reports = [*map(self._explanation, groups.values()), *map(self._queued_explanation, queued), *bound_reports]
-        reports = self._with_deletions(reports)
+        reports.sort(key=_is_consequence)  # a list takes the cause of a workload from its first report
+        reports = list(self._with_start_fixes(reports))
         return self._with_blocked(reports) if any(report.verdict == "no" for report in reports) else reports
 
-    def _with_deletions(self, reports: Sequence[Explanation]) -> list[Explanation]:
-        """Add the fix for the first few pods that are stuck at an old revision."""
-        searches = iter(range(_MAX_REFUSAL_SEARCHES if self.cluster.options.fixes else 0))
-
-        def with_deletion(report: Explanation) -> Explanation:
-            reason = report.shortfall.blocked_by.reason if report.shortfall else None
-            if not (reason and reason.rule == OLD_REVISION and reason.blocker) or next(searches, None) is None:
-                return report
-            from kschedctl.operations.root_fixes import fixes_by_deletion  # most reports need no simulation
-
-            assert report.shortfall is not None
+    def _with_start_fixes(self, reports: Sequence[Explanation]) -> Iterator[Explanation]:
+        start_fixes = StartFixes(self.cluster)
+        for report in reports:
+            if report.shortfall is None or report.fixes:
+                yield report
+                continue
             owner = report.shortfall.workload
             workload = WorkloadKey(owner.kind, owner.namespace or "", owner.name)
-            return replace(report, fixes=fixes_by_deletion(self.cluster, workload, reason.blocker, reason.next_step))
-
-        return list(map(with_deletion, reports))
+            yield replace(report, fixes=start_fixes.of(workload, report.shortfall.blocked_by.reason))
 
     def _with_blocked(self, reports: Sequence[Explanation]) -> list[Explanation]:
         from kschedctl.operations import blocked  # only a failure needs it
@@ -351,7 +341,7 @@ class StuckWorkloads:
         shortfall = shortfalls[0]
         summary = cluster.summary
         workload = shortfall.workload
-        if not shortfall.is_certain:
+        if not (shortfall.is_certain or shortfall.is_transient):
             words = shortfall.reason.wording or Wording(shortfall.reason.text)
             finding = WORKLOAD_WAITING.finding(
                 f"{workload.in_words} lacks pods because {words.reason}",
@@ -377,10 +367,7 @@ class StuckWorkloads:
     def pod_counts(self, key: WorkloadKey) -> tuple[int, int | None]:
         """Return a workload's ready pods, and its desired ones if they are known."""
         if key not in self._counts_by_workload:
-            store = self._records.store
-            workload = store.ownership.workload(key)
-            desired = None if workload is None or isinstance(workload, CronJob) else desired_count(workload) or None
-            self._counts_by_workload[key] = sum(map(is_ready, store.descendant_pods(key))), desired
+            self._counts_by_workload[key] = ready_and_desired(self._records, key)
         return self._counts_by_workload[key]
 
     @property

@@ -40,7 +40,7 @@ from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.whatif.simulate import simulate as run_plan
-from kschedctl.whatif.stalled_rollouts import simulate_and_resume, with_resumed_rollouts
+from kschedctl.whatif.stalled_rollouts import simulate_and_resume, unfinished_workloads, with_resumed_rollouts
 from kschedctl.workloads.manifest_set import ManifestSet
 
 
@@ -139,6 +139,9 @@ def _diagnose(
     run = partial(
         run_plan, cluster.session, options, inspector=make_inspector, inspect_all=question.detail, observer=observer
     )
+    has_changes = bool(spec.manifests or spec.changes or spec.pruned)
+    if not (has_changes or spec.ignore_pending or spec.single_pass or spec.replay):
+        spec = replace(spec, is_about_present=True, resumed=unfinished_workloads(cluster.records, cluster.session))
     result = with_resumed_rollouts(run, spec)
     spec = replace(spec, changes=result.spec.changes)
     if repeats and not result.succeeds:

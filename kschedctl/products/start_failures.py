@@ -6,6 +6,7 @@ import re
 from typing import Final, NamedTuple
 
 _MOVE: Final = "Cordon the node, delete the pod so that it is recreated elsewhere, and uncordon the node"
+_ATTACHED_ELSEWHERE: Final = "Multi-Attach|Waiting for detach|Volume is already (exclusively attached|used by)"
 _ATTACHMENTS: Final = "kubectl get volumeattachments"
 _PODS_ON_NODE: Final = "kubectl get pods -A --field-selector spec.nodeName={node}"
 
@@ -27,7 +28,7 @@ _START_FAILURES: Final = (
         "boot disks and other devices may use attachment slots",
     ),
     StartFailure(
-        r"^FailedAttachVolume.*(Multi-Attach|Waiting for detach|Volume is already (exclusively attached|used by))",
+        f"^FailedAttachVolume.*({_ATTACHED_ELSEWHERE})",
         "the volume is still attached to another node",
         "Find that node in the VolumeAttachments, and stop the pod that uses the volume there. Do not "
         "force a detach while that pod may write",
@@ -88,3 +89,8 @@ def start_failure_of(reason: str, message: str) -> StartFailure | None:
     """Classify a record, if it is about attaching, mounting or the sandbox."""
     text = f"{reason}: {message}"
     return next((row for row in _START_FAILURES if re.search(row.pattern, text, re.IGNORECASE | re.DOTALL)), None)
+
+
+def is_attached_elsewhere(reason: str, message: str) -> bool:
+    """Return whether a record can mean that another node has the volume. A redacted one has no message."""
+    return reason == "FailedAttachVolume" and (not message or bool(re.search(_ATTACHED_ELSEWHERE, message)))

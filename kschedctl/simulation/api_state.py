@@ -32,6 +32,7 @@ from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.versions.feature_gates import FeatureGates
 from kschedctl.simulation.modes import ReplicaMode, RolloutMode
 from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.pod_start import StartRule, unready_revisions
 from kschedctl.simulation.pvc_binding import assumed_volume_objects, resolve_storage_class, sync_unbound_claim
 from kschedctl.simulation.replacement import rebuild_from_template, replacement_for, running_pod
 from kschedctl.simulation.session import Session
@@ -44,7 +45,7 @@ from kschedctl.workloads.claim_cleanup import owned_generated_claims, released_c
 from kschedctl.workloads.limits import check_generated_pod_count
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.names import with_unused_name
-from kschedctl.workloads.readiness import is_ready, is_starting, revision_of, unready_revisions
+from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.release import ReleaseStep
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
 
@@ -172,6 +173,7 @@ class ApiState(Store):
     def __init__(self, objects: Iterable[TopLevel], lazy_pods: Callable[[], Iterable[Pod]] | None = None) -> None:
         super().__init__(objects, lazy_pods)
         self.session: Session | None = None
+        self._configured_session: Session | None = None
         self.autoscaling = AutoscalingSettings(LoadedCluster(()))
         self.order = EventOrder()
         self.replacement_nodes: frozenset[str] = frozenset()
@@ -199,6 +201,7 @@ class ApiState(Store):
 
     def configure(self, session: Session, release: ManifestSet | None = None) -> None:
         """Take the time, the feature gates and admission from a session. Writes need them before it starts."""
+        self._configured_session = session
         looked_at = session.cluster.looked_at
         self._gates = session.scheduler.configuration.gates
         self.snapshot_time = None if looked_at is None else looked_at / 1e9
@@ -421,13 +424,16 @@ class ApiState(Store):
         """Return whether a pod is ready, or is starting in the input and expected to become ready."""
         if not pod.spec.node_name or pod_key(pod) in self.uncreated_pods:
             return False
-        return is_ready(pod) or (is_starting(pod, self.snapshot_time) and self.becomes_ready(pod))
+        if is_ready(pod):
+            return True
+        session = self._configured_session  # changes are applied before the simulation has its own
+        return session is not None and StartRule(session).becomes_ready(pod)
 
     def becomes_ready(self, pod: Pod) -> bool:
-        """Assume that a pod becomes ready, unless the other pods of its revision all failed to."""
-        loaded = self.autoscaling.loaded
-        revisions = loaded.cached(unready_revisions, lambda: unready_revisions(loaded.objects, self.snapshot_time))
-        return not revisions or revision_of(pod) not in revisions
+        """Assume that a new pod becomes ready, unless the other pods of its revision all failed to."""
+        if self.session is None or not unready_revisions(self.autoscaling.loaded):
+            return True
+        return StartRule(self.session).revision_works(pod)
 
     def assign(self, tracked_pod: TrackedPod, pod_record: PodRecord, node: str) -> None:
         """Hand a pending pod to a node's kubelet, as a scheduler other than kube-scheduler does."""

@@ -102,14 +102,7 @@ class Informer:
 
     def find_record(self, pod: Pod) -> PodRecord | None:
         """Return a bound pod from the scheduler's cache, or None if it or its node is not in the cache."""
-        cluster = self.session.cluster
-        pod_name = pod.metadata.name
-        node_row = cluster.nodes.row_of.get(pod.spec.node_name)
-        pod_records = cluster.pods.records
-        for pod_id in () if node_row is None else cluster.usage.pods[node_row]:
-            if pod_records[pod_id].pod.metadata.name == pod_name and pod_records[pod_id].namespace == pod.namespace:
-                return pod_records[pod_id]
-        return None
+        return self.session.find_bound(pod)
 
     def deferred_resizes(self) -> Iterator[PodRecord]:
         """Yield the pods among `resizing_pods` that are still running and whose resize has not been found to fit."""

@@ -25,6 +25,7 @@ from kschedctl.scheduler.volumes.unscheduled_claims import pvc_names as pvc_name
 from kschedctl.simulation.store import Store
 from kschedctl.sources.evidence import bounded
 from kschedctl.sources.input_time import InputTime, input_time
+from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.snapshot import Header
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey
 from kschedctl.workloads.readiness import is_ready
@@ -292,6 +293,17 @@ def is_from_scheduler(event: Record, pod: Pod) -> bool:
     """Return whether an Event is the FailedScheduling of a pod's scheduler. Karpenter uses the same reason."""
     scheduler_names = (pod.spec.scheduler_name, "default-scheduler", "")
     return event.reason == "FailedScheduling" and event.component in scheduler_names
+
+
+def is_supplied(record: Record, manifests: Iterable[SkippedObject]) -> bool:
+    """Return whether the manifests create the ServiceAccount, Secret or ConfigMap that a record misses."""
+    match = re.search(r'\b(serviceaccount|secret|configmap) "([^"]+)" not found', record.message)
+    return match is not None and any(
+        (manifest.kind.lower(), metadata.get("name")) == match.groups()
+        and (metadata.get("namespace") or record.subject.namespace) == record.subject.namespace
+        for manifest in manifests
+        if isinstance(metadata := manifest.data.get("metadata"), dict)
+    )
 
 
 def _is_refusal(record: Record) -> bool:

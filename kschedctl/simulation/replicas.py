@@ -8,10 +8,11 @@ from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.errors import Place, UsageError
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState, ShutdownMode
+from kschedctl.simulation.api_state import ApiState, AppliedWorkload, ShutdownMode
+from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import shutdown_mode
 from kschedctl.simulation.replica_sets import get_pods_to_delete, scale_proportionally
-from kschedctl.simulation.store import pod_key
+from kschedctl.simulation.store import Store, pod_key
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads import Expansion, Workload, replica_count, workload_key
 from kschedctl.workloads.daemon_set import expand_daemon_set, pinned_node
@@ -19,6 +20,7 @@ from kschedctl.workloads.deletion_order import job_deletion_order
 from kschedctl.workloads.job import concurrent_pods, expand_job, idle_reason, replaces_only_failed_pods
 from kschedctl.workloads.paused_deployments import is_paused, with_effective_template
 from kschedctl.workloads.replica_sets import expand_deployment, expand_replicas, is_owned_by_deployment
+from kschedctl.workloads.revisions import outdated_pods
 from kschedctl.workloads.stateful_set import desired_ordinals, expand_missing_replicas, pod_ordinal
 from kschedctl.workloads.stateful_set_update import condemned_to_delete
 from kschedctl.workloads.workload import ReplicatedWorkload
@@ -49,6 +51,16 @@ def scale(
     if not scale_proportionally(api_state, scaled_workload, workload):
         delete_surplus_pods(api_state, scaled_workload)
     api_state.scaled_workloads.setdefault(key)
+
+
+def is_in_rollout(store: Store, workload: Workload) -> bool:
+    """Return whether a workload has pods of an earlier revision that its controller has yet to replace."""
+    return bool(outdated_pods(workload, store.replica_sets_of(workload), store.pods_of))
+
+
+def resume_controller(api_state: ApiState, workload: Workload) -> None:
+    """Let a workload's controller go on from where it is, as applying its current template would."""
+    api_state.deployed.setdefault(workload_key(workload), AppliedWorkload(RolloutMode.ROLLING, workload))
 
 
 def delete_surplus_pods(api_state: ApiState, workload: Workload, *, is_graceful: bool = False) -> None:

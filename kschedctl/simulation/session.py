@@ -259,6 +259,17 @@ class Session:
         pod_id = self._pod_id_by_name.get((namespace, name))
         return None if pod_id is None else self.cluster.pods.records[pod_id]
 
+    def find_bound(self, pod: Pod) -> PodRecord | None:
+        """Return a loaded or simulated pod that is on a node now, or None if it or its node is not in the cache."""
+        cluster = self.cluster
+        pod_name = pod.metadata.name
+        node_row = cluster.nodes.row_of.get(pod.spec.node_name)
+        pod_records = cluster.pods.records
+        for pod_id in () if node_row is None else cluster.usage.pods[node_row]:
+            if pod_records[pod_id].pod.metadata.name == pod_name and pod_records[pod_id].namespace == pod.namespace:
+                return pod_records[pod_id]
+        return None
+
     @cached_property
     def _pod_id_by_name(self) -> dict[tuple[str, str], int]:
         pod_records = self.cluster.pods.records[: self._loaded_pod_count]

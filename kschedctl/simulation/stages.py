@@ -69,6 +69,7 @@ class BlockCode(StrEnum):
     OLD_POD_TERMINATING = "old-pod-terminating"
     NEVER_EVICTED = "never-evicted"
     ROLLOUT_STUCK = "rollout-stuck"
+    ROLLOUT_IN_PROGRESS = "rollout-in-progress"
     SCHEDULING_GATE = "scheduling-gate"
     GATED = "gated"
     OTHER_SCHEDULER = "other-scheduler"
@@ -76,6 +77,7 @@ class BlockCode(StrEnum):
     UNSCHEDULABLE = "unschedulable"
     RETURNS_TO_NODE = "returns-to-node"
     KUBELET = "kubelet-rejected"
+    NOT_STARTED = "not-started"
 
 
 class BlockReason(Struct, frozen=True):

@@ -7,51 +7,13 @@ from typing import Final
 
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording, describe_command, quotation
-from kschedctl.products.start_failures import start_failure_of
 from kschedctl.simulation.records import Record
 
-_NO_IMAGE: Final = ("the kubelet cannot pull {image}", "Check the image name, registry access and imagePullSecrets")
-_REASON_AND_ADVICE: Final = {
-    "ErrImagePull": _NO_IMAGE,
-    "ImagePullBackOff": _NO_IMAGE,
-    "InvalidImageName": ("the name of {image} is invalid", "Correct the image name"),
-    "CreateContainerConfigError": (
-        "the kubelet cannot build the configuration of {container}",
-        "Check its ConfigMaps, Secrets and securityContext",
-    ),
-    "CrashLoopBackOff": ("{container} keeps crashing", "Read the logs of the last crash"),
-    "PodInitializing": ("its init containers do not finish", "Check what its init containers wait for"),
-    "ContainerCreating": (
-        "the kubelet has not created its containers, and no Event says why",
-        "Check volume mounts, the pod network (CNI, free IP addresses) and image pulls",
-    ),
-}
-_UNKNOWN_FAILURE: Final = ("the kubelet has not started {container}", "Read the pod's Events")
 _JOB_FAILURES: Final = {
     "BackoffLimitExceeded": "its pods failed more often than its backoffLimit allows",
     "DeadlineExceeded": "it did not finish within its activeDeadlineSeconds",
     "PodFailurePolicy": "a pod failed in a way that its podFailurePolicy does not retry",
 }
-
-
-def start_wording(pod: Pod, record: Record) -> Wording:
-    """Word why a bound pod does not run."""
-    state = f"Pod {pod.name} on {pod.spec.node_name} shows {record.reason}"
-    evidence = quotation(state, record.message.removeprefix(f"Error: {record.reason}")) or (f"{state}.",)
-    if failure := start_failure_of(record.reason, record.message):
-        command = failure.command.format(node=join([pod.spec.node_name]))
-        return Wording(failure.cause, evidence, failure.next_step, (command,) if command else ())
-    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
-    name = next((status.name for status in statuses if status.waiting_reason == record.reason), "")
-    image = next((container.image for container in pod.spec.all_containers if container.name == name), "")
-    reason, advice = _REASON_AND_ADVICE.get(record.reason, _UNKNOWN_FAILURE)
-    reason = reason.format(
-        container=f"container {name}" if name else "its container", image=f"image {image}" if image else "its image"
-    )
-    command = describe_command("Pod", pod.namespace, pod.name)
-    if record.reason == "CrashLoopBackOff":
-        command = join(["kubectl", "logs", pod.name, "--previous", "--all-containers", "-n", pod.namespace])
-    return Wording(reason, evidence, advice, (command,))
 
 
 def down_node_wording(pod: Pod) -> Wording:
@@ -101,6 +63,11 @@ def stalled_wording(record: Record, unready: Pod | None) -> Wording:
         return Wording(
             "its rollout creates no pods", evidence, "Read its Events", (describe_command(*record.subject),)
         )
+    return unready_wording(unready, evidence)
+
+
+def unready_wording(unready: Pod, evidence: tuple[str, ...]) -> Wording:
+    """Word a pod that holds up a rollout, although the kubelet reports no failure to start it."""
     return Wording(
         f"pod {unready.name} has a node, but does not become ready",
         evidence,

@@ -9,75 +9,53 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.refusal_wording import refusal_wording
 from kschedctl.admission.refused_fields import recorded_settings
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.request import AdmissionRequest, Refused
-from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, StatefulSet
 from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.objects.wording import Wording, describe_command, quotation
 from kschedctl.products.podless_kinds import MACHINE_KINDS, podless_kind
 from kschedctl.products.sidecar_injectors import injector_of
-from kschedctl.simulation.api_state import TERMINATION_GRACE
 from kschedctl.simulation.control_plane import controller_manager_stall
-from kschedctl.simulation.nodes import is_unreachable, tolerates_forever
+from kschedctl.simulation.pod_start import StartRule
 from kschedctl.simulation.records import (
     MAX_AGE,
     RETRY_GRACE,
     SILENT_GRACE,
-    STARTING_REASONS,
     Record,
     Records,
     created_after,
 )
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
+from kschedctl.whatif.missing_pods import Shortfall as Shortfall
+from kschedctl.whatif.missing_pods import desired_count as desired_count
+from kschedctl.whatif.missing_pods import missing_count as missing_count
 from kschedctl.whatif.shortfall_wording import (
-    down_node_wording,
     failed_job_wording,
     stalled_wording,
-    start_wording,
-    terminating_wording,
+    unready_wording,
 )
-from kschedctl.whatif.stuck_revisions import stuck_revision
-from kschedctl.workloads import Workload, WorkloadKey, expand, replica_count
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.whatif.stuck_bound_pods import bound_pod_shortfall
+from kschedctl.workloads import Workload, WorkloadKey, expand
 from kschedctl.workloads.daemon_set import pinned_node
-from kschedctl.workloads.job import concurrent_pods
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import expand_replicas
+from kschedctl.workloads.revisions import outdated_pods
 from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, expand_stateful_set, pod_ordinal
 from kschedctl.workloads.workload import is_status_outdated, key_of, pod_template
 
 CONTROLLER_STALLED: Final = "control-plane-stalled"
 _NAMED_CONTAINERS: Final = re.compile(r'(?:cpu|memory) for: ([-a-z0-9,]+)(?=;|$)|\bcontainers? "([-a-z0-9]+)"')
 """How ResourceQuota and Pod Security name containers."""
-
-
-class Shortfall(Struct, frozen=True):
-    """Pods that a workload lacks for one cause. Unscheduled pods are not included: the scheduler explains them.
-
-    Attributes:
-        workload: The top of the chain of owners.
-        reason: The stage and the cause.
-        count: The number of pods.
-        pods: Those that exist.
-        record: The evidence, if the cluster recorded any.
-        is_certain: False if the state may be intended or temporary.
-    """
-
-    workload: WorkloadKey
-    reason: BlockReason
-    count: int = 1
-    pods: tuple[Pod, ...] = ()
-    record: Record | None = None
-    is_certain: bool = True
 
 
 def find_shortfalls(
@@ -100,7 +78,9 @@ def find_shortfalls(
         if namespace in (None, workload.namespace)
         and only in (None, key_of(workload), *highest_owners(records, workload))
     ]
-    shortfalls = [*filter(None, (_bound_pod_shortfall(records, pod) for pod in unready_pods if pod.spec.node_name))]
+    start_rule = StartRule(session, records)
+    bound_pods = (pod for pod in unready_pods if pod.spec.node_name)
+    shortfalls = list(filter(None, (bound_pod_shortfall(records, start_rule, pod) for pod in bound_pods)))
     stuck_pods = {pod.full_name for shortfall in shortfalls for pod in shortfall.pods}
     stuck_pods.update(pod.full_name for pod in unready_pods if not pod.spec.node_name)
     stall = controller_manager_stall(records)
@@ -120,12 +100,9 @@ def find_shortfalls(
         )
     explained = {shortfall.workload for shortfall in shortfalls}
     explained.update(records.store.workload_of(pod) for pod in unready_pods if not pod.spec.node_name)
-    shortfalls += [
-        shortfall
-        for workload in workloads
-        if isinstance(workload, Deployment) and root_key(records, workload) not in explained
-        if (shortfall := _stalled_rollout(records, workload)) is not None
-    ]
+    for workload in workloads:
+        if (stalled := stalled_rollout(records, workload)) is not None and stalled.workload not in explained:
+            shortfalls.append(stalled)
     return sorted(shortfalls, key=lambda shortfall: (shortfall.workload, list(Stage).index(shortfall.reason.stage)))
 
 
@@ -145,34 +122,6 @@ def highest_owners(records: Records, workload: Workload) -> list[WorkloadKey]:
         key_of(workload),
         *([WorkloadKey(reference.kind, workload.namespace, reference.name)] if reference else []),
     ]
-
-
-def desired_count(workload: Workload) -> int:
-    """Return the number of pods that a workload should be running."""
-    if isinstance(workload, DaemonSet):
-        return workload.status.desired_number_scheduled
-    return concurrent_pods(workload) if isinstance(workload, Job) else replica_count(workload) or 0
-
-
-def missing_count(records: Records, controller: Workload) -> int:
-    """Return how many pods a controller has yet to create. Its status covers pods that the input lacks."""
-    if isinstance(controller, CronJob) or (isinstance(controller, Job) and _is_finished(records, controller)):
-        return 0
-    if isinstance(controller, Deployment) and (replica_sets := records.store.replica_sets_of(controller)):
-        return sum(missing_count(records, replica_set) for replica_set in replica_sets)
-    pods = records.store.pods_of(controller)
-    desired = desired_count(controller)
-    if isinstance(controller, DaemonSet):
-        if not controller.status.observed_generation and not desired:
-            desired = len(expand(controller, nodes=records.store.nodes).pods)
-        reported = controller.status.current_number_scheduled
-    else:
-        reported = controller.status.active if isinstance(controller, Job) else controller.status.replicas
-    if isinstance(controller, StatefulSet):
-        pods = [pod for pod in pods if pod_ordinal(pod.name) in desired_ordinals(controller)]
-    elif not isinstance(controller, DaemonSet):
-        pods = [pod for pod in pods if not pod.is_terminating]
-    return max(desired - max(len(pods), reported), 0)
 
 
 def model_refusal(records: Records, session: Session, controller: Workload) -> BlockReason | None:
@@ -227,76 +176,6 @@ def _first_missing_ordinal(records: Records, stateful_set: StatefulSet) -> int:
     ordinals = desired_ordinals(stateful_set)
     used_ordinals = {pod_ordinal(pod.name) for pod in records.store.pods_of(stateful_set)}
     return next((ordinal for ordinal in ordinals if ordinal not in used_ordinals), ordinals.stop)
-
-
-def _bound_pod_shortfall(records: Records, pod: Pod) -> Shortfall | None:
-    # A mirror pod is owned by its Node, which is no workload.
-    workload = key_of(pod) if is_static_pod(pod) else records.store.workload_of(pod)
-    node_key = WorkloadKey("Node", "", pod.spec.node_name)
-    node = records.store.find(Node, node_key.name)
-    is_node_down = node is not None and node.is_down
-    if pod.is_terminating:
-        # Only its kubelet can confirm that a pod has ended.
-        is_overdue = records.is_older(TERMINATION_GRACE, pod.metadata.deletion_timestamp)
-        if not ((is_overdue or (node and is_unreachable(node))) and _blocks_replacement(records, pod)):
-            return None
-        cause = f"node {node_key.name} is not ready" if is_node_down else "check its finalizers"
-        text = f"the old pod is stuck terminating; {cause}"
-        wording = terminating_wording(pod, is_node_down=is_node_down)
-        reason = BlockReason(
-            Stage.CREATE, BlockCode.OLD_POD_TERMINATING, key_of(pod), text, next_step=wording.advice, wording=wording
-        )
-        return Shortfall(workload, reason, 1, (pod,))
-    record = records.start_failure(pod)
-    if is_node_down and (record is None or record.reason in (*STARTING_REASONS, "Pending")):
-        # Nodes that join or leave have such DaemonSet pods, and no other node needs them.
-        reason = BlockReason(
-            Stage.START,
-            "node-not-ready",
-            node_key,
-            f"node {node_key.name} is not ready",
-            wording=down_node_wording(pod),
-        )
-        if node is not None and (taint := _taint_tolerated_forever(pod, node)):
-            text = f"{reason.text}, and {pod.name} is never evicted or replaced, because it tolerates {taint} forever"
-            wording = replace(
-                down_node_wording(pod),
-                reason=f"node {node_key.name} is not ready, and its pod there is never evicted or replaced",
-                evidence=(f"Pod {pod.name} tolerates {taint} forever.",),
-            )
-            reason = replace(reason, code=BlockCode.NEVER_EVICTED, text=text, wording=wording)
-        return None if is_daemon_set_pod(pod) else Shortfall(workload, reason, 1, (pod,))
-    if not is_node_down and (outdated := stuck_revision(records, pod, record)):
-        return Shortfall(workload, outdated, 1, (pod,), record)
-    if record is None:
-        return None
-    reason = BlockReason(Stage.START, "not-started", node_key, record.text, wording=start_wording(pod, record))
-    return Shortfall(workload, reason, 1, (pod,), record)
-
-
-def _taint_tolerated_forever(pod: Pod, node: Node) -> str:
-    """Name a failed node's NoExecute taint if none of them ever evicts a pod that a controller would replace."""
-    taints = [taint for taint in node.spec.taints if taint.effect == "NoExecute"]
-    stays = (
-        pod.metadata.controller
-        and not is_static_pod(pod)
-        and all(tolerates_forever(pod.spec, taint) for taint in taints)
-    )
-    return f"{taints[0].key}:NoExecute" if taints and stays else ""
-
-
-def _blocks_replacement(records: Records, pod: Pod) -> bool:
-    """Return whether a pod's controller waits for it to terminate before creating the next one."""
-    controller = records.owner(pod)
-    if isinstance(controller, StatefulSet):
-        return pod_ordinal(pod.name) in desired_ordinals(controller)
-    if isinstance(controller, ReplicaSet) and isinstance(deployment := records.owner(controller), Deployment):
-        strategy = deployment.spec.strategy
-        is_waiting = desired_count(deployment) > 0 and not any(map(is_ready, records.store.pods_of(deployment)))
-        return strategy is not None and strategy.type == "Recreate" and is_waiting
-    if isinstance(controller, Job):
-        return controller.spec.pod_replacement_policy == "Failed" and missing_count(records, controller) > 0
-    return False
 
 
 def _controller_shortfalls(
@@ -404,12 +283,6 @@ def _job_failure(records: Records, job: Job) -> Record | None:
     return records.condition(job, "Failed") or records.condition(job, "FailureTarget")
 
 
-def _is_finished(records: Records, job: Job) -> bool:
-    return any(
-        records.condition(job, type_) for type_ in ("Complete", "SuccessCriteriaMet", "Failed", "FailureTarget")
-    )
-
-
 def _jobs_of(records: Records, owner: WorkloadKey) -> list[Job]:
     return list(records.store.index(Job, _owner_key)[owner].values())
 
@@ -444,7 +317,26 @@ def _custom_shortfalls(records: Records) -> Iterator[Shortfall]:
             yield replace(_refused(record.subject, record), is_certain=False)
 
 
-def _stalled_rollout(records: Records, deployment: Deployment) -> Shortfall | None:
+def stalled_rollout(records: Records, workload: Workload) -> Shortfall | None:
+    """Report a rollout that has stopped, although no kubelet has recorded a failure."""
+    if isinstance(workload, Deployment):
+        return _exceeded_deadline(records, workload)
+    if not isinstance(workload, StatefulSet | DaemonSet):
+        return None
+    # These kinds have no progress deadline, so they get the default one of a Deployment.
+    old_names = {pod.name for pod in outdated_pods(workload, (), records.store.pods_of)}
+    for pod in records.store.pods_of(workload) if old_names else ():
+        node = records.store.find(Node, pod.spec.node_name)
+        if pod.name in old_names or is_ready(pod) or pod.is_terminating or node is None or node.is_down:
+            continue
+        if (age := records.age(pod.metadata.creation_timestamp) or 0) > SILENT_GRACE:
+            wording = unready_wording(pod, (f"It is {duration_phrase(age)} old, and the rollout waits for it.",))
+            reason = BlockReason(Stage.START, BlockCode.ROLLOUT_STUCK, None, wording.reason, wording=wording)
+            return Shortfall(root_key(records, workload), reason, 1, (pod,))
+    return None
+
+
+def _exceeded_deadline(records: Records, deployment: Deployment) -> Shortfall | None:
     """Report a Deployment that gave up for a reason that no pod shows, such as a failing readiness probe."""
     record = records.condition(deployment, "Progressing", "False")
     if record is None or deployment.spec.paused or deployment.metadata.deletion_timestamp:

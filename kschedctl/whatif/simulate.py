@@ -17,7 +17,7 @@ from kschedctl.objects.phrases import format_names, plural
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
-from kschedctl.simulation.api_state import ApiState, AppliedWorkload
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.attachments import blocked_by_volumes
 from kschedctl.simulation.bulk.pod_limit import has_hooked_workload, max_pods_to_create
 from kschedctl.simulation.controllers.gate_owners import GateOwners
@@ -27,6 +27,7 @@ from kschedctl.simulation.controllers.stateful_set import WaitingReplicaControll
 from kschedctl.simulation.controllers.workloads import WorkloadController
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
 from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.replicas import resume_controller
 from kschedctl.simulation.scheduler.immediate import ImmediateLoop, SinglePassLoop
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.scheduler.replay import ReplayLoop, ReplaySettings
@@ -70,6 +71,8 @@ class SimulationSpec(Struct, frozen=True):
         measures_slack: Measure how close the pods come to not fitting.
         pending_of: The only workloads whose pending pods are scheduled, or None for all.
         release: The files that `manifests` are from. Admission also reads their kinds that are not simulated.
+        resumed: The workloads whose controllers go on with what they have begun in the input.
+        is_about_present: Whether the question is the cluster as it is, so that every pod in it has to start.
     """
 
     manifests: Sequence[TopLevel] = ()
@@ -88,6 +91,8 @@ class SimulationSpec(Struct, frozen=True):
     retries_refused: bool = False
     pending_of: frozenset[WorkloadKey] | None = None
     release: ManifestSet | None = None
+    resumed: tuple[WorkloadKey, ...] = ()
+    is_about_present: bool = False
 
     @property
     def model(self) -> EffectsModel:
@@ -164,10 +169,11 @@ class SimulationResult:
 
     @property
     def pods_in_verdict(self) -> list[TrackedPod]:
-        """The tasks that count for the verdict."""
+        """The tasks that count for the verdict. A stuck rollout counts with the pods that it had left pending."""
         if not self.spec.ignore_pending:
             return self.tasks
-        return [tracked_pod for tracked_pod in self.tasks if tracked_pod.placed or not tracked_pod.was_pending]
+        stuck = {rollout.workload for rollout in self.stuck_rollouts}
+        return [pod for pod in self.tasks if pod.placed or not pod.was_pending or pod.workload in stuck]
 
     @property
     def unscheduled(self) -> list[TrackedPod]:
@@ -345,6 +351,8 @@ def build_api_state(
     first_phase, *later_phases = in_phases(later_changes, api_state) if runs_in_phases else [in_order(later_changes)]
     retrying_session = session if spec.retries_refused or not spec.ignore_pending else None
     _start_phase(first_phase, retrying_session, api_state)
+    for workload in filter(None, map(api_state.ownership.workload, spec.resumed)):
+        resume_controller(api_state, workload)
     check_claims_unused(api_state)
     api_state.later_phases = [partial(_start_phase, phase, retrying_session) for phase in later_phases]
     # A later phase may add nodes, so that today's pod limits say nothing.
@@ -391,7 +399,7 @@ def _retry_refused_workloads(api_state: ApiState, session: Session) -> None:
         api_state.notes.append(f"{format_names(waiting)}: refused pods are retried within about 17 minutes")
     for key in keys:
         if key not in api_state.scaled_workloads and (workload := api_state.ownership.workload(key)) is not None:
-            api_state.deployed.setdefault(key, AppliedWorkload(RolloutMode.ROLLING, workload))
+            resume_controller(api_state, workload)
 
 
 def _settings(obj: TopLevel | None) -> object:

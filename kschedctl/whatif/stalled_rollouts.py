@@ -1,21 +1,22 @@
-"""Let a rollout that is stalled in the input continue once its unschedulable pod gets a node."""
+"""Let the rollouts that are under way in the input go on from where they are."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from functools import partial
 
 from msgspec.structs import replace
 
+from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.simulation.api_state import ApiState, AppliedWorkload
-from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.records import Records
+from kschedctl.simulation.replicas import is_in_rollout, resume_controller
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.revisions import outdated_pods
+from kschedctl.workloads import WorkloadKey, workload_key
 
 
 @dataclass(frozen=True)
@@ -28,7 +29,7 @@ class ResumeRollouts(Change):
         """Hand the workloads to their controllers."""
         for key in self.workloads:
             if (workload := world.ownership.workload(key)) is not None:
-                world.deployed.setdefault(key, AppliedWorkload(RolloutMode.ROLLING, workload))
+                resume_controller(world, workload)
 
 
 def with_resumed_rollouts(run: Callable[[SimulationSpec], SimulationResult], spec: SimulationSpec) -> SimulationResult:
@@ -60,6 +61,31 @@ def unblocked_rollouts(result: SimulationResult) -> tuple[WorkloadKey, ...]:
     return tuple(
         key
         for key in sorted(keys)
-        if (workload := api_state.ownership.workload(key))
-        and outdated_pods(workload, api_state.replica_sets_of(workload), api_state.pods_of)
+        if (workload := api_state.ownership.workload(key)) and is_in_rollout(api_state, workload)
     )
+
+
+def unfinished_workloads(records: Records, session: Session) -> tuple[WorkloadKey, ...]:
+    """Return the workloads that are in the middle of a rollout, or whose new pods the API server refuses."""
+    from kschedctl.whatif.shortfalls import refused_workloads  # slow to import
+
+    workloads = list(refused_workloads(records, session, lambda _: True))
+    for workload in records.workloads:
+        can_roll = isinstance(workload, ROLLOUT_KINDS) and not workload.metadata.deletion_timestamp
+        if can_roll and is_in_rollout(records.store, workload):
+            workloads.append(workload)
+    return tuple(sorted(set(map(workload_key, workloads))))
+
+
+def rollouts_that_end(session: Session, keys: Collection[WorkloadKey]) -> set[WorkloadKey]:
+    """Return the workloads that get all their pods by just going on, without preempting any pod."""
+    options = replace(session.scheduler.options, preemption=False, every_failure=False, score_single=False)
+    result = simulate(session, options, SimulationSpec(changes=[ResumeRollouts(tuple(sorted(keys)))]))
+    api_state = result.api_state
+    unblocked = set(keys).difference(result.affected_workloads)
+    return {key for key in unblocked if all(map(api_state.is_available, api_state.descendant_pods(key)))}
+
+
+def rollout_ends(session: Session, key: WorkloadKey) -> bool:
+    """Return whether the rollout of one workload ends by itself."""
+    return bool(rollouts_that_end(session, [key]))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Self
 
 from msgspec.structs import replace
@@ -9,13 +10,16 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockedWorkload
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.objects.node import Node
+from kschedctl.objects.report_object import Setting
 from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.simulation.stages import Stage
-from kschedctl.whatif.shortfall_wording import start_wording, terminating_wording
+from kschedctl.simulation.start_wording import start_wording
+from kschedctl.whatif.shortfall_wording import terminating_wording
 from kschedctl.workloads.readiness import is_ready
 
 if TYPE_CHECKING:
     from kschedctl.causes.stages.base import SettledState
+    from kschedctl.simulation.controllers.rollout import RolloutResult
 
 
 class WaitsForPod(StageCause, frozen=True, kw_only=True):
@@ -23,32 +27,59 @@ class WaitsForPod(StageCause, frozen=True, kw_only=True):
 
     awaited: Wording = Wording("")
 
+    def awaited_name(self) -> str:
+        """Return the name of the pod that the controller waits for. It is empty if that is not known."""
+        blocker = self.reason.blocker
+        return blocker.name if blocker and blocker.kind == "Pod" else ""
+
     def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
         """Look up the pod in the cluster as loaded."""
-        blocker = self.reason.blocker
         store = cluster.records.store
-        for pod in store.descendant_pods(self.workload):
-            is_named = blocker and blocker.kind == "Pod" and blocker.name == pod.name
-            if pod.spec.node_name and (is_named or pod.full_name in self.reason.text.split()):
-                node = store.find(Node, pod.spec.node_name)
-                if node is not None and node.is_down:
-                    return replace(self, awaited=terminating_wording(pod, is_node_down=True))
-                if record := cluster.records.start_failure(pod):
-                    return replace(self, awaited=start_wording(pod, record))
-                if not is_ready(pod):
-                    command = describe_command("Pod", pod.namespace, pod.name)
-                    return replace(self, awaited=Wording("", (), f"Find out why {pod.name} is not ready", (command,)))
-        return self
+        pod = store.pod((self.workload.namespace, self.awaited_name()))
+        if pod is None or not pod.spec.node_name:
+            return self
+        node = store.find(Node, pod.spec.node_name)
+        if node is not None and node.is_down:
+            return replace(self, awaited=terminating_wording(pod, is_node_down=True))
+        if record := cluster.records.start_failure(pod):
+            return replace(self, awaited=start_wording(pod, record))
+        if is_ready(pod):
+            return self
+        command = describe_command("Pod", pod.namespace, pod.name)
+        return replace(self, awaited=Wording("", (), f"Find out why {pod.name} is not ready", (command,)))
 
 
 class RolloutStuck(WaitsForPod, frozen=True, kw_only=True):
-    """A rollout cannot go on, although no new pod lacks a node."""
+    """A rollout cannot go on, although no new pod lacks a node. A simulated one has an `obstacle` in words."""
 
     field: str = "spec.strategy"
+    obstacle: str = ""
+    awaited_pod: str = ""
+
+    def awaited_name(self) -> str:
+        """See `WaitsForPod.awaited_name`."""
+        return self.awaited_pod
 
     def own_words(self) -> Wording:
         """See `StageCause.own_words`."""
-        return replace(self.awaited, reason=self.reason.text.removeprefix("the rollout is stuck: "))
+        return replace(self.awaited, reason=self.obstacle or self.reason.text)
+
+    def own_settings(self) -> Iterator[Setting]:
+        """Blame the strategy only if no pod is at fault."""
+        if not self.awaited_pod and self.reason.stage is not Stage.START:
+            yield from super().own_settings()
+
+
+def stuck_rollout_cause(rollout: RolloutResult) -> RolloutStuck:
+    """Return the cause of a simulated rollout that cannot go on."""
+    reason = rollout.block_reason
+    return RolloutStuck(
+        code=str(reason.code),
+        workload=rollout.workload,
+        reason=reason,
+        obstacle=rollout.stuck,
+        awaited_pod=rollout.awaited_pod.name if rollout.awaited_pod else "",
+    )
 
 
 class EarlierReplica(WaitsForPod, frozen=True, kw_only=True):

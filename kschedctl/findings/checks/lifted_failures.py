@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
@@ -20,7 +19,6 @@ if TYPE_CHECKING:
     from kschedctl.simulation.records import Record, Records
     from kschedctl.simulation.session import Session
     from kschedctl.simulation.store import Store
-    from kschedctl.sources.provenance import SkippedObject
 
 _LACKS_QUOTA: Final = "insufficient quota to match these scopes"
 _NAMED_FIELDS: Final = {
@@ -36,17 +34,6 @@ _RESTRICTED_CONTROLS: Final = frozenset({
 })  # fmt: skip
 _BASELINE_DETAILS: Final = re.compile(r"must not include|hostPath|must not set securityContext\.seccompProfile")
 """Details of those controls that the baseline level may forbid too."""
-
-
-def is_supplied(record: Record, manifests: Iterable[SkippedObject]) -> bool:
-    """Return whether the manifests create the ServiceAccount, Secret or ConfigMap that a record misses."""
-    match = re.search(r'\b(serviceaccount|secret|configmap) "([^"]+)" not found', record.message)
-    return match is not None and any(
-        (manifest.kind.lower(), metadata.get("name")) == match.groups()
-        and (metadata.get("namespace") or record.subject.namespace) == record.subject.namespace
-        for manifest in manifests
-        if isinstance(metadata := manifest.data.get("metadata"), dict)
-    )
 
 
 def is_refusal_lifted(record: Record, pod: PodRecord, records: Records, before: Session, after: Session) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 from kschedctl.admission.limit_range import apply_limit_ranges
-from kschedctl.findings.checks.lifted_failures import find_webhook, is_refusal_lifted, is_supplied, is_webhook_lifted
+from kschedctl.findings.checks.lifted_failures import find_webhook, is_refusal_lifted, is_webhook_lifted
 from kschedctl.findings.finding import CheckResult, Finding, Weight, blocker_if, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
@@ -30,6 +30,7 @@ from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.products.start_failures import start_failure_of
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
+from kschedctl.simulation.records import is_supplied
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.evidence import bounded
 from kschedctl.workloads import WorkloadKey, workload_key
@@ -93,7 +94,8 @@ RECORDED_START_FAILURE = register(
     "recorded-start-failure",
     Stage.START,
     Weight.UNKNOWN,
-    "Pods with the same workload, image, node, PVC or StorageClass do not start, or a node is not ready.",
+    "Pods with the same workload, image, node, PVC or StorageClass do not start, or a node is not ready. A blocker "
+    "if the question is about the workload of a failing pod, and that pod stays.",
     "such pods do not start now",
     "Read the Events of that object, and correct what they name",
 )
@@ -178,16 +180,14 @@ def _simulation_findings(
 ) -> Iterator[Finding]:
     if not _may_have_failures(cluster.session):
         return
+    from kschedctl.whatif.unstarted_pods import unstarted_in_question
+
+    known_to_fail = {shortfall.workload for shortfall in unstarted_in_question(result)}
     placed_pods = [
         (task.record, [task.node])
         for task in result.tasks
         if task.record is not None and task.node and not (task.was_pending and result.spec.ignore_pending)
-    ]
-    placed_pods += [
-        (record, [pod.spec.node_name])
-        for rollout in result.rollouts
-        for pod in rollout.starting_pods
-        if (record := result.simulator.informer.find_record(pod)) is not None
+        if task.workload not in known_to_fail
     ]
     yield from _pod_findings(
         cluster,

@@ -294,7 +294,7 @@ class NotStarted(ReportObject, frozen=True, kw_only=True):
     containers: Annotated[list[WaitingContainer], doc("The containers that hold up the pod.")]
     pvc: Annotated[str | None, doc("A ReadWriteOnce PVC of the pod that is in use on another node.")]
     pvc_user: Annotated[str | None, doc("The pod that uses that PVC, as namespace/name.")]
-    starting: Annotated[bool, doc("Whether it is known to be new and shows no failure. Set only in lists.")] = False
+    starting: Annotated[bool, doc("Whether it is known to be new and shows no failure.")] = False
     unbound_pvc: Annotated[str | None, doc("A WaitForFirstConsumer PVC that its nodeName keeps Pending.")] = None
     node_ready: Annotated[bool, doc("False if the node is tainted as not ready or unreachable.")] = True
     node_cordoned: Annotated[bool, doc("Whether the node is cordoned.")] = False
@@ -322,6 +322,7 @@ class ShortfallReport(ReportObject, frozen=True, kw_only=True):
     count: Annotated[int, doc("The pods that it lacks for this cause.")]
     blocked_by: Annotated[BlockedBy, doc("The stage and the cause.")]
     certain: Annotated[bool, doc("False if the state may be intended or temporary.")]
+    transient: Annotated[bool, doc("Whether a simulation shows that the state ends by itself.")] = False
     quota_increases: Annotated[
         list[QuotaIncrease], doc("The limits that admit the missing pods of all workloads under the same quota.")
     ] = []

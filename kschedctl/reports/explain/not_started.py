@@ -11,14 +11,10 @@ from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.subject import ScreenSubject
-from kschedctl.reports.explain.model import Explanation, NotStarted, WaitingContainer
+from kschedctl.reports.explain.model import Explanation, NotStarted
 from kschedctl.reports.explain.shortfalls import record_rows
-from kschedctl.reports.explain.start_cause import volume_wording
 from kschedctl.reports.table import CellKind, Column, Row, Table
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.volumes.multi_attach import ClaimUsers, are_revisions
-from kschedctl.scheduler.volumes.unscheduled_claims import claim_awaiting_scheduler
+from kschedctl.simulation.start_wording import attached_elsewhere_wording, unbound_claim_wording
 
 _INITIALIZING: Final = "PodInitializing"
 
@@ -28,35 +24,20 @@ def is_not_started(pod: AdmittedPod) -> bool:
     return pod.status.phase == "Pending" and bool(pod.node_name) and not pod.is_terminating
 
 
-def not_started_report(pod_record: PodRecord, cluster: ClusterState, claim_users: ClaimUsers) -> NotStarted:
-    """Collect what the input shows about why a bound pod has not started."""
-    status = pod_record.pod.status
-    node_row = int(cluster.pods.node[pod_record.id])
-    waiting_containers = [
-        WaitingContainer(name=container.name, reason=container.waiting_reason, init=is_init)
-        for is_init, containers in ((True, status.init_container_statuses), (False, status.container_statuses))
-        for container in containers
-        if container.waiting_reason
-    ]
-    attach_conflict = claim_users.conflict(pod_record, node_row) if node_row >= 0 else None
-    return NotStarted(
-        node=pod_record.pod.node_name,
-        node_found=node_row >= 0,
-        # PodInitializing only says that a container waits for an earlier one.
-        containers=[container for container in waiting_containers if container.reason != _INITIALIZING]
-        or waiting_containers[:1],
-        pvc=attach_conflict.claim if attach_conflict else None,
-        pvc_user=attach_conflict.holder.full_name if attach_conflict else None,
-        pvc_node=attach_conflict.holder_node if attach_conflict else None,
-        replaces_pvc_user=attach_conflict is not None and are_revisions(pod_record, attach_conflict.holder),
-        unbound_pvc=claim_awaiting_scheduler(cluster, pod_record) or None,
-        node_ready=node_row < 0 or not cluster.nodes.objects[node_row].is_down,
-        node_cordoned=node_row >= 0 and cluster.nodes.objects[node_row].spec.unschedulable,
+def volume_wording(state: NotStarted) -> Wording | None:
+    """Word the PVC that a pod waits for, if its report has no `wording`, like those of earlier releases."""
+    if state.unbound_pvc:
+        return unbound_claim_wording(state.unbound_pvc, state.node)
+    if state.pvc is None or state.pvc_user is None:
+        return None
+    holder_node = state.pvc_node or "another node"
+    return attached_elsewhere_wording(
+        state.pvc, state.node, state.pvc_user, holder_node, is_rollout=state.replaces_pvc_user
     )
 
 
 def not_started_subject(report: Explanation, state: NotStarted) -> ScreenSubject:
-    """Describe a bound pod that does not make the verdict no: one that is new, or that was asked for by name."""
+    """Describe a bound pod that does not make the verdict no: one that is new, or whose age is not known."""
     name = report.pod.full_name
     question = f"whether {name} will start"
     if state.starting:

@@ -48,6 +48,7 @@ def shortfall_report(shortfall: Shortfall, count: int, ready: int, desired: int 
         count=count,
         blocked_by=replace(reason, message=shortfall.reason.text),
         certain=shortfall.is_certain,
+        transient=shortfall.is_transient,
     )
 
 
@@ -70,6 +71,8 @@ def shortfall_status(shortfall: ShortfallReport) -> WorkloadProgress:
 
 def shortfall_subject(shortfall: ShortfallReport) -> ScreenSubject:
     """Say what one workload lacks."""
+    if shortfall.transient and (words := shortfall.blocked_by.wording):
+        return ScreenSubject(result=words.reason, question="whether the rollout ends", evidence=words.evidence)
     workload = shortfall.workload
     name = short_name(workload)
     if shortfall.blocked_by.code == "job-failed":

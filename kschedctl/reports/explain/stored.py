@@ -11,7 +11,7 @@ from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.explain.group_cause import with_group_cause
 from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.explain.start_cause import volume_wording
+from kschedctl.reports.explain.not_started import volume_wording
 from kschedctl.reports.model import Blocked, BlockedCause
 
 if TYPE_CHECKING:

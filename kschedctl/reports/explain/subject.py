@@ -59,7 +59,7 @@ def explain_subject(report: Explanation) -> ScreenSubject:
 def explain_answer(report: Explanation) -> Answer:
     """Return the causes, fixes and findings of a report."""
     answer = replace(Answer.of(report, _shown_fixes(report)), lists_all_fixes=report.searched == "fully")
-    if report.shortfall is not None and not report.shortfall.certain:
+    if report.shortfall is not None and not (report.shortfall.certain or report.shortfall.transient):
         return replace(answer, simulated="undecided")
     if answer.simulated != "no":
         return answer

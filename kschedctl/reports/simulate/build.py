@@ -51,7 +51,7 @@ from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.scheduler.queue.event_log import RunEvent
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.kubelet import KubeletRejection
-from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, TypedNote
+from kschedctl.simulation.stages import BlockCode, BlockReason, TypedNote
 from kschedctl.simulation.tracked_pod import PreemptedPod, TrackedPod, pod_count, workload_reason
 from kschedctl.whatif import simulate
 from kschedctl.workloads import WorkloadKey
@@ -174,12 +174,7 @@ def timeline_event(event: RunEvent) -> TimelineEvent:
 
 def stuck_reasons(rollouts: Iterable[RolloutResult]) -> dict[WorkloadKey, BlockReason]:
     """Return a reason for each stuck rollout. Its controller creates no further pods."""
-    return {
-        rollout.workload: BlockReason(
-            Stage.CREATE, BlockCode.ROLLOUT_STUCK, rollout.workload, f"the rollout is stuck: {rollout.stuck}"
-        )
-        for rollout in rollouts
-    }
+    return {rollout.workload: rollout.block_reason for rollout in rollouts}
 
 
 def workload_placements(

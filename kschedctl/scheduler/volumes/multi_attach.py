@@ -78,6 +78,10 @@ class ClaimUsers:
                     return AttachConflict(pod, node_name, key.name, holder, holder_node.name, is_certain)
         return None
 
+    def is_exclusive(self, claim: PersistentVolumeClaim) -> bool:
+        """Return whether only one node at a time may be able to use a PVC."""
+        return _is_exclusive(self._cluster, claim)
+
     def shared_claim(self, pod: PodRecord) -> ClaimKey | None:
         """Return an attached volume that a pod shares with others, if they are all on its node."""
         pods = self._cluster.pods
@@ -130,9 +134,19 @@ class ClaimUsers:
         }
 
 
+def _volume_of(cluster: ClusterState, claim: PersistentVolumeClaim) -> PersistentVolume | None:
+    """Return the volume that a PVC is bound to, or that the scheduler has chosen for it."""
+    if claim.spec.volume_name:
+        return cluster.objects.find(PersistentVolume, claim.spec.volume_name)
+    for name, reference in ClusterStorage.of(cluster).assumed.claim_by_volume.items():
+        if reference.key == (claim.namespace, claim.name):
+            return cluster.objects.find(PersistentVolume, name)
+    return None
+
+
 def _is_exclusive(cluster: ClusterState, claim: PersistentVolumeClaim) -> bool:
     """Follow upstream's IsMultiAttachAllowed, which reads the PersistentVolume's modes. They may exceed the PVC's."""
-    volume = cluster.objects.find(PersistentVolume, claim.spec.volume_name)
+    volume = _volume_of(cluster, claim)
     access_modes = (volume and volume.spec.access_modes) or claim.spec.access_modes
     is_single_node = _READ_WRITE_ONCE in access_modes and _SHARED_ACCESS_MODES.isdisjoint(access_modes)
     return is_single_node and requires_attachment(cluster, claim.namespace, claim.name) is not False
@@ -143,7 +157,7 @@ def requires_attachment(cluster: ClusterState, namespace: str, name: str) -> boo
     objects = cluster.objects
     if (claim := objects.find(PersistentVolumeClaim, name, namespace)) is None:
         return None
-    if (volume := objects.find(PersistentVolume, claim.spec.volume_name)) is None:
+    if (volume := _volume_of(cluster, claim)) is None:
         storage_class = objects.find(StorageClass, claim.spec.storage_class_name or "")
         driver_name = storage_class.provisioner if storage_class else ""
     elif volume.spec.csi is None:

@@ -13,7 +13,7 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.controllers.controller import Controller
-from kschedctl.simulation.controllers.rollout import ON_DELETE_REASON, WorkloadRollout
+from kschedctl.simulation.controllers.rollout import ON_DELETE_REASON, RolloutWait, WorkloadRollout
 from kschedctl.simulation.nodes import daemon_pods, shutdown_mode, start_daemon_pods
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.workloads import WorkloadKey
@@ -179,11 +179,11 @@ class DaemonSetRollout(WorkloadRollout):
     def _create_on_nodes(self, nodes: Iterable[str]) -> None:
         self._create_pods([self._new_pod_by_node.pop(node) for node in nodes if node in self._new_pod_by_node])
 
-    def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
+    def _blocking_reason(self, old_pods: Sequence[Pod]) -> RolloutWait:
         return (
             super()._blocking_reason(old_pods)
             if old_pods and not (self._is_on_delete or self._update_limits.surge)
-            else ""
+            else RolloutWait()
         )
 
     def _kept_reason(self) -> str:

@@ -9,8 +9,8 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.volumes.multi_attach import AttachConflict
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.attachments import waiting_for_volumes
-from kschedctl.simulation.controllers.rollout import WorkloadRollout
+from kschedctl.simulation.controllers.rollout import RolloutWait, WorkloadRollout
+from kschedctl.simulation.pod_start import StartRule
 from kschedctl.simulation.replica_sets import (
     add_replicas,
     get_pods_to_delete,
@@ -108,10 +108,16 @@ class DeploymentRollout(WorkloadRollout):
             self._api_state.tracked_pods[tracked_pod] = self._api_state.tracked_pods.pop(tracked_pod)
         return bool(pods_to_delete or added_old_pods or new_pods)
 
-    def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
+    def _blocking_reason(self, old_pods: Sequence[Pod]) -> RolloutWait:
         message = f"deleting the remaining {len(old_pods)} old pods would exceed maxUnavailable"
-        return str(next(iter(self._attach_conflicts()), message)) if old_pods else ""
+        return RolloutWait(str(next(iter(self._attach_conflicts()), message)) if old_pods else "")
 
-    def _attach_conflicts(self) -> Collection[AttachConflict]:
+    def _attach_conflicts(self) -> list[AttachConflict]:
+        """Return the conflicts of the updated pods that would otherwise count as available."""
         session = self._api_state.session
-        return waiting_for_volumes(session, self._created_pods).values() if session and self._has_claims else ()
+        if session is None or not self._has_claims:
+            return []
+        _, available_pods = self._split_by_readiness(self._updated_pods())
+        tracked_keys = self._api_state.tracked_by_key
+        starting_pods = [pod for pod in available_pods if pod_key(pod) in tracked_keys or not is_ready(pod)]
+        return list(filter(None, map(StartRule(session).attach_conflict, starting_pods)))

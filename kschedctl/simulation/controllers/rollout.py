@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -11,7 +11,9 @@ from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.nodes import shutdown_mode
+from kschedctl.simulation.pod_start import StartRule
 from kschedctl.simulation.replica_sets import get_pods_to_delete
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
@@ -32,6 +34,7 @@ class RolloutResult(Struct, frozen=True):
         stuck: Why it cannot continue. Empty if it is complete.
         kept_reason: Why old pods remain although it is complete.
         starting_pods: The pods of the new revision that were bound but had not started, if the rollout completes.
+        awaited_pod: The bound pod that it waits for, if that is why it is stuck.
     """
 
     workload: WorkloadKey
@@ -41,6 +44,19 @@ class RolloutResult(Struct, frozen=True):
     stuck: str = ""
     kept_reason: str = ""
     starting_pods: tuple[Pod, ...] = ()
+    awaited_pod: Pod | None = None
+
+    @property
+    def block_reason(self) -> BlockReason:
+        """The reason of a stuck rollout, whose controller creates no further pods."""
+        return BlockReason(Stage.CREATE, BlockCode.ROLLOUT_STUCK, self.workload, f"the rollout is stuck: {self.stuck}")
+
+
+class RolloutWait(NamedTuple):
+    """Why a rollout cannot continue, and the bound pod that it waits for. `text` is empty if nothing blocks it."""
+
+    text: str = ""
+    pod: Pod | None = None
 
 
 class WorkloadRollout(Controller):
@@ -76,18 +92,14 @@ class WorkloadRollout(Controller):
     def result(self) -> RolloutResult:
         """Return the result so far."""
         old_pods = self._old_pods()
-        stuck_reason = next(
-            (f"{tracked_pod.name}: {tracked_pod.unbound_reason}" for tracked_pod in self._unscheduled_pods()), ""
-        ) or self._blocking_reason(old_pods)
-        if old_pods and not self._unscheduled_pods() and (unready_pods := self._unready_updated_pods()):
-            stuck_reason = f"pod {unready_pods[0].full_name} is already updated, but not ready"
+        wait = self._wait(old_pods)
         # Pods that the unfinished rollout had left pending are this rollout's too.
         inherited_pods = [
             tracked_pod
             for pod in self._updated_pods()
             if (tracked_pod := self._api_state.tracked_by_key.get(pod_key(pod))) and tracked_pod.was_pending
         ]
-        stuck_reason = stuck_reason or next(
+        stuck_reason = wait.text or next(
             (f"{pod.name}: {pod.unbound_reason}" for pod in inherited_pods if not pod.placed), ""
         )
         kept_reason = self._kept_reason() if old_pods and not stuck_reason else ""
@@ -106,17 +118,38 @@ class WorkloadRollout(Controller):
                 bool(pod.spec.node_name) and pod_key(pod) not in tracked_pods for pod in self._updated_pods()
             )
         return RolloutResult(
-            self.key, self._step_count, updated_count, len(old_pods), stuck_reason, kept_reason, starting_pods
+            self.key,
+            self._step_count,
+            updated_count,
+            len(old_pods),
+            stuck_reason,
+            kept_reason,
+            starting_pods,
+            wait.pod,
         )
 
-    def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
+    def _wait(self, old_pods: Sequence[Pod]) -> RolloutWait:
+        """Return what the rollout waits for. Even after its last step, it needs its new pods to start."""
+        if unscheduled := self._unscheduled_pods():
+            return RolloutWait(f"{unscheduled[0].name}: {unscheduled[0].unbound_reason}")
+        for pod in self._unready_updated_pods():
+            if old_pods or self._fails_to_start(pod):
+                text = f"pod {pod.full_name} is already updated, but not ready"
+                return RolloutWait(text, pod if pod.spec.node_name else None)
+        return self._blocking_reason(old_pods)
+
+    def _fails_to_start(self, pod: Pod) -> bool:
+        if self._api_state.session is None or not pod.spec.node_name:
+            return False
+        rule = StartRule(self._api_state.session)
+        return rule.obstacle(pod) is not None or not rule.revision_works(pod)
+
+    def _blocking_reason(self, old_pods: Sequence[Pod]) -> RolloutWait:
         """Describe what blocks the rollout although all new pods are scheduled."""
         if not self._stuck_pods:
-            return ""
-        return (
-            f"pod {self._stuck_pods[0].full_name} is stuck terminating on unreachable "
-            f"node {self._stuck_pods[0].spec.node_name}"
-        )
+            return RolloutWait()
+        pod = self._stuck_pods[0]
+        return RolloutWait(f"pod {pod.full_name} is stuck terminating on unreachable node {pod.spec.node_name}", pod)
 
     def _kept_reason(self) -> str:
         return ""

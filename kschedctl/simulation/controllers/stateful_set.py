@@ -9,7 +9,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
-from kschedctl.simulation.controllers.rollout import ON_DELETE_REASON, WorkloadRollout
+from kschedctl.simulation.controllers.rollout import ON_DELETE_REASON, RolloutWait, WorkloadRollout
 from kschedctl.simulation.replicas import create_missing_pods
 from kschedctl.simulation.store import Key, Store, pod_key
 from kschedctl.workloads.readiness import is_ready
@@ -141,13 +141,14 @@ class StatefulSetRollout(WorkloadRollout):
             if (ordinal := pod_ordinal(pod.name)) in self._new_pod_by_ordinal or ordinal not in self._desired_ordinals
         ]
 
-    def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
+    def _blocking_reason(self, old_pods: Sequence[Pod]) -> RolloutWait:
         if not self._outdated_pods(old_pods):
-            return ""
+            return RolloutWait()
         if not (unready_pods := self._split_by_readiness(old_pods)[0]):
             return super()._blocking_reason(old_pods)
         effect = "OrderedReady waits for it" if creates_in_order(self._workload) else "it counts toward maxUnavailable"
-        return f"pod {min(unready_pods, key=lambda pod: pod_ordinal(pod.name)).full_name} is not ready, and {effect}"
+        awaited = min(unready_pods, key=lambda pod: pod_ordinal(pod.name))
+        return RolloutWait(f"pod {awaited.full_name} is not ready, and {effect}", awaited)
 
     def _kept_reason(self) -> str:
         return (

@@ -32,7 +32,7 @@ from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_health
 from kschedctl.simulation.modes import FailMode, ReplicaMode, RolloutMode
 from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
 from kschedctl.simulation.nodes import add_nodes, evict_intolerant_pods, fail_domain, remove_nodes, shutdown_mode
-from kschedctl.simulation.replicas import scale
+from kschedctl.simulation.replicas import is_in_rollout, resume_controller, scale
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.priorities import check_priority, with_priority
 from kschedctl.whatif.changes.targets import (
@@ -275,8 +275,10 @@ class Scale(Change):
                 f"{workload_key(workload).in_words} was not scaled down, because {owner.in_words} would undo it; "
                 "scale that instead"
             )
-        else:
-            scale(world, workload, self.replicas, self.place)
+            return
+        if is_in_rollout(world, workload):
+            resume_controller(world, workload)
+        scale(world, workload, self.replicas, self.place)
 
     def waits_for(self, transition: Transition, world: Store) -> bool:
         """Let a scale-up wait for the new requests. A pool's move may need the replicas to satisfy a PDB."""

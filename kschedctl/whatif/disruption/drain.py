@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.node import Taint
+from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.tolerations import tolerates
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -23,7 +23,7 @@ from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOpti
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.changes import Change, Cordon
 from kschedctl.whatif.changes.targets import find_nodes_to_drain
 from kschedctl.whatif.disruption.control_plane import runs_on_each_control_plane_node
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
@@ -55,6 +55,7 @@ class DrainSimulation(SimulationResult):
     """Drains nodes of a simulation, and holds the result.
 
     The cluster settles first. Then all the nodes are cordoned and drained, together or `one_by_one`.
+    If the drain `may_be_under_way`, it also answers for the pods that an existing cordon has left pending.
 
     Attributes:
         nodes: The names of the drained nodes.
@@ -64,6 +65,7 @@ class DrainSimulation(SimulationResult):
         unscheduled_per_batch: The pods left unscheduled by the drain, after each node or after all.
         refusals: The cordons and evictions that admission refuses.
         waiting_for_node: The replicas that by design stay pending until their node is back. They fail no drain.
+        already_cordoned: The nodes on which a drain that may be under way has already begun.
     """
 
     def __init__(
@@ -75,8 +77,13 @@ class DrainSimulation(SimulationResult):
         options: DrainOptions = _KUBECTL_DEFAULTS,
         *,
         one_by_one: bool = False,
+        may_be_under_way: bool = False,
     ) -> None:
         self._begin(simulator, options)
+        if may_be_under_way:
+            loaded_nodes = (self.api_state.original.find(Node, name) for name in nodes)
+            self.already_cordoned += [node for node in loaded_nodes if node and node.spec.unschedulable]
+            self._already_pending_pods.difference_update(self._pending_for_cordon())
         self.nodes = tuple(nodes)
         start_seconds = simulator.loop.seconds
         self._cordon(nodes)
@@ -99,6 +106,20 @@ class DrainSimulation(SimulationResult):
         self._already_pending_pods = {pod for pod in self.tasks if pod.was_pending and not pod.placed}
         self.refusals: list[DrainRefusal] = []
         self.waiting_for_node: list[TrackedPod] = []
+        self.already_cordoned: list[Node] = []
+
+    def _pending_for_cordon(self) -> set[TrackedPod]:
+        """Return the pending pods that would run on the drained nodes if those were not cordoned already."""
+        replacements = {pod for pod in self._already_pending_pods if pod.pod.metadata.controller}
+        names = [node.name for node in self.already_cordoned]
+        if not (replacements and names):
+            return set()
+        with self.simulator.fork() as fork:
+            for name in names:
+                Cordon(name, cordoned=False).apply(fork.api_state)
+            fork.settle()
+            returning = {pod.key for pod in fork.tasks if pod.node in names}
+        return {pod for pod in replacements if pod.key in returning}
 
     def _cordon(self, nodes: Iterable[str]) -> None:
         requests = DrainRequests(self.api_state)
@@ -243,6 +264,7 @@ def drain(
     observer: Observer = SILENT,
     drain_options: DrainOptions = _KUBECTL_DEFAULTS,
     spec: SimulationSpec | None = None,
+    may_be_under_way: bool = False,
 ) -> DrainSimulation:
     """Drain nodes, given by name or selector, in a copy of a cluster.
 
@@ -260,7 +282,9 @@ def drain(
     simulator.finish_changes()
     nodes = [node.name for node in find_nodes_to_drain(simulator.api_state, *names_or_selectors)]
     drain_options = replace(drain_options, force=force or drain_options.force)
-    return DrainSimulation(simulator, spec, base_session, nodes, drain_options, one_by_one=one_by_one)
+    return DrainSimulation(
+        simulator, spec, base_session, nodes, drain_options, one_by_one=one_by_one, may_be_under_way=may_be_under_way
+    )
 
 
 def return_setting(tracked_pod: TrackedPod) -> str:

@@ -56,6 +56,8 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
     }
     counts_own_pending = context.expectations.counts_own_pending
     own_pending = [pod for pod in context.result.tasks if counts_own_pending and pod.was_pending and pod.pending]
+    counted = set(context.result.unscheduled)
+    own_pending = [pod for pod in own_pending if pod not in counted]
     unscheduled = by_workload([*context.result.unscheduled, *own_pending])
     amounts = {key: unscheduled_amounts(pods) for key, pods in unscheduled.items()}
     for tracked_pods, build_violation in (
@@ -69,7 +71,7 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
             if reason := group[0].blocked:
                 violation = replace(violation, code=str(reason.code))
             # Sweeps and CI annotations show a finding alone, so a stuck rollout shares one with its cause.
-            if group[0].origin is PodOrigin.NEW and stuck_rollouts.pop(group[0].workload, ""):
+            if group[0].origin in (PodOrigin.NEW, PodOrigin.PENDING) and stuck_rollouts.pop(group[0].workload, ""):
                 violations.insert(0, violation.prefixed("the rollout is stuck: "))
             else:
                 violations.append(violation)

@@ -1,0 +1,84 @@
+"""Checks for the pods of the input that have a node, and that do not start in the simulation either."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Final
+
+from kschedctl.findings.checks.recorded_failures import RECORDED_START_FAILURE
+from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.registry import runs_on
+from kschedctl.findings.subjects import DrainedNodes, SettledCluster
+from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.times import epoch_seconds
+from kschedctl.objects.wording import Wording
+from kschedctl.simulation.records import MAX_AGE, Records, created_after, loaded_records
+from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.workloads.controllers import is_daemon_set_pod
+from kschedctl.workloads.manifest_set import ManifestSet
+
+if TYPE_CHECKING:
+    from kschedctl.whatif.missing_pods import Shortfall
+
+_CONFIGURATION_FAILURES: Final = ("CrashLoopBackOff", "CreateContainerConfigError", "FailedMount")
+
+
+@runs_on(SettledCluster)
+def pods_that_never_start(settled: SettledCluster) -> Iterator[Finding]:
+    """Name the workloads in question whose pods fail now, for a reason that nothing has removed."""
+    from kschedctl.whatif.unstarted_pods import unstarted_in_question
+
+    for shortfall in () if settled.is_preparation else unstarted_in_question(settled.result):
+        doubt = ""
+        if settled.release is not None and _may_be_reconfigured(shortfall, settled.release):
+            doubt = "The release has a ConfigMap or Secret that may repair it."
+        yield _finding(shortfall, doubt)
+
+
+@runs_on(DrainedNodes)
+def replacements_that_do_not_start(drained: DrainedNodes) -> Iterator[Finding]:
+    """Name the failing pods that an earlier attempt at the drain may have moved. No pod says which it replaces."""
+    from kschedctl.whatif.unstarted_pods import shortfalls_of, unready_loaded_pods
+
+    result = drained.result
+    if not (cordoned := result.already_cordoned):
+        return
+    records = loaded_records(result.session.autoscaling.loaded)
+    replacements = [pod for pod in unready_loaded_pods(result) if _is_recent_replacement(pod, records)]
+    for shortfall in shortfalls_of(replacements, result):
+        yield _finding(shortfall, f"Node {cordoned[0].name} is already cordoned, so a drain may have moved that pod.")
+
+
+def _is_recent_replacement(pod: Pod, records: Records) -> bool:
+    controller = records.owner(pod)
+    if controller is None or is_daemon_set_pod(pod) or pod.status.phase != "Pending":
+        return False
+    is_later = created_after([pod], epoch_seconds(controller.metadata.creation_timestamp))
+    return is_later and not records.is_older(MAX_AGE, pod.metadata.creation_timestamp)
+
+
+def _may_be_reconfigured(shortfall: Shortfall, release: ManifestSet) -> bool:
+    """Return whether a release writes configuration that a failing pod may read at its next attempt."""
+    if shortfall.record is None or shortfall.record.reason not in _CONFIGURATION_FAILURES:
+        return False
+    for manifest in release.skipped_objects:
+        if manifest.kind in ("ConfigMap", "Secret") and not manifest.is_unchanged:
+            namespace = mapping_at(manifest.data, "metadata").get("namespace") or release.namespace
+            if namespace == shortfall.workload.namespace:
+                return True
+    return False
+
+
+def _finding(shortfall: Shortfall, doubt: str) -> Finding:
+    """Return a blocker, or an unknown if there is a sentence of `doubt`."""
+    words = shortfall.reason.wording or Wording(shortfall.reason.text)
+    return RECORDED_START_FAILURE.finding(
+        f"a pod of {shortfall.workload.in_words} already fails to start",
+        [shortfall.workload],
+        weight=Weight.UNKNOWN if doubt else Weight.BLOCKER,
+        blocks=[shortfall.workload],
+        evidence=[as_sentence(words.reason), *words.evidence[:1], doubt],
+        next_step=words.advice,
+        commands=words.commands,
+    )

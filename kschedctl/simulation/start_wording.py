@@ -1,0 +1,74 @@
+"""Word why a pod that has a node does not start."""
+
+from __future__ import annotations
+
+from shlex import join
+from typing import Final
+
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.wording import Wording, describe_command, quotation
+from kschedctl.products.start_failures import start_failure_of
+from kschedctl.simulation.records import Record
+
+_NO_IMAGE: Final = ("the kubelet cannot pull {image}", "Check the image name, registry access and imagePullSecrets")
+_REASON_AND_ADVICE: Final = {
+    "ErrImagePull": _NO_IMAGE,
+    "ImagePullBackOff": _NO_IMAGE,
+    "InvalidImageName": ("the name of {image} is invalid", "Correct the image name"),
+    "CreateContainerConfigError": (
+        "the kubelet cannot build the configuration of {container}",
+        "Check its ConfigMaps, Secrets and securityContext",
+    ),
+    "CrashLoopBackOff": ("{container} keeps crashing", "Read the logs of the last crash"),
+    "PodInitializing": ("its init containers do not finish", "Check what its init containers wait for"),
+    "ContainerCreating": (
+        "the kubelet has not created its containers, and no Event says why",
+        "Check volume mounts, the pod network (CNI, free IP addresses) and image pulls",
+    ),
+}
+_UNKNOWN_FAILURE: Final = ("the kubelet has not started {container}", "Read the pod's Events")
+
+
+def start_wording(pod: Pod, record: Record) -> Wording:
+    """Word why a bound pod does not run."""
+    state = f"Pod {pod.name} on {pod.spec.node_name} shows {record.reason}"
+    evidence = quotation(state, record.message.removeprefix(f"Error: {record.reason}")) or (f"{state}.",)
+    if failure := start_failure_of(record.reason, record.message):
+        command = failure.command.format(node=join([pod.spec.node_name]))
+        return Wording(failure.cause, evidence, failure.next_step, (command,) if command else ())
+    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    name = next((status.name for status in statuses if status.waiting_reason == record.reason), "")
+    image = next((container.image for container in pod.spec.all_containers if container.name == name), "")
+    reason, advice = _REASON_AND_ADVICE.get(record.reason, _UNKNOWN_FAILURE)
+    reason = reason.format(
+        container=f"container {name}" if name else "its container", image=f"image {image}" if image else "its image"
+    )
+    command = describe_command("Pod", pod.namespace, pod.name)
+    if record.reason == "CrashLoopBackOff":
+        command = join(["kubectl", "logs", pod.name, "--previous", "--all-containers", "-n", pod.namespace])
+    return Wording(reason, evidence, advice, (command,))
+
+
+def unbound_claim_wording(claim: str, node: str) -> Wording:
+    """Word a PVC that is never bound, because its pod sets `nodeName`."""
+    return Wording(
+        f"PVC {claim} waits for the scheduler to select a node, but nodeName bypasses the scheduler",
+        ("Its StorageClass has volumeBindingMode: WaitForFirstConsumer.",),
+        f"Replace nodeName with the nodeSelector kubernetes.io/hostname={node}",
+    )
+
+
+def attached_elsewhere_wording(claim: str, node: str, holder: str, holder_node: str, *, is_rollout: bool) -> Wording:
+    """Word a volume that pod `holder` keeps on another node. In a rollout, that is the old pod."""
+    conflict = f"{holder} uses the volume, so {node} cannot attach it (Multi-Attach)."
+    if not is_rollout:
+        return Wording(
+            f"its ReadWriteOnce PVC {claim} is in use on {holder_node}",
+            (conflict,),
+            "Give each pod its own PVC, use a ReadWriteMany volume, or keep both pods on one node with pod affinity",
+        )
+    return Wording(
+        f"the new pod needs ReadWriteOnce PVC {claim}, which the old pod uses on {holder_node}",
+        (conflict, "The old pod stays until the new one is ready."),
+        "At the cost of an outage, set the Deployment's strategy to Recreate, so that the old pod stops first",
+    )

@@ -1,0 +1,97 @@
+"""Find the pods that have a node but are of no use to their workload: they do not start, or never terminate."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from kschedctl.objects.apps import Deployment, Job, ReplicaSet, StatefulSet
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.simulation.api_state import TERMINATION_GRACE
+from kschedctl.simulation.nodes import is_unreachable, tolerates_forever
+from kschedctl.simulation.pod_start import StartRule
+from kschedctl.simulation.records import (
+    STARTING_REASONS,
+    Records,
+)
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.whatif.missing_pods import Shortfall, desired_count, missing_count
+from kschedctl.whatif.shortfall_wording import (
+    down_node_wording,
+    terminating_wording,
+)
+from kschedctl.whatif.stuck_revisions import stuck_revision
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.stateful_set import desired_ordinals, pod_ordinal
+from kschedctl.workloads.workload import key_of
+
+
+def bound_pod_shortfall(records: Records, start_rule: StartRule, pod: Pod) -> Shortfall | None:
+    """Return why a bound pod that is not ready stays so, or None if it may only need more time."""
+    # A mirror pod is owned by its Node, which is no workload.
+    workload = key_of(pod) if is_static_pod(pod) else records.store.workload_of(pod)
+    node_key = WorkloadKey("Node", "", pod.spec.node_name)
+    node = records.store.find(Node, node_key.name)
+    is_node_down = node is not None and node.is_down
+    if pod.is_terminating:
+        # Only its kubelet can confirm that a pod has ended.
+        is_overdue = records.is_older(TERMINATION_GRACE, pod.metadata.deletion_timestamp)
+        if not ((is_overdue or (node and is_unreachable(node))) and _blocks_replacement(records, pod)):
+            return None
+        cause = f"node {node_key.name} is not ready" if is_node_down else "check its finalizers"
+        text = f"the old pod is stuck terminating; {cause}"
+        wording = terminating_wording(pod, is_node_down=is_node_down)
+        reason = BlockReason(
+            Stage.CREATE, BlockCode.OLD_POD_TERMINATING, key_of(pod), text, next_step=wording.advice, wording=wording
+        )
+        return Shortfall(workload, reason, 1, (pod,))
+    record = records.start_failure(pod)
+    if is_node_down and (record is None or record.reason in (*STARTING_REASONS, "Pending")):
+        # Nodes that join or leave have such DaemonSet pods, and no other node needs them.
+        reason = BlockReason(
+            Stage.START,
+            "node-not-ready",
+            node_key,
+            f"node {node_key.name} is not ready",
+            wording=down_node_wording(pod),
+        )
+        if node is not None and (taint := _taint_tolerated_forever(pod, node)):
+            text = f"{reason.text}, and {pod.name} is never evicted or replaced, because it tolerates {taint} forever"
+            wording = replace(
+                down_node_wording(pod),
+                reason=f"node {node_key.name} is not ready, and its pod there is never evicted or replaced",
+                evidence=(f"Pod {pod.name} tolerates {taint} forever.",),
+            )
+            reason = replace(reason, code=BlockCode.NEVER_EVICTED, text=text, wording=wording)
+        return None if is_daemon_set_pod(pod) else Shortfall(workload, reason, 1, (pod,))
+    if not is_node_down and (outdated := stuck_revision(records, pod, record)):
+        return Shortfall(workload, outdated, 1, (pod,), record)
+    obstacle = start_rule.obstacle(pod)
+    return None if obstacle is None else Shortfall(workload, obstacle.reason, 1, (pod,), obstacle.record)
+
+
+def _taint_tolerated_forever(pod: Pod, node: Node) -> str:
+    """Name a failed node's NoExecute taint if none of them ever evicts a pod that a controller would replace."""
+    taints = [taint for taint in node.spec.taints if taint.effect == "NoExecute"]
+    stays = (
+        pod.metadata.controller
+        and not is_static_pod(pod)
+        and all(tolerates_forever(pod.spec, taint) for taint in taints)
+    )
+    return f"{taints[0].key}:NoExecute" if taints and stays else ""
+
+
+def _blocks_replacement(records: Records, pod: Pod) -> bool:
+    """Return whether a pod's controller waits for it to terminate before creating the next one."""
+    controller = records.owner(pod)
+    if isinstance(controller, StatefulSet):
+        return pod_ordinal(pod.name) in desired_ordinals(controller)
+    if isinstance(controller, ReplicaSet) and isinstance(deployment := records.owner(controller), Deployment):
+        strategy = deployment.spec.strategy
+        is_waiting = desired_count(deployment) > 0 and not any(map(is_ready, records.store.pods_of(deployment)))
+        return strategy is not None and strategy.type == "Recreate" and is_waiting
+    if isinstance(controller, Job):
+        return controller.spec.pod_replacement_policy == "Failed" and missing_count(records, controller) > 0
+    return False

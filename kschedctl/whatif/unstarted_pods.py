@@ -1,0 +1,92 @@
+"""Find the pods of the input that have a node, and that still do not run when a simulation has settled.
+
+They are described as `explain` describes them, so that all commands name the same cause. They count only if the
+question is about their workload: another workload's failure to start does not fail a release.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Iterator, Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.template_digest import ROLLOUT_KINDS
+from kschedctl.simulation.pod_start import StartRule
+from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.stages import BlockCode
+from kschedctl.simulation.store import pod_key
+from kschedctl.whatif.missing_pods import Shortfall
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.replica_sets import is_same_template
+from kschedctl.workloads.revisions import outdated_pods
+
+
+def unstarted_in_question(result: SimulationResult) -> list[Shortfall]:
+    """Return one shortfall for each workload that the question is about, and that has pods which never start."""
+    spec = result.spec
+    if spec.is_about_present:
+        return shortfalls_of(list(unready_loaded_pods(result)), result)
+    keys = {rollout.workload for rollout in result.stuck_rollouts}
+    if spec.retries_refused or not spec.ignore_pending:
+        keys.update(workload_key(manifest) for manifest in spec.manifests)
+    if not keys:
+        return []
+    own_pods = [pod for pod in unready_loaded_pods(result) if _has_current_template(pod, keys, result)]
+    # The pods of a failed node are no fault of a release. If they hold up a rollout, its result says so.
+    codes = (BlockCode.NOT_STARTED, BlockCode.ROLLOUT_STUCK)
+    return [shortfall for shortfall in shortfalls_of(own_pods, result) if shortfall.reason.code in codes]
+
+
+def unready_loaded_pods(result: SimulationResult) -> Iterator[Pod]:
+    """Yield the bound pods of the input that the simulation has neither replaced nor found to become ready."""
+    loaded = result.session.autoscaling.loaded
+    for pod in loaded.cached(_unready_bound_pods, lambda: _unready_bound_pods(loaded.objects)):
+        if result.api_state.pod(pod_key(pod)) == pod and not result.api_state.is_available(pod):
+            yield pod
+
+
+def shortfalls_of(pods: Sequence[Pod], result: SimulationResult) -> list[Shortfall]:
+    """Return the first cause of each workload among some unready pods, if the input shows one."""
+    if not pods:
+        return []
+    from kschedctl.whatif.shortfalls import stalled_rollout  # slow to import
+    from kschedctl.whatif.stuck_bound_pods import bound_pod_shortfall
+
+    records = loaded_records(result.session.autoscaling.loaded)
+    start_rule = StartRule(result.session)
+    shortfalls = []
+    for key, own_pods in group_pairs((records.store.workload_of(pod), pod) for pod in pods).items():
+        failing = list(filter(None, (bound_pod_shortfall(records, start_rule, pod) for pod in own_pods)))
+        if failing:
+            shortfalls.append(replace(failing[0], count=len(failing)))
+        elif (workload := records.store.ownership.workload(key)) is not None:
+            stalled = stalled_rollout(records, workload)
+            if stalled is not None and stalled.pods and stalled.pods[0] in own_pods:
+                shortfalls.append(stalled)
+    accepted = result.session.admission_inputs.accepted
+    return [shortfall for shortfall in shortfalls if shortfall.reason.rule not in accepted]
+
+
+def _unready_bound_pods(objects: Iterable[TopLevel]) -> list[Pod]:
+    pods = (obj for obj in objects if type(obj) is Pod)
+    return [pod for pod in pods if pod.spec.node_name and not (is_ready(pod) or pod.is_terminal)]
+
+
+def _has_current_template(pod: Pod, keys: Container[WorkloadKey], result: SimulationResult) -> bool:
+    """Return whether a pod is from one of some workloads, and from the template that the question leaves it with."""
+    before = result.api_state.original
+    for key in before.ownership.owner_chain(pod):
+        if key not in keys or key.kind == "CronJob":  # a CronJob's release does not wait for its runs
+            continue
+        live = before.ownership.workload(key)
+        applied = result.api_state.ownership.workload(key)
+        if not (isinstance(live, ROLLOUT_KINDS) and isinstance(applied, ROLLOUT_KINDS)):
+            return applied is not None
+        old_pods = outdated_pods(live, before.replica_sets_of(live), before.pods_of)
+        return is_same_template(applied.spec.template, live.spec.template) and pod not in old_pods
+    return False
