@@ -8,13 +8,13 @@ import tempfile
 from pathlib import Path
 
 from tests.benchmarks import processes
-from tests.benchmarks.production.files import input_file
+from tests.benchmarks.production.files import ORDINARY_CLUSTER, input_file
 
 
 def write_inputs(directory, nodes):
     """Return a snapshot and a pod. A child's peak memory starts at that of its parent, so both are streamed."""
     snapshot = str(Path(directory, f"{nodes}.json"))
-    listed = input_file(Path(directory), "cluster.json", nodes, 1)
+    listed = input_file(Path(directory), ORDINARY_CLUSTER, nodes, 1)
     processes.kschedctl("snapshot", "convert", str(listed), "--to", "snapshot", "-o", snapshot)
     return snapshot, str(input_file(Path(directory), "pod.json", nodes, 1))
 

@@ -44,7 +44,7 @@ def launch_claim(
             other
             for other in instance_type.offerings
             if replace(other, zone=offering.zone) == offering
-            and class_types.table.cheapest_offerings(
+            and claim.template.table.cheapest_offerings(
                 claim.options, intersect(requirements, [(ZONE, single_value(other.zone))])
             )
         )

@@ -106,9 +106,13 @@ def assumed_fail_mode(disruptions: Disruptions) -> Iterator[Finding]:
         return
     simulator = disruptions.result.simulator
     for workloads, weight in _by_weight_of_a_lost_pod(disruptions):
-        if failure := disruptions.survival.fatal_only_if_unreachable(
-            simulator, is_survived=disruptions.is_survived, workloads=workloads
-        ):
+        with simulator.fork() as fork:
+            if weight is Weight.NOTE:  # the verdict does not rest on what autoscalers assume in these trials
+                fork.api_state.scale_up.unmodeled = []
+            failure = disruptions.survival.fatal_only_if_unreachable(
+                fork, is_survived=disruptions.is_survived, workloads=workloads
+            )
+        if failure:
             from kschedctl.whatif.orders import describe_unscheduled
 
             pending = sorted({tracked_pod.workload for tracked_pod in failure.pending})

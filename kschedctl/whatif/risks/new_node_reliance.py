@@ -22,7 +22,7 @@ class TrialScaleUps:
     """What autoscalers do in the trials on one cluster.
 
     Attributes:
-        new_nodes: The nodes that each disruption needs, in the order of the input.
+        new_nodes: The most nodes that each disruption has needed in any order of events.
     """
 
     def __init__(self) -> None:
@@ -38,7 +38,7 @@ class TrialScaleUps:
         of_all_trials = scale_up.unmodeled
         scale_up.unmodeled = []
         result = disruption.simulate(fork)
-        if scale_up.nodes and not api_state.order.seed:
+        if len(scale_up.nodes) > len(self.new_nodes.get(disruption, ())):
             self.new_nodes[disruption] = scale_up.nodes
         effect = _effect_without_autoscaler(disruption, result) if scale_up.unmodeled else None
         for assumption in scale_up.unmodeled:

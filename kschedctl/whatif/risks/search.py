@@ -51,6 +51,8 @@ T = TypeVar("T")
 _Item = TypeVar("_Item")
 
 _ORDERS: Final = 7
+_ORDERS_WITH_NEW_NODES: Final = 3
+"""An autoscaler makes up for unlucky placements, so further orders mostly change the number of its nodes."""
 _MAX_REPEATED_PODS: Final = 200
 _MAX_NODES_FOR_ALL_LOSSES: Final = 50
 _CYCLES_FOR_REPEATS: Final = 3000
@@ -353,7 +355,14 @@ class RiskSearch(Generic[T]):
         for seed in range(1, self._orders or _ORDERS):
             self._spare_cycles -= len(result.tasks)
             runs.append(self._trial(disruption, seed))
+            if not self._orders and len(runs) == _ORDERS_WITH_NEW_NODES and self._is_absorbed(disruption, runs):
+                break
         return _merged_orders(runs)
+
+    def _is_absorbed(self, disruption: Disruption, runs: Sequence[Sequence[RiskImpact[T]]]) -> bool:
+        """Return whether an autoscaler has added nodes, so that every order so far has the same outcome."""
+        outcomes = {frozenset((impact.workload, impact.running) for impact in run) for run in runs}
+        return len(outcomes) == 1 and disruption in self.scale_ups.new_nodes
 
     def _trial(self, disruption: Disruption, seed: int = 0) -> list[RiskImpact[T]]:
         with self._simulator.fork() as fork:

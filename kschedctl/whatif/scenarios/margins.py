@@ -13,9 +13,12 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.scheduler.plugins.node_resources_fit import TOO_MANY_PODS
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.whatif.orders import DEFAULT_ORDERS
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains
 from kschedctl.whatif.risks.effects import RiskEvent
 from kschedctl.whatif.risks.new_risks import lost_pods
@@ -105,7 +108,11 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
     # The manifest of an operator's resource gives its name to the pods of that operator's workloads.
     ownership = impact.before.api_state.ownership
     exposed = {ownership.top_owner(losses[0].pods[0].pod) for losses in before.values()}.union(before)
-    if not (workloads := sorted(after.keys() - exposed - added - pending)):
+    workloads = sorted(after.keys() - exposed - added - pending)
+    if bystanders := [key for key in workloads if key not in impact.retried]:
+        at_risk = _pending_in_other_orders(impact.before, after[bystanders[0]][0].domain)
+        workloads = [key for key in workloads if key not in at_risk.intersection(bystanders)]
+    if not workloads:
         return
     domain = after[workloads[0]][0].domain
     cause = cause_of(after[workloads[0]][0].pods[0])
@@ -113,6 +120,17 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
     names = format_names([workload.full_name for workload in workloads], 3)
     state = "now stay pending too" if before else "now stay pending"
     yield LostMargin(kind, f"If {kind} {domain} fails, pods of {names} {state} ({cause})", workloads[0])
+
+
+def _pending_in_other_orders(before: SimulationResult, domain: str) -> set[WorkloadKey]:
+    """Return the workloads that survived a loss before the change only by luck, and so had no margin to lose."""
+    loss = Disruption.loss_of([domain], before.api_state, FailMode.GONE)
+    workloads: set[WorkloadKey] = set()
+    for seed in range(1, before.session.scheduler.options.orders or DEFAULT_ORDERS):
+        with before.simulator.fork() as fork:
+            fork.api_state.order = EventOrder(seed)
+            workloads.update(pod.workload for pod in loss.simulate(fork).unscheduled)
+    return workloads
 
 
 def _lacks_only_capacity(pod: TrackedPod) -> bool:

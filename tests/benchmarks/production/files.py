@@ -13,6 +13,8 @@ from tests.benchmarks.production.templates import Data, Style, format_string
 
 LOST_ZONE = ZONES[0]
 
+ORDINARY_CLUSTER = "ordinary.json"
+
 
 def input_file(folder: Path, name: str, nodes: int, seed: int) -> Path:
     """Return the path of one of `FILES`, and write it unless it exists."""
@@ -21,7 +23,8 @@ def input_file(folder: Path, name: str, nodes: int, seed: int) -> Path:
         path.parent.mkdir(parents=True, exist_ok=True)
         partial = path.with_name(f"{name}.partial")
         with partial.open("w") as file:
-            file.writelines(FILES[name](ProductionCluster(nodes, seed).items()))
+            cluster = ProductionCluster(nodes, seed)
+            file.writelines(FILES[name](cluster.ordinary_items() if name == ORDINARY_CLUSTER else cluster.items()))
         partial.replace(path)
     return path
 
@@ -101,6 +104,7 @@ def _scenario(expectations: Data) -> Iterator[str]:
 FILES: dict[str, Callable[[Iterable[Item]], Iterable[str]]] = {
     "cluster.yaml": lambda items: _list(items, "yaml"),
     "cluster.json": lambda items: _list(items, "json"),
+    ORDINARY_CLUSTER: lambda items: _list(items, "json"),
     "release.yaml": lambda items: _list(_release(items), "yaml"),
     "two-zones.json": lambda items: _list(_two_zones(items), "compact"),
     "displaced.json": lambda items: _list(_displaced(items), "compact"),
