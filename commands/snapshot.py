@@ -165,12 +165,13 @@ def info(report: Annotated[HtmlOutputOptions, output_formats(INFO_WRITERS)], inp
     from msgspec.structs import replace
 
     from kschedctl.reports.snapshot.info import snapshot_info
+    from kschedctl.sources.missing_kinds import are_nodes_forbidden
 
     from .output import print_report
 
     loaded_objects = load_paths(inputs)
     info = snapshot_info(loaded_objects, inputs)
-    if info.pods.pending:
+    if info.pods.pending and not are_nodes_forbidden(loaded_objects.headers):
         from kschedctl.advice.pending_events import simulated_messages
         from kschedctl.operations.cluster import Cluster
         from kschedctl.reports.snapshot.self_check import recorded_messages, self_check
@@ -350,6 +351,7 @@ def summary_lines(snapshot: Snapshot, output: str) -> list[str]:
     from kschedctl.objects.node import Node
     from kschedctl.objects.phrases import format_names
     from kschedctl.objects.pod import Pod
+    from kschedctl.sources.missing_kinds import are_nodes_forbidden
 
     count_by_type = Counter(map(type, snapshot.objects))
     other_count = sum(count_by_type.values()) - count_by_type[Node] - count_by_type[Pod]
@@ -358,7 +360,7 @@ def summary_lines(snapshot: Snapshot, output: str) -> list[str]:
     ]
     lines += (f"note: {note.text}" for note in snapshot.header.notes)
     missing_kinds = [kind for kind in snapshot.header.missing if kind.weakens]
-    if any(kind.resource == "nodes" for kind in missing_kinds):  # then the other effects make no difference
+    if are_nodes_forbidden([snapshot.header]):  # then the other effects make no difference
         lines.append(f"missing: {format_names([kind.resource for kind in missing_kinds], 3)}")
         lines.append("note: explain gives the causes that the cluster recorded, but no pod can be simulated on a node")
     else:

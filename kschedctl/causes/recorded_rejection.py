@@ -74,8 +74,12 @@ def recorded_rejection(pod: Pod, message: str, records: Records) -> RecordedReje
     main = leading[0]
     owner = records.store.workload_of(pod)
     advice = main.kind.advice.format(owner=owner.full_name, **_pod_settings(pod, main))
-    if main.kind.code == CauseCode.NODE_SELECTOR and leading[1:]:
-        advice += ". If only the other nodes match, ask whether the pod may use them"
+    if main.kind.code == CauseCode.NODE_SELECTOR and leading[-1].kind.code == CauseCode.UNTOLERATED_TAINT:
+        advice += ". If a tainted node matches, the pod needs its toleration"
+    elif main.kind.code == CauseCode.INSUFFICIENT_RESOURCE and "/" in main.text:
+        # A device cannot be divided, and its nodes are usually tainted.
+        device = main.text.removeprefix(main.kind.prefix)
+        advice = f"Ask an administrator for a node with free {device}, and whether it needs a toleration"
     wording = Wording(", and ".join(clauses), (), advice)
     if main.kind.code in _ONE_POD_PER_NODE:
         wording = _with_old_pods(wording, pod, main.node_count, records)

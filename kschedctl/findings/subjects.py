@@ -17,13 +17,21 @@ from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
 from kschedctl.apiserver.release_requests import ReleaseAdmission
 from kschedctl.apiserver.request import AdmissionResponse
 from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.unread_kinds import Gaps, NodeResult, unevaluated_pods, why_rejected, why_unschedulable
+from kschedctl.findings.unread_kinds import (
+    Gaps,
+    NodeResult,
+    pods_that_need_nodes,
+    unevaluated_pods,
+    why_rejected,
+    why_unschedulable,
+)
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import ObjectNames
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.handwritten import Omissions
 from kschedctl.simulation.replacement import is_guessed, rebuild_from_template, replacement_pod, running_pod
+from kschedctl.sources.missing_kinds import NODES_FORBIDDEN, are_nodes_forbidden
 from kschedctl.sources.snapshot import NAMESPACE_ONLY
 from kschedctl.whatif.risks.effects import RiskEffect
 from kschedctl.workloads import WORKLOAD_TYPES
@@ -57,7 +65,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 NO_NODES = "the input has no Nodes"
-NODES_FORBIDDEN = "the permission to list nodes is missing"
 
 
 class Subject(Struct, frozen=True, dict=True, eq=False):
@@ -120,19 +127,19 @@ class ClusterInput(Subject, frozen=True, kw_only=True):
 
     def lacks_nodes(self, session: Session) -> bool:
         """Return whether the Nodes were not collected, and neither a change nor an autoscaler supplies any."""
-        if Node in self.gaps:  # the cluster's own nodes may take a pod that the added ones reject
-            return not self.has_loaded_nodes
+        if self.forbids_nodes:  # the cluster's own nodes may take a pod that the added ones reject
+            return True
         return Node in self.absent and not session.cluster.nodes.count and not session.has_autoscaler
-
-    @cached_property
-    def has_loaded_nodes(self) -> bool:
-        """Whether the input had any Node before the changes."""
-        return any(type(obj) is Node for obj in self.session.autoscaling.loaded.objects)
 
     @property
     def why_no_nodes(self) -> str:
         """The clause that says why it `lacks_nodes`."""
-        return NODES_FORBIDDEN if Node in self.gaps and self.gaps[Node].reason == "Forbidden" else NO_NODES
+        return NODES_FORBIDDEN if self.forbids_nodes else NO_NODES
+
+    @cached_property
+    def forbids_nodes(self) -> bool:
+        """Whether the cluster has Nodes that the user may not list, and no file supplies them."""
+        return are_nodes_forbidden(self.headers) and Node not in map(type, self.session.autoscaling.loaded.objects)
 
     @property
     def is_partial(self) -> bool:
@@ -344,14 +351,12 @@ class SettledCluster(Subject, frozen=True):
     @cached_property
     def _unreadable(self) -> dict[str, str]:
         tracked_pods = () if self.is_preparation else self.result.unscheduled
-        plans_from_scratch = self.further.new_nodes and Node not in self.cluster.gaps
+        causes = unevaluated_pods(self.cluster.gaps, self.result.session, tracked_pods)
+        plans_from_scratch = self.further.new_nodes and not self.cluster.forbids_nodes
         if self.cluster.lacks_nodes(self.result.session) and not plans_from_scratch:
-            return {
-                tracked_pod.name: self.cluster.why_no_nodes
-                for tracked_pod in tracked_pods
-                if tracked_pod.outcome is Outcome.UNSCHEDULABLE
-            }
-        return unevaluated_pods(self.cluster.gaps, self.result.session, tracked_pods)
+            stalled = (rollout.workload for rollout in self.result.stuck_rollouts)
+            causes |= {pod.name: self.cluster.why_no_nodes for pod in pods_that_need_nodes(tracked_pods, stalled)}
+        return causes
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""

@@ -20,10 +20,13 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.stages import BlockCode
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.snapshot import Header
+from kschedctl.workloads import WorkloadKey
 
 _MAX_NAMES: Final = 3
+_WAITING_CODES: Final = (BlockCode.EARLIER_REPLICA, BlockCode.HELM_HOOK, BlockCode.SYNC_WAVE)
 
 
 class UnreadKind(Struct, frozen=True):
@@ -108,6 +111,24 @@ def unevaluated_pods(gaps: Gaps, session: Session, tracked_pods: Iterable[Tracke
         return {}
     cause_by_pod = {pod.name: _unevaluated_cause(pod, gaps, session) for pod in tracked_pods if pod.pending}
     return {pod_name: cause for pod_name, cause in cause_by_pod.items() if cause is not None}
+
+
+def pods_that_need_nodes(unscheduled: Sequence[TrackedPod], stalled: Iterable[WorkloadKey]) -> list[TrackedPod]:
+    """Return the pods that may fail only because the Nodes are unknown. The rollouts of `stalled` do not finish.
+
+    Without Nodes, no pod starts or ends. So later replicas and later steps of a release wait forever, and old pods
+    and Jobs keep the quota that they would have freed.
+    """
+    unplaced = [pod for pod in unscheduled if pod.outcome is Outcome.UNSCHEDULABLE or pod.kubelet_rejection]
+    workloads = {pod.workload for pod in unplaced}
+    jobs = (key for key in workloads if key.kind in ("Job", "CronJob"))
+    namespaces_with_held_quota = {key.namespace for key in (*workloads.intersection(stalled), *jobs)}
+
+    def waits_for_unplaced(pod: TrackedPod) -> bool:
+        code = pod.reason.code if pod.reason else ""
+        return code in _WAITING_CODES or (code == BlockCode.QUOTA and pod.pod.namespace in namespaces_with_held_quota)
+
+    return [*unplaced, *filter(waits_for_unplaced, unscheduled)] if unplaced else []
 
 
 def _unevaluated_cause(tracked_pod: TrackedPod, gaps: Gaps, session: Session) -> str | None:

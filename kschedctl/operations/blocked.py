@@ -20,6 +20,7 @@ from kschedctl.causes.stages.evictions import blocked_evictions
 from kschedctl.causes.stages.gangs import gang_wordings
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.steps.context import as_unbound_pod
+from kschedctl.findings.checks.kinds import NOT_JUDGED
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording
@@ -33,6 +34,7 @@ from kschedctl.reports.simulate.build import filter_reasons, on_all_nodes
 from kschedctl.reports.simulate.pending_inspection import Inspector, cause_of_pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.framework.fit_error import ERR_NO_NODES_AVAILABLE
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
@@ -112,13 +114,23 @@ def named_by_findings(
     """
     simulated = {key: own[0] for key, own in group_pairs((entry.workload, entry) for entry in found).items()}
     checked = _blockers_by_workload(caveats)
+    # If the Nodes could not be read, their absence is no cause.
+    has_unevaluated = any(caveat.code == NOT_JUDGED.id for caveat in caveats)
+    unplaced = {key for key, entry in simulated.items() if has_unevaluated and _found_no_nodes(entry)}
+    simulated = {key: entry for key, entry in simulated.items() if key not in unplaced}
     entries = []
     for key, blockers in _blockers_by_workload(findings).items():
+        if key in unplaced and key not in checked:
+            continue
         if key in simulated:
             entries.append(_with_checks(simulated[key], checked.get(key, ())))
         else:
             entries.append(blocked_by_finding(checked.get(key, blockers)[0], key))
     return [_with_stalled_step(entry, caveats) for entry in entries or simulated.values()]
+
+
+def _found_no_nodes(entry: BlockedWorkload) -> bool:
+    return isinstance(entry.cause, StageCause) and entry.cause.reason.text == ERR_NO_NODES_AVAILABLE
 
 
 def _blockers_by_workload(findings: Iterable[Caveat]) -> dict[WorkloadKey, list[Caveat]]:

@@ -48,6 +48,7 @@ from kschedctl.simulation.session import Session, admission_inputs_for
 from kschedctl.sources.completeness import OBJECT_MALFORMED
 from kschedctl.sources.input_time import input_time
 from kschedctl.sources.load import LoadedObjects, load
+from kschedctl.sources.missing_kinds import are_nodes_forbidden, forbidden_nodes_error
 from kschedctl.sources.snapshot import Header, Note
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -371,16 +372,15 @@ class Cluster(Struct, frozen=True, dict=True):
         Raises:
             InputError: The input has no Nodes.
         """
-        if not self.input.lacks_nodes(self.session):
-            return
-        if self.input.why_no_nodes == NO_NODES:
+        self.require_node_access()
+        if self.input.lacks_nodes(self.session):
             hint = "Export them with kubectl get nodes -o yaml, and pass that file with -c too."
-        else:
-            hint = (
-                "This question needs the nodes and the pods of all namespaces; `kschedctl snapshot rbac` prints that "
-                "role. Without it, explain shows why pods are stuck, and gate checks quotas and references."
-            )
-        raise InputError(self.input.why_no_nodes, place=self.place, hint=hint)
+            raise InputError(NO_NODES, place=self.place, hint=hint)
+
+    def require_node_access(self) -> None:
+        """Like `require_nodes`, for a question that can also start from an input without any, as a plan can."""
+        if are_nodes_forbidden(self.headers) and self.input.forbids_nodes:
+            raise forbidden_nodes_error(self.place)
 
     def for_sizing(self) -> Cluster:
         """Return a copy for a question that supplies the nodes, so that an input without any is complete."""

@@ -116,6 +116,7 @@ def consolidate(
         ignored_autoscaling.append(NodeAutoscaling(cluster.session, ignored=ignore_reason))
     if any(isinstance(change, ReplacePool) for change in question.changes):
         cluster = cluster.with_autoscaling(False, instance_types=type_file)
+    cluster.require_node_access()
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
     return _shrink(prepared, question, type_file, ignored_autoscaling, observer)
 

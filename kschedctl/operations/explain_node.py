@@ -36,7 +36,9 @@ def explain_node(cluster: Cluster, name: str) -> NodeExplanation:
     if not cluster.options.fixes or not (report.blocks_evictions or keeping_settings(report)):
         return report
     report = _explain(cluster, node)
-    return replace(report, fixes=report.drain.fixes)
+    if report.blocks_evictions:
+        return replace(report, fixes=report.drain.fixes)
+    return replace(report, fixes=[outlook.fix for outlook in report.drain.scale_down if outlook.fix])
 
 
 def _explain(cluster: Cluster, node: Node) -> NodeExplanation:

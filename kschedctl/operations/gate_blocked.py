@@ -56,7 +56,7 @@ def blocked_in_scenario(
         findings.append(failure(outcome.rule, "", workloads=[str(entry.workload) for entry in in_trials]))
     if not any(finding.workloads for finding in findings):
         blocked = list(blocked_in(result))
-    entries = named_by_findings(blocked, findings, verdict.blockers)
+    entries = named_by_findings(blocked, findings, verdict.simulation.cluster.caveats)
     settled = blocked_cluster(baseline.cluster, result, baseline.release)
     stages = {entry.workload: entry.stage for entry in entries if entry.during or entry.stage is None}
     further = {

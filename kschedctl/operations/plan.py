@@ -92,6 +92,7 @@ def plan(
         InputError: The catalogue or the manifests are invalid.
     """
     type_file = read_instance_types(question.catalogue or cluster.session.autoscaling.instance_types, stdin)
+    cluster.require_node_access()
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
     if any(isinstance(change, ReplacePool) for change in question.changes):
         return _plan_pool(prepared, question, type_file, observer)

@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from kschedctl.errors import InputError, Place
 from kschedctl.objects.cluster_autoscaler import PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, EVENTS, KINDS, LEASES, NAMED_KINDS, STORED_KINDS, Kind
@@ -16,6 +17,7 @@ from kschedctl.sources.snapshot import Header, MissingKind, PolicyRule
 NOT_COLLECTED = "NotCollected"
 UNAVAILABLE = "Unavailable"
 TOO_MANY = "TooMany"
+NODES_FORBIDDEN = "the permission to list nodes is missing"
 ROLE_NAME = "kschedctl-reader"
 VERBS = ("list",)
 """The verbs for every kind that is not read by name."""
@@ -47,6 +49,20 @@ def forbidden(kind: Kind, message: str) -> MissingKind:
     return MissingKind(
         resource=kind.resource, reason="Forbidden", message=message, weakens=_missing_effects(kind), rule=_rule(kind)
     )
+
+
+def forbidden_nodes_error(place: Place | None = None) -> InputError:
+    """Return the error for a question that has no answer at all without the Nodes."""
+    hint = (
+        "This question needs the nodes and the pods of all namespaces; `kschedctl snapshot rbac` prints that role. "
+        "Without it, explain shows why pods are stuck, and gate checks quotas and references."
+    )
+    return InputError(NODES_FORBIDDEN, place=place, hint=hint)
+
+
+def are_nodes_forbidden(headers: Iterable[Header]) -> bool:
+    """Return whether a live read was not allowed to list the Nodes."""
+    return any((gap.resource, gap.reason) == ("nodes", "Forbidden") for header in headers for gap in header.missing)
 
 
 def unavailable(kind: Kind, message: str) -> MissingKind:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kschedctl.findings.checks.kinds import KIND_ABSENT, unread_nodes_finding
 from kschedctl.findings.finding import CheckResult, Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import NODES_FORBIDDEN, AppliedObjects, ClusterInput, CreatedPods
+from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.findings.unread_kinds import uncollected_claim
 from kschedctl.findings.wording import (
     EXPORT_STEP,
@@ -132,7 +132,7 @@ def skipped_manifest_directories(manifests: AppliedObjects) -> Iterator[Finding]
 @runs_on(ClusterInput)
 def missing_pods_or_nodes(cluster: ClusterInput) -> Iterator[Finding]:
     """Report nodes without any pods, and pods without their node, which kube-scheduler ignores too."""
-    if cluster.why_no_nodes == NODES_FORBIDDEN and cluster.lacks_nodes(cluster.session):
+    if cluster.forbids_nodes:
         yield replace(unread_nodes_finding(cluster), check=PODS_ON_UNKNOWN_NODES)
         return
     cluster_state = cluster.session.cluster

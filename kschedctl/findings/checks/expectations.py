@@ -104,9 +104,8 @@ def unused_manifests(scenario: CheckedScenario) -> Iterator[Finding]:
 @runs_on(CheckedScenario)
 def unevaluated_violations(scenario: CheckedScenario) -> Iterator[Finding]:
     """Report a drain or the loss of a node that fails only because PVCs or Nodes were not collected."""
-    if scenario.cluster.lacks_nodes(scenario.result.session) and not all(
-        outcome.passed for outcome in scenario.outcomes
-    ):
+    has_failure = not all(outcome.passed for outcome in scenario.outcomes)
+    if scenario.cluster.forbids_nodes or (has_failure and scenario.cluster.lacks_nodes(scenario.result.session)):
         yield unread_nodes_finding(scenario.cluster)
     violations = (
         violation

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.required_kinds import Reading, readings_of
-from kschedctl.findings.subjects import NO_NODES, NODES_FORBIDDEN, AppliedObjects, ClusterInput, CreatedPods
+from kschedctl.findings.subjects import NO_NODES, AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.findings.unread_kinds import Gaps, UnreadKind, unread_versions
 from kschedctl.findings.wording import (
     EXPORT_STEP,
@@ -37,7 +39,7 @@ from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim
 from kschedctl.objects.wording import Wording
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.missing_kinds import UNAVAILABLE
+from kschedctl.sources.missing_kinds import NODES_FORBIDDEN, UNAVAILABLE
 from kschedctl.workloads import WORKLOAD_TYPES, workload_key
 
 PDB_STATUS_MISSING = register(
@@ -145,8 +147,10 @@ def unreadable_kinds(created: CreatedPods) -> Iterator[Finding]:
     # `failed_lists` reports the others.
     gaps = {kind: gap for kind, gap in created.cluster.gaps.items() if gap.reason != UNAVAILABLE}
     readings = [*_dependencies(created, gaps), *_blocking_kinds(created), *_unlisted_classes(created)]
-    yield from gap_findings(gaps, readings, changes=created.effects.changes)
     cluster = created.cluster
+    for finding in gap_findings(gaps, readings, changes=created.effects.changes):
+        # The role that allows listing the Nodes allows these too, so one doubt is enough.
+        yield replace(finding, weight=Weight.NOTE) if cluster.forbids_nodes else finding
     causes = {pod: cause for pod, cause in created.unevaluated.items() if cause != cluster.why_no_nodes}
     yield from unevaluated_findings(causes, cluster.gaps)
     if len(causes) < len(created.unevaluated) or _single_pods_lack_nodes(created):
@@ -162,7 +166,7 @@ def _single_pods_lack_nodes(created: CreatedPods) -> bool:
 
 def unread_nodes_finding(cluster: ClusterInput) -> Finding:
     """Say that no pod can be placed, what was checked all the same, and how to get the Nodes."""
-    if cluster.why_no_nodes == NO_NODES:
+    if not cluster.forbids_nodes:
         return NOT_JUDGED.finding(f"{NO_NODES}, so no pod can be evaluated", commands=[export_command("nodes")])
     checked = ", ".join(words for kind, words in _CHECKED_WITHOUT_NODES.items() if kind not in cluster.gaps)
     evidence = [f"Only the checks that need no nodes were made: {checked}."]

@@ -24,6 +24,8 @@ def with_pod_advice(report: Explanation) -> Explanation:
 def _advised(entry: Blocked, report: Explanation) -> Blocked:
     if entry.stage != "schedule" or report.outcome != "Unschedulable":
         return entry
+    if report.simulated_answer() == "undecided":  # a check has found the cause, and not the scheduler
+        return entry
     if not report.cluster.nodes:
         cause = replace(entry.cause, reason="the cluster has no nodes", next_step="Add a node")
         return replace(entry, cause=cause)

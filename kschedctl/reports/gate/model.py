@@ -161,10 +161,12 @@ class ScenarioVerdict(Struct, frozen=True):
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `ScenarioResult.simulated_answer`."""
+        cluster = self.simulation.cluster
+        if cluster.unevaluated and not cluster.nodes:  # only a pod that fails before it needs a node decides
+            return "no" if self.simulation.simulated_answer() == "no" and not self.meets_expectations else "undecided"
         if self.meets_expectations:
             return "error" if self._has_unexplained_pod_error() else "yes"
-        cluster = self.simulation.cluster
-        if self.simulation.undecided or (cluster.unevaluated and not cluster.nodes):
+        if self.simulation.undecided:
             return "undecided"
         if self._has_unexplained_pod_error() or self.simulation.not_judged:
             return "error"

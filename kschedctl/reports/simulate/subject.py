@@ -72,7 +72,8 @@ def simulation_answer(report: Simulation) -> Answer:
         if unevaluated_pods.issuperset(group.pods)
         for workload in (group.workload, *group.other_workloads)
     }
-    blocked = [entry for entry in blocked if entry.workload not in unevaluated]
+    unevaluated -= {named_workload(name) for caveat in answer.caveats if caveat.blocks for name in caveat.workloads}
+    blocked = [entry for entry in blocked if entry.workload not in unevaluated or entry.stage == "create"]
     earlier = already_pending_workloads(report)
     blocked.sort(key=lambda entry: (entry.workload in earlier, entry.cause.type == "Preempted"))
     return replace(answer, blocked=blocked)

@@ -13,6 +13,7 @@ from kschedctl.objects.node_selection import ALL_NODES, did_you_mean, match_node
 from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.store import Store
+from kschedctl.sources.missing_kinds import are_nodes_forbidden, forbidden_nodes_error
 from kschedctl.workloads.references import ResolvedReference, match_reference
 
 __all__ = [
@@ -47,6 +48,8 @@ def find_nodes(world: Store, target: str) -> list[Node]:
         return select_nodes(remaining, target)
     except UsageError:
         if isinstance(world, ApiState):
+            if not world.loaded.nodes and are_nodes_forbidden(world.autoscaling.loaded.headers):
+                raise forbidden_nodes_error() from None
             _reject_removed_nodes(world, target, {node.name for node in remaining})
         raise
 

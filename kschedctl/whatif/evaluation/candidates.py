@@ -33,8 +33,10 @@ from kschedctl.sources.document import raise_all
 from kschedctl.sources.older_api_versions import OLDER_VERSIONS
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.workloads import WORKLOAD_TYPES, Expansion, Workload, expand, with_generated_claims
-from kschedctl.workloads.daemon_set import pinned_node
+from kschedctl.workloads.daemon_set import daemon_pod_spec, pinned_node
+from kschedctl.workloads.generate_name import generated_names
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.pod_template import pod_from_template
 from kschedctl.workloads.release import ignored_hooks
 from kschedctl.workloads.replica_sets import expand_deployment, expand_replicas
 from kschedctl.workloads.stateful_set import desired_ordinals, expand_stateful_set
@@ -90,6 +92,9 @@ def template_pod(
 def _daemon_set_pods(workload: DaemonSet, objects: Sequence[TopLevel], used_names: set[str]) -> Iterator[Pod]:
     """Yield a pod for each eligible node. It takes the name, and so the place, of the pod that runs there."""
     store = Store(objects)
+    if not store.nodes:  # they may only be unread, and admission needs none
+        name = next(generated_names(f"{workload.name}-", used_names))
+        yield pod_from_template(workload.spec.template, workload, name, spec=daemon_pod_spec(workload))
     pod_name_by_node = {pinned_node(pod): pod.name for pod in store.pods_of(workload)}
     for pod in expand(workload, nodes=store.nodes, taken=used_names).pods:
         yield replace(pod, metadata=replace(pod.metadata, name=pod_name_by_node.get(pinned_node(pod), pod.name)))
