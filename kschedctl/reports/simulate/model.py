@@ -407,7 +407,7 @@ class Simulation(DiagnosedReport, frozen=True, kw_only=True):
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""
-        if self.failed:
+        if self.failed and not self.undecided:
             return "no" if self.cluster.rejects_manifests else "error"
         return "yes" if self.fits else "undecided" if self.undecided else "no"
 

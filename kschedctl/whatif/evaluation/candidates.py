@@ -34,8 +34,8 @@ from kschedctl.sources.older_api_versions import OLDER_VERSIONS
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.workloads import WORKLOAD_TYPES, Expansion, Workload, expand, with_generated_claims
 from kschedctl.workloads.daemon_set import daemon_pod_spec, pinned_node
-from kschedctl.workloads.generate_name import generated_names
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.names import generated_names
 from kschedctl.workloads.pod_template import pod_from_template
 from kschedctl.workloads.release import ignored_hooks
 from kschedctl.workloads.replica_sets import expand_deployment, expand_replicas
