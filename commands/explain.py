@@ -142,7 +142,8 @@ def explain(
     from .inputs import load_cluster
     from .output import observer_for, writer_for
     from .pod_arguments import named_nodes, split_arguments
-    from .pod_selection import print_pod_results, select_pods
+    from .pod_results import print_pod_results
+    from .pod_selection import select_pods
     from .progress import progress_observer
     from .question_scope import QuestionScope
     from .timings import collect_timings

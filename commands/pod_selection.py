@@ -1,10 +1,9 @@
-"""Pod selection and output shared by `explain` and `preempt`."""
+"""Select the pods that `explain` and `preempt` are asked about."""
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from functools import cache
 from itertools import chain
 from typing import TYPE_CHECKING, Generic, TypeVar
 
@@ -12,6 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
+from kschedctl.findings.checks.past_preemptions import may_have_evictions
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
@@ -22,34 +22,25 @@ from kschedctl.operations.pod_selection import (
     PodEvaluationRequest,
     caveats_if_none,
     is_new_in,
-    overview_of,
     request_for_reference,
     requests_for_pending_pods,
     requests_for_resizes,
     requests_from_manifests,
 )
-from kschedctl.reports.document import ReportDocument
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started
-from kschedctl.reports.explain.pending_overview import HeadlineBuilder, no_pending_pods_document, overview_document
 from kschedctl.reports.model import Caveat, Report
-from kschedctl.reports.report_list import ReportList
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.sources.paths import rereadable
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 from kschedctl.writers.formats import Format
-from kschedctl.writers.writer_loading import Writer
 
 from .change_options import PreparedChanges
-from .errors import ExitCode
 from .inputs import load_cluster, load_clusters
-from .one_screen import MAX_REPORTS, document_context, one_screen
 from .options import ClusterOptions, ManifestOptions, ReportOptions, SchedulerOptions
-from .output import ReportedAnswers, display_options, emit_chunks
 from .pod_arguments import split_arguments
 from .question_scope import QuestionScope
-from .save_fix import FixFile, save_first_fix
 
 if TYPE_CHECKING:
     from kschedctl.observer import Observer
@@ -76,7 +67,11 @@ class SelectedPods(Struct, frozen=True):
     hint: str = ""
     """If that namespace has no pending pods: where others are."""
     caveats: Sequence[Caveat] = ()
-    """If nothing is pending: what may hide a pending pod from the input."""
+    """If nothing is pending: what may hide a pending pod from the input. Also `eviction_note`."""
+    evicted: Sequence[Explanation] = ()
+    """The reports on the named pods that no longer run."""
+    eviction_note: Caveat | None = None
+    """If no pod was named: the recent evictions."""
 
     @property
     def is_empty(self) -> bool:
@@ -92,7 +87,7 @@ class SelectedPods(Struct, frozen=True):
         """Search for the fixes with which all of them pass."""
         from kschedctl.operations.shortfalls import fixes_for_selection
 
-        return fixes_for_selection(self.requests, self.stuck)
+        return fixes_for_selection(self.requests, self.stuck) if self.requests or self.stuck else []
 
     def evaluate(self, evaluate_pod: Callable[[PodEvaluationRequest], A]) -> Iterable[A]:
         """Evaluate the pods. Pending pods can number thousands, so they are evaluated lazily."""
@@ -106,8 +101,11 @@ class SelectedPods(Struct, frozen=True):
         if any(request.base_cluster is not None for request in self.requests):
             from kschedctl.operations.shortfalls import explain_missing_first
 
-            return list(explain_missing_first(self.requests, explain_one))
-        return chain(self.evaluate(explain_one), self.stuck.reports if self.stuck else ())
+            return [*self.evicted, *explain_missing_first(self.requests, explain_one)]
+        reports = chain(self.evicted, self.evaluate(explain_one), self.stuck.reports if self.stuck else ())
+        if (note := self.eviction_note) is None:
+            return reports
+        return (replace(report, recent_evictions=note.reason) for report in reports)
 
 
 class _LazyResults(Struct, Generic[A], frozen=True):
@@ -118,18 +116,6 @@ class _LazyResults(Struct, Generic[A], frozen=True):
 
     def __iter__(self) -> Iterator[A]:
         return map(self.evaluate, self.requests)
-
-
-class _OutcomeRecorder(Struct, Generic[A], frozen=True):
-    """Passes results to the writer and records what the exit code depends on."""
-
-    results: Iterable[A]
-    verdicts: ReportedAnswers
-
-    def __iter__(self) -> Iterator[A]:
-        for pod_report in self.results:
-            self.verdicts.add(pod_report)
-            yield pod_report
 
 
 def select_pods(
@@ -186,19 +172,41 @@ def select_after_changes(
 ) -> SelectedPods:
     """Change the cluster, and select pods by manifest or name, or else all pending pods."""
     if manifest_paths or object_references:
-        return SelectedPods(_pod_requests(cluster, changes, manifest_paths, object_references, namespace, observer))
+        evicted = _evicted_reports(cluster, object_references, namespace) if with_shortfalls else {}
+        references = [reference for reference in object_references if reference not in evicted]
+        requests = _pod_requests(cluster, changes, manifest_paths, references, namespace, observer)
+        return SelectedPods(requests, evicted=list(evicted.values()))
     cluster = changes.apply_to(cluster)
     namespace = explicit_namespace(namespace)
     stuck = _stuck_workloads(cluster, namespace) if with_shortfalls else None
     pending_requests = stuck.pending if stuck else requests_for_pending_pods(cluster, namespace)
     resize_requests = requests_for_resizes(cluster, namespace) if with_resizes else []
     selection = SelectedPods(pending_requests, True, stuck, resize_requests, namespace)
+    if stuck and (note := _eviction_note(stuck)):
+        selection = replace(selection, eviction_note=note, caveats=[note])
     if pending_requests or (stuck and stuck.reports) or resize_requests:
         return selection
     if Pod in cluster.absent:  # the input is probably not a cluster at all
         cluster.require_nodes()
     hint = _other_namespaces_hint(cluster, namespace)
-    return replace(selection, hint=hint, caveats=caveats_if_none(cluster, namespace))
+    return replace(selection, hint=hint, caveats=[*caveats_if_none(cluster, namespace), *selection.caveats])
+
+
+def _evicted_reports(cluster: Cluster, references: Sequence[str], namespace: str | None) -> dict[str, Explanation]:
+    """Explain those of the named pods that were evicted."""
+    if not (references and cluster.input.cached(may_have_evictions)):
+        return {}
+    from kschedctl.operations.evicted_pods import explain_evicted  # few inputs have an eviction
+
+    return {text: report for text in references if (report := explain_evicted(cluster, text, namespace))}
+
+
+def _eviction_note(stuck: StuckWorkloads) -> Caveat | None:
+    if not stuck.cluster.input.cached(may_have_evictions):
+        return None
+    from kschedctl.operations.evicted_pods import recent_evictions_note  # few inputs have an eviction
+
+    return recent_evictions_note(stuck)
 
 
 def _stuck_workloads(cluster: Cluster, namespace: str | None) -> StuckWorkloads:
@@ -356,82 +364,3 @@ def _other_namespaces_hint(cluster: Cluster, namespace: str | None) -> str:
         if namespace != "default" and any(type(obj) is Namespace for obj in cluster.objects):
             raise UsageError(f"namespace {namespace!r} not found", hint="Check -n, or use -A.")
     return hint
-
-
-def print_pod_results(
-    selection: SelectedPods,
-    pod_reports: Iterable[A],
-    write_report: Writer[A],
-    headline: HeadlineBuilder,
-    report: ReportOptions,
-    *,
-    has_details: bool = False,
-    fix_file: FixFile | None = None,
-) -> ExitCode:
-    """Print the results and return the exit code.
-
-    The default view is one screen, unless `has_details` says that an option asks for more. In other views, a list of
-    several pending pods or stuck workloads starts with an overview. `fix_file` gets the first fix.
-    """
-    named_reports = [] if selection.pending else list(pod_reports)
-    outcome_recorder = _OutcomeRecorder(named_reports or pod_reports, ReportedAnswers(caveats=selection.caveats))
-    display = display_options(report)
-    shared_fixes = cache(selection.shared_fixes)
-    report_list = ReportList(outcome_recorder, shared_fixes, selection.caveats)
-
-    def find_fixes() -> list[FixReport]:
-        summary = report_list.summary
-        # The pods of a long list have no fixes of their own.
-        return summary.fixes or (shared_fixes() if summary.verdict == "no" else [])
-
-    if selection.is_empty:
-        scope = f"namespace {selection.namespace}" if selection.namespace else "the cluster"
-        document = no_pending_pods_document(selection.caveats, document_context(display), scope, selection.hint)
-        chunks = write_report(report_list, display, [document])
-    elif report.output is Format.TABLE and not report.quiet and not has_details:
-        reports = [
-            pod_report if index < MAX_REPORTS else pod_report.outline() for index, pod_report in enumerate(report_list)
-        ]
-        chunks = one_screen(write_report, reports, display, find_fixes)
-    else:
-        overviews = _overviews(selection, named_reports, headline, report, shared_fixes)
-        chunks = write_report(report_list, display, overviews)
-    emit_chunks(chunks, report)
-    save_first_fix(fix_file, report_list.summary.fixes if fix_file else ())
-    return outcome_recorder.verdicts.exit_code(report)
-
-
-def _overviews(
-    selection: SelectedPods,
-    named_reports: Sequence[Report],
-    headline: HeadlineBuilder,
-    report: ReportOptions,
-    find_fixes: Callable[[], Sequence[FixReport]],
-) -> list[ReportDocument]:
-    """Return what precedes the reports. Building an overview raises any error before output starts."""
-    stuck = selection.stuck
-    failures = [named for named in named_reports if isinstance(named, Explanation) and named.verdict == "no"]
-    if not (failures[1:] or (stuck is not None and stuck.has_several_causes)):
-        return (
-            [_pending_overview(selection.requests, headline)] if selection.pending and selection.requests[1:] else []
-        )
-    is_quiet_terminal = report.quiet and report.output in (Format.TABLE, Format.WIDE)
-    if is_quiet_terminal or report.output in (Format.JSON, Format.YAML, Format.NAME):
-        if stuck is not None:
-            overview_of(selection.requests)  # only for its errors
-        return []
-    from kschedctl.reports.explain.several import overview_documents
-
-    context = document_context(display_options(report))
-    return overview_documents(stuck.outlines() if stuck else failures, context, find_fixes)
-
-
-def _pending_overview(requests: Sequence[PodEvaluationRequest], headline: HeadlineBuilder) -> ReportDocument:
-    overview = overview_of(requests)
-    first_request = requests[0]
-    overview_headline = headline(overview)
-    summary = first_request.cluster_summary
-    if first_request.cluster.autoscales and (scale_up := first_request.simulate_scale_up()):
-        summary = scale_up.summarize(summary)
-        overview_headline = f"{overview_headline} (with autoscaling)"
-    return overview_document(overview, overview_headline, summary)

@@ -76,7 +76,8 @@ def preempt(
     from kschedctl.reports.explain.pending_overview import preempt_headline
 
     from .output import observer_for, writer_for
-    from .pod_selection import print_pod_results, select_pods
+    from .pod_results import print_pod_results
+    from .pod_selection import select_pods
     from .timings import collect_timings
 
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)

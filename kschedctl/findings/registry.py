@@ -26,6 +26,7 @@ SIMULATION_TOPICS: Final = frozenset(
         "foreign_evictions",
         "orders",
         "patches",
+        "placement",
         "pool_replacements",
         "right_sizing",
         "rollouts",

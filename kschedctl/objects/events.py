@@ -61,7 +61,7 @@ class CoreEvent(TopLevel, frozen=True):
     series: EventSeries | None = None
     related: InvolvedObject | None = None
     kschedctl_controller: str = ""
-    """For a preempted pod, its name without the generated suffix. Redaction would otherwise hide its controller."""
+    """For an evicted pod, its name without the generated suffix. Redaction would otherwise hide its controller."""
 
     @property
     def component(self) -> str:

@@ -212,6 +212,8 @@ class PodStatus(KubeObject, frozen=True):
     """Replaces `node_allocatable_resource_claim_statuses` in 1.38."""
     reason: str = ""
     """Why the kubelet rejected or evicted the pod, such as `OutOfcpu`."""
+    message: str = ""
+    """The kubelet's words for `reason`. A snapshot keeps them only for an evicted pod."""
 
 
 class Pod(TopLevel, frozen=True):

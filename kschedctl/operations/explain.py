@@ -184,11 +184,34 @@ def explain_request(
     is_held = kueue is not None and not kueue.admitted
     if search_limits is not None and not is_held and evaluation_request.cluster.options.fixes:
         report = _with_fixes(report, evaluation_request, rejection, scale_up, search_limits, fix_costs, observer)
+    with_fixes = search_limits is not None and evaluation_request.cluster.options.fixes
+    report = _with_other_pods(report, evaluation_request, with_fixes=with_fixes)
     if not report.blocked_workloads:
         return report
     from kschedctl.reports.explain.pod_advice import with_pod_advice  # only a failure needs it
 
     return with_pod_advice(report)
+
+
+def _with_other_pods(report: Explanation, request: PodEvaluationRequest, *, with_fixes: bool) -> Explanation:
+    """Add where the workload's pods run now, or how many replicas of its manifest fit."""
+    workload = request.workload
+    if (workload is not None and workload.from_cluster) or (report.pod.exists and report.pod.running_on):
+        from kschedctl.operations.present.running import with_running_pods  # a new pod does not need it
+
+        return with_running_pods(report, request, with_fixes=with_fixes)
+    has_more_pods = workload is not None and ((workload.pods or 0) > 1 or workload.kind == "CronJob")
+    # A group was evaluated as a whole, and extenders are called only for the pod that the report shows.
+    if (
+        has_more_pods
+        and report.scheduled
+        and report.verdict != "no"
+        and not (report.group or request.cluster.transport)
+    ):
+        from kschedctl.operations.present.replicas import with_replica_fit  # one pod needs no simulation
+
+        return with_replica_fit(report, request, with_fixes=with_fixes)
+    return report
 
 
 def _with_fixes(

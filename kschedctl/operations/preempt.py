@@ -92,6 +92,8 @@ def evaluate_preemption(
     `rooms` includes every node's capacity in the report. `with_fixes` searches for fixes if preemption does not help.
     """
     report = _with_new_nodes(evaluation_request, rooms=rooms)
+    if report.pod.exists and report.pod.running_on:
+        report = replace(report, past_victims=_past_victims(evaluation_request))
     is_rejected = report.outcome == "Unschedulable" or (report.verdict == "no" and report.outcome != "Preempts")
     if is_rejected and not report.resize:
         from kschedctl.operations.explain import explain_request  # only a failure needs it
@@ -107,6 +109,25 @@ def evaluate_preemption(
         settled = blocked.blocked_cluster(evaluation_request.cluster, release=evaluation_request.release)
         report = blocked.with_blocked_pod(report, settled, evaluation_request.pod, resize_cause(report))
     return report
+
+
+def _past_victims(request: PodEvaluationRequest) -> list[str]:
+    """Name the pods that Events show a running pod to have preempted."""
+    from kschedctl.simulation.recorded_evictions import past_evictions  # a new pod has no past
+
+    assert isinstance(request.pod, PodRecord)
+    metadata = request.pod.pod.metadata
+    victims = []
+    for eviction in past_evictions(request.cluster.session.autoscaling.loaded):
+        if eviction.event is None or (preemptor := eviction.event.related) is None:
+            continue
+        if preemptor.uid and metadata.uid:
+            is_preemptor = preemptor.uid == metadata.uid
+        else:
+            is_preemptor = f"{preemptor.namespace}/{preemptor.name}" == request.pod.full_name
+        if is_preemptor:
+            victims.append(eviction.pod.full_name)
+    return victims
 
 
 def _with_new_nodes(request: PodEvaluationRequest, *, rooms: bool) -> Preemption:

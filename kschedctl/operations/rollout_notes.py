@@ -7,12 +7,20 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.findings.checks.placement import REPLICAS_END_TOGETHER
 from kschedctl.objects.meta import TopLevel
 from kschedctl.operations.cluster import Cluster
+from kschedctl.reports.model import Caveat
+from kschedctl.reports.summaries import caveat_of
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.apply import apply_manifests
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.whatif.rollout_spread import SpreadAfterRollout, spreads_after_rollout, with_spread_per_revision
+from kschedctl.whatif.rollout_spread import (
+    SpreadAfterRollout,
+    newly_together,
+    spreads_after_rollout,
+    with_spread_per_revision,
+)
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.whatif.simulate import simulate as run_plan
 from kschedctl.workloads import WorkloadKey, workload_key
@@ -41,6 +49,49 @@ def spread_notes(
         list(_uneven_spread_notes(cluster, options, spec, simulation_result, violated_spreads)),
         list(_cross_revision_notes(simulation_result, spreads)),
     )
+
+
+def together_caveats(
+    cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, result: SimulationResult
+) -> Iterator[Caveat]:
+    """Yield a note for each rollout that leaves replicas together which were apart."""
+    if not (together := newly_together(result.api_state, result.rollouts)):
+        return
+    from kschedctl.causes.placement.wording import located_in  # few rollouts end that way
+
+    repaired = _apart_per_revision(cluster, options, spec, result, list(together))
+    places = spec.release.workload_locations if spec.release else {}
+    for key, distribution in together.items():
+        count = distribution.counts[distribution.fullest]
+        place = located_in(distribution.topology_key, distribution.fullest)
+        message = f"the rollout leaves {'both' if count == 2 else f'all {count:,}'} pods of {key.full_name} {place}"
+        evidence = ["They run apart now."]
+        step = ""
+        if key in repaired:
+            message += ", because its spread constraint also counts the old pods"
+            step = f"Add matchLabelKeys: [{HASH_LABEL}] to that constraint. With it, the simulated pods end apart"
+        finding = REPLICAS_END_TOGETHER.finding(
+            message, [key], place=places.get(key), evidence=evidence, next_step=step
+        )
+        caveat = caveat_of(finding, cluster.allowed_caveats)
+        # The headline is for a workload that has asked to be spread.
+        yield caveat if distribution.rule else replace(caveat, summary="")
+
+
+def _apart_per_revision(
+    cluster: Cluster,
+    options: SchedulingOptions,
+    spec: SimulationSpec,
+    result: SimulationResult,
+    workloads: Sequence[WorkloadKey],
+) -> set[WorkloadKey]:
+    """Return the workloads whose replicas end apart if their constraints count only the new revision."""
+    manifests = with_spread_per_revision(spec.manifests, workloads)
+    changed = {workload_key(new) for new, old in zip(manifests, spec.manifests, strict=True) if new != old}
+    if not changed or len(result.tasks) > _MAX_PODS_TO_RESIMULATE:
+        return set()
+    trial = run_plan(cluster.session, options, replace(spec, manifests=manifests))
+    return changed.difference(newly_together(trial.api_state, trial.rollouts)) if trial.succeeds else set()
 
 
 def _uneven_spread_notes(

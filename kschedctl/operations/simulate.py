@@ -29,10 +29,11 @@ from kschedctl.operations.cluster import Cluster, announce_failure
 from kschedctl.operations.inspectors import inspector
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation, head_of
-from kschedctl.operations.rollout_notes import spread_notes
+from kschedctl.operations.rollout_notes import spread_notes, together_caveats
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.simulate.build import simulation_report
 from kschedctl.reports.simulate.model import Simulation
+from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.scheduler.arrivals import load_arrivals
 from kschedctl.simulation.scheduler.replay import ReplaySettings
@@ -163,7 +164,8 @@ def _diagnose(
             return report
         uneven_notes, background_notes = spread_notes(cluster, options, spec, result)
         notes = [*report.notes, *uneven_notes, *background_notes]
-        return replace(report, notes=notes, background_notes=background_notes)
+        summary = with_caveats(report.cluster, *together_caveats(cluster, options, spec, result))
+        return replace(report, cluster=summary, notes=notes, background_notes=background_notes)
 
     main = Question(simulate_and_resume)
     simulated = SimulatedQuestion(

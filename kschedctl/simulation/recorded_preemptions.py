@@ -26,7 +26,7 @@ class RecordedPreemptions:
         self.records = records
         latest_first = sorted(records.events(PREEMPTED), key=lambda record: -(record.seconds or 0))
         self._events = group_pairs(
-            (self._workload_of(event.namespace, event.involved_object.name, event.kschedctl_controller), event)
+            (self.workload_of(event.namespace, event.involved_object.name, event.kschedctl_controller), event)
             for record in latest_first
             if (event := record.event)
         )
@@ -48,11 +48,11 @@ class RecordedPreemptions:
         if related.name and related.kind not in ("", "Pod"):
             return WorkloadKey(related.kind, namespace, related.name)
         if related.name:
-            return self._workload_of(namespace, related.name, related.name.rpartition("-")[0])
+            return self.workload_of(namespace, related.name, related.name.rpartition("-")[0])
         store = self.records.store
         return next((store.workload_of(pod) for pod in store.all(Pod) if pod.metadata.uid == related.uid != ""), None)
 
-    def _workload_of(self, namespace: str, name: str, stem: str) -> WorkloadKey:
+    def workload_of(self, namespace: str, name: str, stem: str) -> WorkloadKey:
         """Return a pod's workload. If the pod is gone, `stem`, its name without the suffix, names its controller."""
         store = self.records.store
         if (pod := store.find(Pod, name, namespace)) is not None:

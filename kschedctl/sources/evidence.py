@@ -128,7 +128,7 @@ class Evidence:
         earlier = self._events.get(key)
         if earlier is None or (epoch_seconds(event.last_seen) or 0) >= (epoch_seconds(earlier.last_seen) or 0):
             self._events[key] = replace(
-                _with_preemption_parties(event) if event.reason == PREEMPTED else replace(event, related=None),
+                _with_eviction_parties(event) if is_eviction_event(event) else replace(event, related=None),
                 api_version="v1",
                 kind=EVENTS.kind,
                 metadata=ObjectMeta(
@@ -141,12 +141,20 @@ class Evidence:
             )
 
 
-def _with_preemption_parties(event: CoreEvent) -> CoreEvent:
+def is_eviction_event(event: CoreEvent) -> bool:
+    """Return whether an Event records that a pod was evicted or preempted."""
+    from kschedctl.products.evictors import evictor_of_event  # many inputs have no Events
+
+    return evictor_of_event(event) is not None
+
+
+def _with_eviction_parties(event: CoreEvent) -> CoreEvent:
     """Move what identifies the two workloads to fields that survive redaction."""
     match = _PREEMPTOR_UID.match(event.message)
+    preemptor = event.related or (InvolvedObject("v1", "Pod", uid=match[1]) if match else None)
     return replace(
         event,
-        related=event.related or (InvolvedObject("v1", "Pod", uid=match[1]) if match else None),
+        related=preemptor if event.reason == PREEMPTED else None,
         kschedctl_controller=event.kschedctl_controller or event.involved_object.name.rpartition("-")[0],
     )
 
@@ -162,7 +170,7 @@ def _decode(source: Mapping[str, Any] | msgspec.Raw | memoryview, decoder: msgsp
 def without_irrelevant_events(objects: Sequence[TopLevel]) -> list[TopLevel]:
     """Drop the Events of pods that are healthy or deleted, and of kinds that neither are read nor own what is read.
 
-    Preemptions are kept, since their pods are always deleted.
+    Evictions and preemptions are kept, since their pods are usually deleted.
     """
     if not any(type(obj) is CoreEvent for obj in objects):
         return list(objects)
@@ -174,7 +182,7 @@ def without_irrelevant_events(objects: Sequence[TopLevel]) -> list[TopLevel]:
     def is_relevant(event: CoreEvent) -> bool:
         involved = event.involved_object
         if involved.kind == "Pod":
-            return event.reason == PREEMPTED or (involved.namespace or event.namespace, involved.name) in failing_pods
+            return is_eviction_event(event) or (involved.namespace or event.namespace, involved.name) in failing_pods
         return (involved.kind in read_kinds and involved.kind != "Service") or event.is_failed_create
 
     return [obj for obj in objects if type(obj) is not CoreEvent or is_relevant(obj)]

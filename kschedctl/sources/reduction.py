@@ -165,6 +165,8 @@ def _generic_metadata(metadata: Mapping[str, object], keep_annotations: Annotati
 
 
 def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
+    if status.message:
+        status = replace(status, message=bounded(status.message) if status.reason == "Evicted" else "")
     if status.container_statuses or status.init_container_statuses:
         status = replace(
             status,

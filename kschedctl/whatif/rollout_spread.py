@@ -13,11 +13,18 @@ from msgspec.structs import replace
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.manifest_spec import with_pod_spec
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.plugins.pod_topology_spread import PodTopologySpread
 from kschedctl.scheduler.plugins.spread_counts import HardConstraintCounts
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.own_nodes import own_nodes
+from kschedctl.whatif.pod_distribution import PodDistribution, bound_pods, domain_of, spread_rules, uneven_distribution
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.replica_sets import HASH_LABEL
 
@@ -90,6 +97,32 @@ def spreads_after_rollout(
             ):
                 spreads[tracked_pod.workload, constraint.topology_key] = spread
     return list(spreads.values())
+
+
+def newly_together(api_state: ApiState, rollouts: Sequence[RolloutResult]) -> dict[WorkloadKey, PodDistribution]:
+    """Return the workloads whose rollouts leave all replicas in one domain, although they were apart and could be."""
+    together = {}
+    for key in (rollout.workload for rollout in rollouts if not rollout.stuck):
+        pods = bound_pods(api_state, key)
+        if len(pods) < 2:
+            continue
+        topology_keys = {HOSTNAME, *(rule.term.topology_key for rule in spread_rules(pods[0]))}
+        if all(len(_domains_of(pods, api_state, topology_key)) > 1 for topology_key in topology_keys):
+            continue  # this spares most rollouts a look at every node
+        distribution = uneven_distribution(api_state, pods)
+        if distribution is None or not (distribution.is_together and distribution.needs_attention):
+            continue
+        topology_key = distribution.topology_key
+        earlier_domains = _domains_of(bound_pods(api_state.loaded, key), api_state.loaded, topology_key)
+        usable_nodes = own_nodes(pods[0], api_state.nodes, api_state.find).in_service
+        if len(earlier_domains) > 1 and len({domain_of(node, topology_key) for node in usable_nodes}) > 1:
+            together[key] = distribution
+    return together
+
+
+def _domains_of(pods: Sequence[Pod], store: Store, topology_key: str) -> set[str | None]:
+    nodes = filter(None, (store.find(Node, pod.spec.node_name) for pod in pods))
+    return {domain_of(node, topology_key) for node in nodes}
 
 
 def with_spread_per_revision(objects: Sequence[TopLevel], workloads: Sequence[WorkloadKey]) -> list[TopLevel]:

@@ -1,19 +1,28 @@
-"""Checks for a single decision that kube-scheduler would not carry out as shown."""
+"""Checks for decisions that kube-scheduler would not carry out as shown, or that rest on missing requests."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import SinglePod
+from kschedctl.findings.subjects import CreatedPods, SinglePod
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.cycle.node_search import num_feasible_nodes_to_find
 from kschedctl.scheduler.cycle.options import Sampling
 from kschedctl.scheduler.framework.configuration import DefaultPreemptionArgs
+from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
 
+NO_REQUESTS = register(
+    "no-requests",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "Pods fit, pile up on a node or get no new node because they request no cpu or memory.",
+    "the pods of {} request no cpu or memory",
+)
 ALL_NODES_SCORED = register(
     "all-nodes-scored", Stage.SCHEDULE, Weight.NOTE, "kube-scheduler would score only a sample of the feasible nodes."
 )
@@ -101,3 +110,49 @@ def node_name(single_pod: SinglePod) -> Iterator[Finding]:
             f"spec.nodeName is set to {node}, so kube-scheduler never sees this pod",
             evidence=[f"The kubelet of {node} admits or rejects it."],
         )
+
+
+@runs_on(SinglePod)
+def single_pod_without_requests(single_pod: SinglePod) -> Iterable[Finding]:
+    """Note missing requests that matter on the pod's node, or on those of its running replicas."""
+    decision = single_pod.decision
+    if decision is None or any(decision.pod.pod_class.requests.values()):
+        return ()
+    cluster = decision.cluster
+    owner = decision.pod.pod_class.controller
+    replicas = [
+        pod
+        for pod in (cluster.pods.records if owner else ())
+        if pod.namespace == decision.pod.namespace and _controller_name(pod) == _controller_name(decision.pod)
+    ]
+    placed = [(int(cluster.pods.node[pod.id]), pod) for pod in replicas]
+    current_node = single_pod.pod.pod.node_name if isinstance(single_pod.pod, PodRecord) else ""
+    if (row := cluster.row_of(current_node or decision.selected_node or "")) is not None:
+        placed.append((row, single_pod.pod if isinstance(single_pod.pod, PodRecord) else decision.pod))
+    return _without_requests(single_pod.cluster.session, placed)
+
+
+def _controller_name(pod: PodRecord) -> str:
+    owner = pod.pod_class.controller
+    return owner.name if owner else ""
+
+
+@runs_on(CreatedPods)
+def created_pods_without_requests(created: CreatedPods) -> Iterable[Finding]:
+    """Note missing requests that matter for the pods of a simulation."""
+    return () if created.is_trial else bound_without_requests(created.session, created.pods)
+
+
+def bound_without_requests(session: Session, pods: Iterable[PodRecord]) -> Iterable[Finding]:
+    """Note missing requests that matter for those of the pods that have a node."""
+    rows = session.cluster.pods.node
+    placed = [(int(rows[pod.id]), pod) for pod in pods if not any(pod.pod_class.requests.values())]
+    return _without_requests(session, placed)
+
+
+def _without_requests(session: Session, pods_with_rows: Sequence[tuple[int, PodRecord]]) -> Iterable[Finding]:
+    if not (placed := [(row, pod) for row, pod in pods_with_rows if row >= 0]):
+        return ()
+    from kschedctl.findings.missing_requests import missing_request_findings  # most pods have requests
+
+    return missing_request_findings(NO_REQUESTS, session, placed)

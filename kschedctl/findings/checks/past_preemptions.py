@@ -1,4 +1,4 @@
-"""A check for the pods that a workload has recently lost to preemption."""
+"""Checks for the pods that a workload has recently lost to preemption or eviction."""
 
 from __future__ import annotations
 
@@ -10,9 +10,12 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, SinglePod
 from kschedctl.findings.wording import title_of
 from kschedctl.objects.events import PREEMPTED, CoreEvent
+from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.simulation.stages import Stage
+from kschedctl.sources.evidence import is_eviction_event
 from kschedctl.workloads import WorkloadKey
 
 if TYPE_CHECKING:
@@ -21,6 +24,43 @@ if TYPE_CHECKING:
 RECENTLY_PREEMPTED = register(
     "recently-preempted", Stage.SCHEDULE, Weight.NOTE, "An Event shows that a pod of the workload was preempted."
 )
+RECENTLY_EVICTED = register(
+    "recently-evicted", Stage.EVICT, Weight.NOTE, "An Event or a pod's status shows that a pod was evicted."
+)
+
+
+def may_have_evictions(cluster: ClusterInput) -> bool:
+    """Return whether it is worth importing the code that reads evictions."""
+    return any(map(_may_record_eviction, cluster.objects))
+
+
+def _may_record_eviction(obj: TopLevel) -> bool:
+    if type(obj) is CoreEvent:
+        return is_eviction_event(obj)
+    if type(obj) is not Pod or not (obj.is_terminal or obj.is_terminating):
+        return False
+    return bool(obj.status.reason) or any(condition.type == "DisruptionTarget" for condition in obj.status.conditions)
+
+
+@runs_on(SinglePod)
+def other_evictions(single_pod: SinglePod) -> Iterator[Finding]:
+    """Report the recent evictions of a pod's workload, apart from the preemptions that Events record."""
+    cluster = single_pod.cluster
+    decision = single_pod.decision
+    if decision is None or not cluster.cached(may_have_evictions):
+        return
+    from kschedctl.findings.eviction_words import eviction_wording, evictions_summary  # few inputs have an eviction
+    from kschedctl.simulation.recorded_evictions import past_evictions
+
+    workload = root_owner(decision.pod.pod, decision.cluster.objects)
+    evictions = [
+        eviction
+        for eviction in past_evictions(cluster.session.autoscaling.loaded)
+        if eviction.workload == workload and eviction.is_recent and eviction.reason != PREEMPTED
+    ]
+    if evictions:
+        evidence = eviction_wording(evictions[0]).evidence
+        yield RECENTLY_EVICTED.finding(evictions_summary(evictions), [workload], evidence=evidence)
 
 
 @runs_on(SinglePod)
@@ -40,8 +80,8 @@ def past_preemptions(single_pod: SinglePod) -> Iterator[Finding]:
         return
     latest = events[0]
     preemptor = preemptions.preemptor(latest)
-    priority = _priority_of(preemptor, store, cluster) if preemptor else None
-    message = f"a pod of {_with_priority(workload, _priority_of(workload, store, cluster))} was preempted"
+    priority = priority_of(preemptor, store, cluster) if preemptor else None
+    message = f"a pod of {_with_priority(workload, priority_of(workload, store, cluster))} was preempted"
     message += f" by {_with_priority(preemptor, priority)}" if preemptor else ""
     evidence = [
         f"That was at {latest.last_seen}." if latest.last_seen else "",
@@ -63,7 +103,8 @@ def _has_preemptions(cluster: ClusterInput) -> bool:
     return any(type(obj) is CoreEvent and obj.reason == PREEMPTED for obj in cluster.objects)
 
 
-def _priority_of(workload: WorkloadKey, store: Store, cluster: ClusterInput) -> int | None:
+def priority_of(workload: WorkloadKey, store: Store, cluster: ClusterInput) -> int | None:
+    """Return the priority of a workload's pods, if it has any."""
     replicas = store.descendant_pods(workload)
     names = [workload.name] if workload.kind == "Pod" else [pod.name for pod in replicas]
     pods = (cluster.session.find(workload.namespace, name) for name in names)

@@ -30,6 +30,7 @@ from kschedctl.reports.explain.plugin_context import background_report
 from kschedctl.reports.explain.pod_group_report import group_report
 from kschedctl.reports.explain.pod_spec_fields import with_field_paths
 from kschedctl.reports.explain.preemption import preemption_report
+from kschedctl.reports.explain.present_model import PastEvictionReport
 from kschedctl.reports.explain.rejection_reasons import group_reasons, natural_key
 from kschedctl.reports.explain.request_breakdown import request_breakdowns
 from kschedctl.reports.explain.resource_consumers import device_consumers, resource_consumers, unrequested_devices
@@ -183,6 +184,12 @@ def shortfall_explanation(shortfall: ShortfallReport, header: ReportHeader, pod:
         blocked_by=None if pod.running_on else shortfall.blocked_by,
         shortfall=shortfall,
     )
+
+
+def eviction_explanation(eviction: PastEvictionReport, header: ReportHeader, pod: PodSummary) -> Explanation:
+    """Build the report for a pod that no longer runs."""
+    report = _explanation_without_nodes(Outcome.TERMINATING, header, pod)
+    return replace(report, outcome="Evicted", message=eviction.message, eviction=eviction)
 
 
 def _explanation_without_nodes(outcome: Outcome, header: ReportHeader, pod: PodSummary) -> Explanation:

@@ -32,7 +32,7 @@ from kschedctl.reports.explain.rejection_reasons import natural_key
 from kschedctl.reports.explain.resource_consumers import consumer_remarks_text
 from kschedctl.reports.explain.screen_tables import scores_table, screen_blocks, short_reasons_table
 from kschedctl.reports.explain.shortfalls import shortfall_rows
-from kschedctl.reports.explain.subject import explain_answer, explain_subject
+from kschedctl.reports.explain.subject import explain_answer, explain_subject, without_stated_finding
 from kschedctl.reports.free_capacity.histogram import histogram_blocks
 from kschedctl.reports.header import header_line
 from kschedctl.reports.key_figures import explain_key_figures
@@ -66,7 +66,7 @@ def documents(reports: Iterable[Explanation], context: DocumentContext) -> Itera
         if report.not_started is not None:
             not_started_reports.append(report)
             continue
-        if report.shortfall is not None:
+        if report.shortfall is not None or report.eviction is not None:
             yield document(report, context)
             continue
         yield document(_without_repeated_group_caveat(report, printed_caveats), context, printed_groups)
@@ -123,7 +123,7 @@ def document(
         blocks=[*scale_up_blocks(report.cluster, name_pods=False), *kueue_blocks(report.kueue)],
         screen_blocks=list(screen_blocks(report, registry)),
     )
-    if report.shortfall or report.not_started or is_held(report.kueue):
+    if report.shortfall or report.not_started or report.eviction or is_held(report.kueue):
         details = list[Block]([FactList.from_pairs(_state_rows(report))])
     else:
         details = list(_blocks(report, group, registry))
@@ -133,7 +133,8 @@ def document(
             key_figures=[*explain_key_figures(report), *scale_up_figures(report.cluster)],
         )
     report_document = replace(report_document, blocks=[*report_document.blocks, *details])
-    report_document = with_diagnostic(report_document, explain_subject(report), explain_answer(report), context)
+    answer = without_stated_finding(explain_answer(report), report)
+    report_document = with_diagnostic(report_document, explain_subject(report), answer, context)
     if report.stories:
         # --node asks for more than a screen, and each node's section has its fixes.
         return replace(without_steps(report_document), screen_blocks=None)

@@ -12,11 +12,12 @@ from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
+from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure, workload_of_pod
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.node_details import NodeStory
 from kschedctl.reports.explain.plugin_context import BackgroundReport
 from kschedctl.reports.explain.pod_group_report import GroupReport
+from kschedctl.reports.explain.present_model import PastEvictionReport, ReplicaFit, RunningPods
 from kschedctl.reports.explain.queue_state import QueueState
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
@@ -27,6 +28,7 @@ from kschedctl.reports.model import (
     PodSummary,
     SchedulerSummary,
     SimulatedAnswer,
+    failure,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
@@ -36,7 +38,7 @@ from kschedctl.scheduler.framework.rejection_cause import Cause
 from kschedctl.workloads import WorkloadKey
 
 OutcomeName = Literal[
-    "Scheduled", "Unschedulable", "Gated", "Error", "Invalid", "NoProfile", "Terminating", "NotCreated"
+    "Scheduled", "Unschedulable", "Gated", "Error", "Invalid", "NoProfile", "Terminating", "NotCreated", "Evicted"
 ]
 
 
@@ -424,6 +426,10 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
     from_record: Annotated[
         bool, doc("Whether the cause and the event are the recorded ones, since the input is partial.")
     ] = False
+    running: Annotated[RunningPods | None, doc("For a running pod or a workload: where its pods are now.")] = None
+    replicas: Annotated[ReplicaFit | None, doc("For a manifest whose first pod fits: how many do.")] = None
+    eviction: Annotated[PastEvictionReport | None, doc("For outcome Evicted: what happened to the pod.")] = None
+    recent_evictions: Annotated[str, doc("If no pod was named: the latest eviction, in words. May be empty.")] = ""
 
     @property
     def fixes_for_question(self) -> list[FixReport]:
@@ -462,12 +468,16 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""
+        if self.eviction is not None:
+            return "yes" if self.eviction.recovered else "no"
         if self.shortfall is not None:
             return "no" if self.shortfall.certain else "yes"
         return pod_answer(self.outcome, self.cluster)
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
+        if self.eviction is not None:
+            return [failure("evicted", self.eviction.wording.reason, workloads=[str(workload_of_pod(self.pod))])]
         if self.shortfall is not None:
             workload = self.shortfall.workload
             key = WorkloadKey(workload.kind, workload.namespace or "", workload.name)

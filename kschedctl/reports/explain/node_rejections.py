@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence
-from typing import Final
 
 import numpy as np
 from msgspec import Struct
@@ -20,8 +19,6 @@ from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _Details = Mapping[str, Mapping[int, tuple[Detail, ...]]]
 """Details by plugin and row. Equal details are the same object."""
-
-DAEMON_SET_PIN: Final = "Each DaemonSet pod is for one node"
 
 
 class RejectedNode(Struct, frozen=True):
@@ -169,7 +166,7 @@ def _pre_filter_exclusion(decision: Decision, status: Status) -> Failure:
     narrowing_phrases = [_narrowing_phrase(decision, plugin) for plugin in sorted(pre_filter_phase.narrowed_by)]
     reason_text = f"{' and '.join(narrowing_phrases)} {join_names(allowed_nodes)}"
     if is_daemon_set_pod(decision.pod.pod):  # the controller wrote that affinity, not the user
-        reason_text = f"{DAEMON_SET_PIN}, and this one is for {join_names(allowed_nodes)}"
+        reason_text = f"Each DaemonSet pod is for one node, and this one is for {join_names(allowed_nodes)}"
     cause = _pre_filter_cause(decision, min(pre_filter_phase.narrowed_by, default=""))
     return _failure_report(status, [Detail(status.plugin, status.message, reason_text, reason_text, cause=cause)])
 

@@ -15,6 +15,7 @@ from kschedctl.reports.sentences import join_names, pod_notes
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _MAX_CONTEXT_NOTES: Final = 2
+_MAX_NODE_NAMES: Final = 20
 
 
 def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str]]:
@@ -41,7 +42,11 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
     note_rows += record_rows(report.records)
     if report.queue is not None and (show_all or report.outcome != "Unschedulable"):
         note_rows.append(("queue", report.queue.text))
-    note_rows += pod_notes(report.pod, report.cluster, show_all=show_all, in_group=report.group is not None)
+    if report.running is not None and report.running.nodes:
+        places = [f"{node} ({count})" for node, count in report.running.nodes.items()]
+        note_rows.append(("pods now", join_names(places, _MAX_NODE_NAMES)))
+    has_all_replicas = report.group is not None or report.replicas is not None
+    note_rows += pod_notes(report.pod, report.cluster, show_all=show_all, in_group=has_all_replicas)
     return note_rows
 
 

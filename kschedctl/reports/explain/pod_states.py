@@ -17,9 +17,9 @@ from kschedctl.reports.model import Blocked, ClusterSummary, PodSummary, StageNa
 BATCH_KINDS: Final = ("Job", "CronJob")
 """The kinds whose pods finish, so that a count of ready pods says little."""
 _PRESENT_PREDICATES: Final = {
-    "create": ("is not created", "are not created"),
-    "start": ("does not run", "do not run"),
-    "hold": ("is waiting", "are waiting"),
+    "create": "is not created",
+    "start": "does not run",
+    "hold": "is waiting",
 }
 
 
@@ -57,7 +57,7 @@ def pod_state(pod: PodSummary, cluster: ClusterSummary, entry: Blocked) -> str:
         return predicted_state(entry)
     if pod.running_on:
         outcome = "stay pending" if entry.stage == "schedule" else "not run"
-        return f"{pod.full_name} would {outcome} if it were recreated"
+        return f"{pod.full_name} runs on {pod.running_on}, but would {outcome} if it were recreated"
     if pod.exists and entry.stage in ("schedule", "hold"):
         verb = "would stay" if cluster.changes else "are" if pod.equal_pods else "is"
         return f"{pod_title(pod)} {verb} pending"
@@ -70,7 +70,7 @@ def present_state(status: WorkloadProgress, stage: StageName | None) -> str:
     """Say what a workload lacks now."""
     name = short_name(status.workload)
     kind = status.workload.kind
-    predicate = _PRESENT_PREDICATES.get(stage or "", ("is pending", "are pending"))[status.lacking > 1]
+    predicate = _PRESENT_PREDICATES.get(stage or "", "is pending")
     if kind == "Pod":
         return f"{name} {predicate}"
     if status.desired and kind not in BATCH_KINDS:
@@ -82,7 +82,9 @@ def present_state(status: WorkloadProgress, stage: StageName | None) -> str:
         return f"{kind} {name} cannot create pods"
     if stage == "hold":
         return f"{kind} {name} is waiting"
-    return f"{plural(status.lacking, 'pod')} of {kind} {name} {predicate}"
+    if status.lacking > 1:  # a reason speaks of "it" and "its", so the subject must be singular
+        return f"{kind} {name} has {status.lacking:,} pods {'that do not run' if stage == 'start' else 'pending'}"
+    return f"1 pod of {kind} {name} {predicate}"
 
 
 def stuck_rollout_state(name: str) -> str:

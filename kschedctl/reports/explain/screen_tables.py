@@ -33,7 +33,7 @@ _SCORE_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 5, OutputMedium
 
 def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
     """Yield the tables of the default view: the scores of the best nodes, and why the others are filtered out."""
-    if report.scheduled and report.verdict != "no" and report.group is None:
+    if report.scheduled and report.verdict != "no" and report.group is None and report.replicas is None:
         yield from all_replicas_blocks(report.pod, report.cluster)
     yield from kueue_blocks(report.kueue, is_brief=True)
     if is_held(report.kueue):
@@ -53,8 +53,10 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
 
 def short_reasons_table(report: Explanation) -> ReasonsTable:
     """Tabulate the filter reasons with one short row each."""
+    is_additional = report.running is not None and report.pod.workload is not None
+    title = "filtered out for a new pod" if is_additional else "filtered out"
     table = ReasonsTable.single_group(
-        "filtered out", short_reasons(report.reasons, has_node=report.feasible > 0), report.cluster.nodes
+        title, short_reasons(report.reasons, report.pod, has_node=report.feasible > 0), report.cluster.nodes
     )
     return replace(table, is_compact=True)
 

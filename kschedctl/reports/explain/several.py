@@ -17,17 +17,22 @@ from kschedctl.reports.document import Block, DocumentContext, Headline, ReportD
 from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import not_started_table, starting_activity
-from kschedctl.reports.explain.pod_states import pod_label, pod_title
+from kschedctl.reports.explain.pod_states import pod_label, pod_title, ready_text
 from kschedctl.reports.explain.screen_tables import screen_blocks
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, shortfall_status
-from kschedctl.reports.explain.subject import explain_answer, explain_subject
+from kschedctl.reports.explain.subject import (
+    explain_answer,
+    explain_subject,
+    leads_with_present,
+    without_stated_finding,
+)
 from kschedctl.reports.header import header_line
 from kschedctl.reports.kueue.document import with_kueue_subject
 from kschedctl.reports.model import WorkloadProgress
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.sentences import schedulable_count_text, together_block
 from kschedctl.reports.suggest.fixes import FixReport
-from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
+from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.scheduler.plugins.registry import IN_TREE
 
@@ -107,6 +112,12 @@ def summary_document(
             result=f"{len(reports):,} bound pods are {activity}", question="whether the pods will start"
         )
         tables = list[Block]()
+    elif all(report.running and leads_with_present(report) for report in reports) and reports[1:]:
+        from kschedctl.reports.explain.running_summary import running_summary
+
+        subject, table = running_summary(reports)
+        answer = replace(answer, fixes=())
+        tables = [table]
     elif _fits(first) and fitting[1:]:
         subject = _fitting_subject(fitting)
         tables = [_nodes_table(fitting), together_block([report.pod for report in fitting], first.cluster)]
@@ -116,6 +127,7 @@ def summary_document(
             warnings=[*subject.warnings, *_total_shortfall(reports, answer), *_other_pods_text(reports[1:], answer)],
         )
         tables = _failure_tables(reports, answer, context)
+        answer = without_stated_finding(answer, first)
     document = ReportDocument(
         header_line=header_line(first, context.now),
         changes=first.cluster.changes,
@@ -138,6 +150,8 @@ def overview_documents(
 
 
 def _fits(report: Explanation) -> bool:
+    if report.replicas is not None and report.replicas.finding:
+        return False
     return report.scheduled and report.verdict != "no" and not (report.not_started or report.shortfall)
 
 
@@ -169,19 +183,25 @@ def _worst_first(reports: Sequence[Explanation]) -> list[Explanation]:
         entry = next(iter(report.blocked_workloads), None)
         is_starting = report.not_started is not None and report.not_started.starting
         pod_count = pods_by_cause[cause_key(entry)] if entry else 0
-        return report.verdict != "no", is_starting, _fits(report), -pod_count, bool(entry and entry.root)
+        is_healthy = report.running is not None and leads_with_present(report)
+        return report.verdict != "no" or is_healthy, is_starting, _fits(report), -pod_count, bool(entry and entry.root)
 
     return sorted(reports, key=rank)
 
 
 def _fitting_subject(reports: Sequence[Explanation]) -> ScreenSubject:
     result = _total_text(reports)
+    lacking = [status for report in reports for status in report.pod.statuses if status.lacking]
+    is_one_workload = len({workload_of_pod(report.pod) for report in reports}) == 1
+    if is_one_workload and lacking and (ready := ready_text(lacking[0])):
+        result = f"{ready}, and each of its pending pods can be scheduled"
     if any(
         scale_up and scale_up.counted and scale_up.count
         for scale_up in (report.cluster.scale_up for report in reports)
     ):
         result += " with autoscaling"
-    subject = ScreenSubject(result=result, question="whether the pods can be scheduled")
+    evictions = [f"Earlier, {report.recent_evictions}." for report in reports[:1] if report.recent_evictions]
+    subject = ScreenSubject(result=result, question="whether the pods can be scheduled", warnings=evictions)
     decisions = (report.kueue for report in reports if report.kueue and report.kueue.victims)
     return with_kueue_subject(subject, next(decisions, None))
 
@@ -233,9 +253,10 @@ def _workload_tables(reports: Sequence[Explanation]) -> list[Block]:
 
 
 def _nodes_table(reports: Sequence[Explanation]) -> Table:
-    columns = [Column("workload", CellKind.NAME), Column("node", CellKind.NAME_CUT), Column("feasible")]
-    rows = [
-        Row([pod_label(report.pod), report.selected_node or "", f"{report.feasible} of {report.cluster.nodes}"])
-        for report in reports
-    ]
-    return Table(columns, rows, row_noun="workload")
+    table = TableBuilder(reports)
+    table.add(Column("workload", CellKind.NAME), lambda report: pod_label(report.pod))
+    table.add(Column("node", CellKind.NAME_CUT), lambda report: report.selected_node or "")
+    table.add(Column("feasible"), lambda report: f"{report.feasible} of {report.cluster.nodes}")
+    if any(report.replicas for report in reports):
+        table.add(Column("replicas"), lambda report: f"all {report.replicas.wanted:,} fit" if report.replicas else "")
+    return Table(table.columns, table.rows, row_noun="workload")

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from kschedctl.causes.reasons import ReasonGroup, main_reason
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.reports.explain.node_rejections import DAEMON_SET_PIN
 from kschedctl.reports.explain.rejection_reasons import eligible_first, natural_key
+from kschedctl.reports.model import PodSummary
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
 _MAX_WIDTH: Final = 46
@@ -25,9 +25,9 @@ _TITLES: Final[dict[str, str]] = {
     CauseCode.NODE_AFFINITY: "Fails node affinity {key}",
     CauseCode.PROFILE_NODE_AFFINITY: "Node affinity of the scheduler profile",
     CauseCode.HOST_PORT: "Host port {key} is in use",
-    CauseCode.POD_AFFINITY: "Pod affinity finds no pod in this {domain}",
-    CauseCode.POD_ANTI_AFFINITY: "Pod anti-affinity to a pod in this {domain}",
-    CauseCode.EXISTING_POD_ANTI_AFFINITY: "Anti-affinity of another pod in this {domain}",
+    CauseCode.POD_AFFINITY: "Pod affinity finds no pod {here}",
+    CauseCode.POD_ANTI_AFFINITY: "Pod anti-affinity to a pod {here}",
+    CauseCode.EXISTING_POD_ANTI_AFFINITY: "Anti-affinity of another pod {here}",
     CauseCode.SPREAD_SKEW: "Topology spread by {domain} exceeds maxSkew",
     CauseCode.SPREAD_MIN_DOMAINS: "Topology spread by {domain} misses minDomains",
     CauseCode.SPREAD_LABEL: "No {key} label to spread by",
@@ -43,29 +43,32 @@ _TITLES: Final[dict[str, str]] = {
 }
 
 
-def short_reasons(reasons: Sequence[ReasonGroup], *, has_node: bool) -> list[ReasonGroup]:
+def short_reasons(reasons: Sequence[ReasonGroup], pod: PodSummary, *, has_node: bool) -> list[ReasonGroup]:
     """Shorten the reasons, and merge those that then read the same. What stops the pod where it belongs is first."""
     main_cause = None if has_node else main_reason(reasons).cause
     ordered = sorted(eligible_first(reasons), key=lambda reason: reason.cause != main_cause)
-    groups = group_pairs((short_text(reason.text, reason.cause), reason) for reason in ordered)
+    groups = group_pairs(
+        (short_text(reason.text, reason.cause, pod, reason.requirement), reason) for reason in ordered
+    )
     return [replace(same[0], text=text, nodes=_all_nodes(same)) for text, same in groups.items()]
 
 
-def short_text(text: str, cause: Cause) -> str:
-    """Return a reason's text if it fits on a row, or else its title. One without a title stays whole."""
+def short_text(text: str, cause: Cause, pod: PodSummary, requirement: str = "") -> str:
+    """Return the first that fits on a row of a reason's text, its `requirement` and its title."""
     if cause.code == CauseCode.UNTOLERATED_TAINT and cause.key in _TAINT_TITLES:
         return _TAINT_TITLES[cause.key]
-    if text.startswith(DAEMON_SET_PIN):
+    owner = pod.workload or pod.owner
+    if owner is not None and owner.kind == "DaemonSet" and cause == Cause(CauseCode.NODE_AFFINITY):
         return "Not the node of this DaemonSet pod"
     if len(text) > _MAX_WIDTH:
-        text = text.partition("; ")[0]  # the requirement, without what the node has
+        text = requirement or text
     title = _TITLES.get(cause.code, "")
     domain = cause.key.rpartition("/")[2].replace("hostname", "node")
     fields = {"key": cause.key, "name": cause.name, "domain": domain}
     lacks_field = any(f"{{{field}}}" in title and not value for field, value in fields.items())
     if len(text) <= _MAX_WIDTH or not title or lacks_field:
         return text
-    return title.format(**fields).replace("in this node", "on this node")
+    return title.format(**fields, here="on this node" if domain == "node" else f"in this {domain}")
 
 
 def _all_nodes(reasons: Sequence[ReasonGroup]) -> list[str]:

@@ -30,6 +30,43 @@ _EVICTING_FIX_KINDS: Final = (FixKind.MOVE, FixKind.EVICT, FixKind.SCALE_DOWN, F
 
 def explain_subject(report: Explanation) -> ScreenSubject:
     """Return the question and the result of a report."""
+    subject = _pod_subject(report)
+    if report.recent_evictions:
+        subject = replace(subject, warnings=[*subject.warnings, f"Earlier, {report.recent_evictions}."])
+    if not leads_with_present(report):
+        return (
+            subject if report.verdict == "no" and report.scheduled else _with_admission_and_new_nodes(subject, report)
+        )
+    from kschedctl.reports.explain.present import present_subject  # a plain pod does not need it
+
+    return with_kueue_subject(present_subject(subject, report), report.kueue)
+
+
+def _with_admission_and_new_nodes(subject: ScreenSubject, report: Explanation) -> ScreenSubject:
+    return with_new_nodes_subject(with_kueue_subject(subject, report.kueue), report.cluster)
+
+
+def leads_with_present(report: Explanation) -> bool:
+    """Return whether a screen starts with the pods that exist or with all replicas, and not with the evaluated pod."""
+    if report.eviction is not None or report.replicas is not None:
+        return True
+    if report.running is None or report.not_started is not None:
+        return False
+    if report.running.lacks_only_headroom:
+        return report.searched != "fully"  # --suggest asks what makes one more pod fit
+    return report.scheduled and report.verdict != "no"
+
+
+def without_stated_finding(answer: Answer, report: Explanation) -> Answer:
+    """Leave out the finding that the subject of a report already states."""
+    part = report.eviction or report.replicas or (report.running.uneven if report.running else None)
+    if part is None or not leads_with_present(report):
+        return answer
+    stated = [caveat for caveat in report.cluster.caveats if caveat.code == part.finding]
+    return replace(answer, caveats=[caveat for caveat in answer.caveats if caveat not in stated])
+
+
+def _pod_subject(report: Explanation) -> ScreenSubject:
     if report.shortfall is not None:
         subject = shortfall_subject(report.shortfall)
     elif report.not_started is not None:
@@ -53,7 +90,7 @@ def explain_subject(report: Explanation) -> ScreenSubject:
     if (state := report.not_started) is not None and state.node_cordoned and not state.starting:
         # A node is often cordoned because it is broken.
         subject = replace(subject, evidence=[*subject.evidence, f"Node {state.node} is cordoned."])
-    return with_new_nodes_subject(with_kueue_subject(subject, report.kueue), report.cluster)
+    return subject
 
 
 def explain_answer(report: Explanation) -> Answer:
@@ -61,6 +98,10 @@ def explain_answer(report: Explanation) -> Answer:
     answer = replace(Answer.of(report, _shown_fixes(report)), lists_all_fixes=report.searched == "fully")
     if report.shortfall is not None and not (report.shortfall.certain or report.shortfall.transient):
         return replace(answer, simulated="undecided")
+    if report.eviction is not None:
+        return replace(answer, blocked=())  # the subject tells the whole story
+    if report.running is not None and leads_with_present(report):
+        return _answer_for_running_pods(answer)
     if answer.simulated != "no":
         return answer
     from kschedctl.reports.explain.stored import worded_entries  # only a failure needs it
@@ -74,6 +115,16 @@ def explain_answer(report: Explanation) -> Answer:
         if report.pod.statuses[0].lacking
     ]
     return replace(answer, blocked=sharing or entries)
+
+
+def _answer_for_running_pods(answer: Answer) -> Answer:
+    """Ask for nothing on behalf of a pod that nobody has requested, or because of a minor note."""
+    caveats = [
+        caveat if caveat.is_open or caveat.summary else replace(caveat, next_step="")
+        for caveat in answer.caveats
+        if not caveat.blocks
+    ]
+    return replace(answer, simulated="yes", blocked=(), fixes=(), caveats=caveats)
 
 
 def _shown_fixes(report: Explanation) -> list[FixReport]:
@@ -109,9 +160,10 @@ def _placement_facts(report: Explanation) -> Iterator[str]:
     pod = report.pod
     if report.group is not None:
         yield group_headline(report.group)
-    if pod.running_on:
+    if pod.running_on and report.running is None:
         yield f"It runs on {pod.running_on} now, and was evaluated as if it were recreated"
-    yield from filter(None, map(ready_text, pod.statuses[:1]))
+    if report.running is None:
+        yield from filter(None, map(ready_text, pod.statuses[:1]))
     if report.queue is not None:
         yield "kube-scheduler has not tried it yet" if report.queue.queue == "Active" else report.queue.text
     if report.written is not None and not report.written.same:
@@ -125,7 +177,7 @@ def _rejection_facts(report: Explanation) -> Iterator[str]:
 
 
 def _warnings(report: Explanation) -> Iterator[str]:
-    if report.scheduled and report.verdict != "no" and report.group is None:
+    if report.scheduled and report.verdict != "no" and report.group is None and report.replicas is None:
         yield from sentences.unevaluated_replicas(report.pod)
     if report.fault is not None:
         yield sentences.known_bug_text(report.fault)

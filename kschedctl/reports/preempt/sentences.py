@@ -44,9 +44,25 @@ def verdict(report: Preemption) -> str:
     pdbs = sorted(
         {f"{victim.namespace}/{pdb.name}" for victim in report.victims for pdb in victim.budgets if pdb.violated}
     )
+    text = _running_pod_text(report) if is_about_running_pod(report) else _outcome_text(report)
     if not pdbs:
-        return _outcome_text(report)
-    return f"{_outcome_text(report)}, which violates {'PDBs' if pdbs[1:] else 'PDB'} {join_names(pdbs, 2)}"
+        return text
+    return f"{text}, which violates {'PDBs' if pdbs[1:] else 'PDB'} {join_names(pdbs, 2)}"
+
+
+def is_about_running_pod(report: Preemption) -> bool:
+    """Return whether a pod already has a node, and would get one again."""
+    is_running = report.pod.exists and report.pod.running_on is not None
+    return is_running and not report.resize and report.outcome in ("Scheduled", "Preempts")
+
+
+def _running_pod_text(report: Preemption) -> str:
+    state = f"{report.pod.full_name} already runs on {report.pod.running_on}"
+    if report.past_victims:
+        state += f", after preempting {join_names(report.past_victims, 2)}"
+    if report.outcome == "Preempts":
+        return f"{state}. If it were recreated, it would fit after {_preempting_text(report)}"
+    return state
 
 
 def _outcome_text(report: Preemption) -> str:

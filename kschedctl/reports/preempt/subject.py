@@ -53,7 +53,10 @@ def _state(report: Preemption, entry: Blocked) -> str:
 
 
 def _warnings(report: Preemption) -> Iterator[str]:
-    if report.pod.running_on and not report.resize:
+    if sentences.is_about_running_pod(report):
+        if report.outcome == "Scheduled":
+            yield f"If it were recreated now, it would fit on {report.selected_node} and evict no other pod"
+    elif report.pod.running_on and not report.pod.exists:
         yield f"It runs on {report.pod.running_on} now, and was evaluated as if it were recreated"
     if report.verdict != "no" and report.group is None:
         yield from unevaluated_replicas(report.pod)

@@ -292,6 +292,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, FieldRule]]] = MappingProxyType(
     {
         m.LabelSelector: {"match_labels": labels},
         m.Condition: {"message": _cleared},
+        p.PodStatus: {"message": _cleared},
         cluster_autoscaler.NodeGroupStatus: dict.fromkeys(("backoff_code", "backoff_message"), _cleared),
         m.TimedCondition: {"message": _cleared},
         extensions.Webhook: {"name": lambda name, scope: name if is_catch_all(name) else scope.names.text(name)},

@@ -1,0 +1,57 @@
+"""The changes to a pod template that may even out its pods. None of them is tested yet."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec import to_builtins
+
+from kschedctl.causes.placement.uneven import UnevenCause
+from kschedctl.causes.pods.replicas_together import spread_candidates
+from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.objects.apps import Deployment, StatefulSet
+from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.pod import Pod
+from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.pod_distribution import PodDistribution, SpreadRule, spread_rules
+from kschedctl.workloads import workload_key
+from kschedctl.workloads.replica_sets import HASH_LABEL
+
+
+def rule_changes(
+    workload: Deployment | StatefulSet, distribution: PodDistribution, cause: UnevenCause
+) -> Iterator[ChangeStep]:
+    """Yield the correction of the rule at fault, and then stricter constraints."""
+    rule = distribution.rule
+    template_paths = [own_rule.path for own_rule in spread_rules(Pod(spec=workload.spec.template.spec))]
+    # A rule that a webhook has added to the pods cannot be corrected in the template.
+    if rule is not None and rule.path in template_paths:
+        key = distribution.topology_key
+        if cause.code == "unknown-topology-key":
+            yield _set_field(workload, rule, "topologyKey", key, f"Set that topologyKey to {key}")
+        elif cause.code == "selector-misses-pods":
+            selector = to_builtins(workload.spec.selector)
+            yield _set_field(workload, rule, "labelSelector", selector, "Make that labelSelector match the pods")
+        elif cause.code == "rollout-counted-old-pods":
+            label_keys = [*rule.term.match_label_keys, HASH_LABEL]
+            yield _set_field(workload, rule, "matchLabelKeys", label_keys, f"Add {HASH_LABEL} to matchLabelKeys")
+    if isinstance(workload, Deployment):
+        yield from spread_candidates(workload, distribution.topology_key)
+
+
+def _set_field(
+    workload: Deployment | StatefulSet, rule: SpreadRule, field: str, value: object, instruction: str
+) -> ChangeStep:
+    key = workload_key(workload)
+    operation = add_op(value, "spec", "template", "spec", *rule.path, field)
+    return ChangeStep(
+        FixKind.SPREAD_ADD,
+        instruction,
+        changes=(JsonPatch(Reference(*key).path, (operation,)),),
+        consequence="That restarts the pods.",
+        subject=str(key),
+        workloads=frozenset([key]),
+        places=(str(key),),
+    )

@@ -1,0 +1,107 @@
+"""Say how running pods are uneven, and why."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from kschedctl.causes.naming import domain_noun, listed
+from kschedctl.causes.placement.uneven import UnevenCause
+from kschedctl.objects.phrases import as_sentence, lower_first, nodes_phrase, plural
+from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.objects.wording import Wording
+from kschedctl.whatif.pod_distribution import PodDistribution
+
+_MAX_DOMAINS: Final = 4
+_MAX_REASONS: Final = 2
+
+
+def located_in(topology_key: str, domain: str) -> str:
+    """Place something on a node or in a zone: `on n1`, `in zone-a`."""
+    return f"{'on' if topology_key == HOSTNAME else 'in'} {domain}"
+
+
+def uneven_placement_wording(distribution: PodDistribution, cause: UnevenCause) -> Wording:
+    """Return a clause that continues `shop/web has 6 pods, but`, and its evidence."""
+    because, *evidence = _cause_texts(distribution, cause)
+    return Wording(_state(distribution) + because, tuple(filter(None, [_skew_sentence(distribution), *evidence])))
+
+
+def _state(distribution: PodDistribution) -> str:
+    key = distribution.topology_key
+    most = distribution.counts[distribution.fullest]
+    if distribution.is_together:
+        return f"{'both' if most == 2 else 'all'} run {located_in(key, distribution.fullest)}"
+    if key != HOSTNAME and most == distribution.skew:
+        return f"none runs in {listed(distribution.emptiest, 2)}"
+    return f"they are uneven over {domain_noun(key)}s"
+
+
+def _skew_sentence(distribution: PodDistribution) -> str:
+    rule = distribution.rule
+    key = distribution.topology_key
+    if distribution.is_together:
+        has_max_skew = rule is not None and rule.max_skew is not None
+        return (
+            f"That is a skew of {distribution.skew}, although maxSkew is {rule.max_skew}."
+            if rule and has_max_skew
+            else ""
+        )
+    domains = list(distribution.counts)
+    if len(domains) > _MAX_DOMAINS:
+        counts = (
+            f"from {distribution.counts[domains[-1]]:,} to {distribution.counts[domains[0]]:,} per {domain_noun(key)}"
+        )
+    else:
+        counts = listed([f"{distribution.counts[name]:,} {located_in(key, name)}" for name in domains], _MAX_DOMAINS)
+    limit = f", although maxSkew is {rule.max_skew}" if rule and rule.max_skew else ""
+    return f"The pod counts are {counts}: a skew of {distribution.skew}{limit}."
+
+
+def _cause_texts(distribution: PodDistribution, cause: UnevenCause) -> list[str]:
+    """Return the end of the headline, followed by whole sentences."""
+    rule = distribution.rule
+    rule_name = "spread constraint" if rule and rule.max_skew else "anti-affinity"
+    nodes = nodes_phrase(cause.nodes)
+    match cause.code:
+        case "nodes-ruled-out":
+            others = f"the {plural(len(cause.nodes), 'node')} with fewer" if cause.nodes[1:] else nodes
+            others = "the other nodes" if cause.nodes[1:] and distribution.is_together else others
+            reasons = [
+                as_sentence(
+                    f"On {nodes_phrase([node for node in cause.nodes if node in reason.nodes])}: {lower_first(reason.text)}"
+                )
+                for reason in cause.reasons[:_MAX_REASONS]
+            ]
+            return [f", because {others} cannot take them now", *reasons]
+        case "unknown-topology-key":
+            assert rule is not None
+            return [
+                f", because no node has the topologyKey of its {rule_name}",
+                f"That key is {rule.term.topology_key}, so the rule has no effect.",
+            ]
+        case "selector-misses-pods":
+            return [f", because the labelSelector of its {rule_name} does not match its own pods"]
+        case "nodes-came-later":
+            return [
+                f", because {nodes} joined after they started",
+                "Kubernetes spreads pods only when it schedules them.",
+            ]
+        case "score-outweighs":
+            detail = f" ({cause.plugin_reason})" if cause.plugin_reason else ""
+            return [
+                f", because the {cause.plugin} score outweighs spreading",
+                f"An evicted pod would return to {distribution.fullest}, although it fits on {nodes}{detail}.",
+            ]
+        case "no-requests":
+            return [
+                ", probably because they request no cpu or memory",
+                "A node hardly looks fuller to kube-scheduler when it gets such a pod.",
+            ]
+        case "rollout-counted-old-pods":
+            return [
+                f", probably because its {rule_name} counted the old pods in the last rollout",
+                "Without matchLabelKeys, new pods also avoid the pods that they replace.",
+            ]
+        case "replicas-removed":
+            return [", probably because replicas were removed", "A scale-down does not follow spreading rules."]
+    return ["", "Nothing in the input explains that, and past decisions cannot be replayed."]

@@ -1,0 +1,29 @@
+"""The findings about all pods of a workload together. They need trials, so the operations produce them."""
+
+from __future__ import annotations
+
+from kschedctl.findings.finding import Weight
+from kschedctl.findings.registry import register
+from kschedctl.simulation.stages import Stage
+
+UNEVEN_SPREAD = register(
+    "uneven-spread",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "Running pods exceed their own maxSkew, or crowd into one node or zone.",
+)
+REPLICAS_END_TOGETHER = register(
+    "replicas-end-together",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "A rollout leaves all replicas on one node or in one zone, although they were apart.",
+    "the replicas of {} end up together",
+)
+REPLICAS_DO_NOT_FIT = register(
+    "replicas-do-not-fit",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "`explain` finds a node for the first replica of a manifest, but not for all, or only by preemption.",
+    "not all replicas of {} fit",
+    "Lower the replicas, or make room for them",
+)

@@ -1,0 +1,80 @@
+"""Tell when missing requests are the reason that pods fit, pile up or get no new node.
+
+Most clusters have a few pods without requests, which are not worth a note. They matter if many share a node, if their
+node has no room for even a small request, or if an autoscaler ignores many of them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.findings.finding import CheckResult, Finding
+from kschedctl.findings.wording import titles_of
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.resource_index import CPU, MEMORY
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.simulation.session import Session
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+
+_MIN_PODS_FOR_NOTE: Final = 5
+_MIN_PODS_FOR_HEADLINE: Final = 10
+_SMALL_REQUESTS: Final = (("cpu", CPU, 100), ("memory", MEMORY, 200 * 2**20))
+"""What kube-scheduler assumes for a container without requests when it scores nodes."""
+
+
+def missing_request_findings(
+    check: CheckResult, session: Session, placed: Sequence[tuple[int, PodRecord]]
+) -> Iterator[Finding]:
+    """Yield at most one note on pods without requests, which are given with the rows of their nodes."""
+    cluster = session.cluster
+    pods_by_row = group_pairs((row, pod) for row, pod in placed if _is_movable_without_requests(pod))
+    if not pods_by_row:
+        return
+    samples = {pod.pod_class.index: pod for pods in pods_by_row.values() for pod in pods}
+    workloads = list(dict.fromkeys(root_owner(pod.pod, cluster.objects) for pod in samples.values()))
+    names = titles_of(workloads)
+    subject = f"{names} {'request' if workloads[1:] else 'requests'} no cpu or memory"
+    evidence = ["kube-scheduler counts requests, not usage, so such pods fit until a node reaches its pod limit."]
+    if session.has_autoscaler:
+        evidence.append("Until then, their load makes no autoscaler add a node.")
+    pile_size, pile_row = max((_pile_size(cluster, row, pods), row) for row, pods in pods_by_row.items())
+    pile = f"{subject}, so {pile_size:,} such pods share {cluster.nodes.names[pile_row]}"
+    if pile_size >= _MIN_PODS_FOR_HEADLINE:
+        step = "Set resources.requests for cpu and memory in each container, to what it uses"
+        yield check.finding(pile, workloads, evidence=evidence, next_step=step)
+        return
+    full_nodes = (text for row in pods_by_row for text in _full_node_texts(cluster, row))
+    if full_node := next(full_nodes, None):
+        message = f"{subject}, which is why a pod fits on {full_node}"
+    elif pile_size >= _MIN_PODS_FOR_NOTE:
+        message = pile
+    elif session.has_autoscaler and sum(map(len, pods_by_row.values())) >= _MIN_PODS_FOR_NOTE:
+        message = f"{subject}, so the load of these pods adds no node"
+    else:
+        return
+    yield replace(check, summary="").finding(message, workloads, evidence=evidence)
+
+
+def _is_movable_without_requests(pod: PodRecord) -> bool:
+    return not (any(pod.pod_class.requests.values()) or is_daemon_set_pod(pod.pod) or is_static_pod(pod.pod))
+
+
+def _pile_size(cluster: ClusterState, row: int, pods: Sequence[PodRecord]) -> int:
+    """Count a node's pods without requests in the namespaces of `pods`. Many Jobs of one pod each also make a pile."""
+    namespaces = {pod.namespace for pod in pods}
+    # A running pod is off its node while it is evaluated.
+    pod_ids = {*cluster.usage.pods[row], *(pod.id for pod in pods if pod.pod.node_name)}
+    neighbors = (cluster.pods.records[pod_id] for pod_id in pod_ids)
+    return sum(pod.namespace in namespaces and _is_movable_without_requests(pod) for pod in neighbors)
+
+
+def _full_node_texts(cluster: ClusterState, row: int) -> Iterator[str]:
+    for resource, column, small_request in _SMALL_REQUESTS:
+        requested = cluster.usage.requested[row, column]
+        if requested and cluster.nodes.allocatable[row, column] - requested < small_request:
+            yield f"{cluster.nodes.names[row]}, whose {resource} is taken"

@@ -1,0 +1,81 @@
+"""Test what evens out running pods: a restart, or a change to their template.
+
+Where a rollout leaves its pods depends on which old pod goes first, so each step is tried in several orders of events.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.advice.answers import CommandAnswer, answered
+from kschedctl.advice.best_effort import candidate_errors
+from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.fix_admission import FixAdmission
+from kschedctl.advice.trials import trial_options
+from kschedctl.causes.placement.rule_changes import rule_changes
+from kschedctl.causes.placement.uneven import UnevenCause
+from kschedctl.findings.subjects import SettledCluster
+from kschedctl.findings.wording import kubectl_on
+from kschedctl.objects.apps import Deployment, StatefulSet
+from kschedctl.operations.cluster import Cluster
+from kschedctl.reports.explain.present_model import RestartProof, UnevenPods
+from kschedctl.reports.suggest.build import fix_report
+from kschedctl.simulation.order import EventOrder
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.object_changes import StrategicPatch
+from kschedctl.whatif.pod_distribution import PodDistribution, bound_pods, uneven_distribution
+from kschedctl.whatif.simulate import SimulationSpec, simulate
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.deployment import is_rolling_update
+from kschedctl.workloads.manifest_set import ManifestSet
+
+_ORDERS: Final = 5
+_MAX_PODS: Final = 300
+_CAUSES_IN_THE_PAST: Final = ("nodes-came-later", "replicas-removed", "unknown")
+"""The causes that leave nothing to correct, so that a restart may be enough."""
+_RESTART: Final = {"spec": {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}}}}}
+
+
+def with_tested_step(
+    uneven: UnevenPods, cluster: Cluster, key: WorkloadKey, distribution: PodDistribution, cause: UnevenCause
+) -> UnevenPods:
+    """Add the first step that evens out the pods, if there is one."""
+    store = cluster.records.store
+    workload = store.ownership.workload(key)
+    if not isinstance(workload, Deployment | StatefulSet) or len(bound_pods(store, key)) > _MAX_PODS:
+        return uneven
+    if isinstance(workload, Deployment) and not is_rolling_update(workload):
+        return uneven  # a better spread is not worth an outage
+    definitions = Definitions(ManifestSet(), store, admission=FixAdmission(cluster.session, ManifestSet()))
+    if cause.code in _CAUSES_IN_THE_PAST and (proof := _trial(cluster, key, StrategicPatch(str(key), _RESTART))):
+        command = kubectl_on("rollout restart", key)
+        words = replace(uneven.wording, advice=f"Restart {key.full_name}", commands=(command,))
+        return replace(uneven, restart=proof, wording=words)
+    for step in rule_changes(workload, distribution, cause):
+        if not definitions.refuses(step.changes) and (proof := _trial(cluster, key, *step.changes)):
+            answer = CommandAnswer(passes=True, depends_on_order=proof == "some-orders")
+            fix = fix_report(answered((step,), [key], definitions, answer))
+            words = replace(uneven.wording, advice=fix.text, commands=tuple(fix.steps[0].commands))
+            return replace(uneven, fixes=[fix], wording=words)
+    return uneven
+
+
+def _trial(cluster: Cluster, key: WorkloadKey, *changes: Change) -> RestartProof | None:
+    """Return how reliably some changes even out the pods. None if they mostly do not, or do harm in any order."""
+    order_count = cluster.options.orders or _ORDERS
+    even_count = 0
+    with candidate_errors():
+        for seed in range(order_count):
+            spec = SimulationSpec(changes=changes, order=EventOrder(seed), pending_of=frozenset())
+            result = simulate(cluster.session, trial_options(cluster.options), spec)
+            if key in result.affected_workloads or result.evictions:
+                return None
+            if seed == 0 and any(caveat.blocks for caveat in cluster.caveats(SettledCluster(cluster.input, result))):
+                return None
+            remaining = uneven_distribution(result.api_state, bound_pods(result.api_state, key))
+            even_count += remaining is None or not remaining.needs_attention
+        if 2 * even_count > order_count:
+            return "passes" if even_count == order_count else "some-orders"
+    return None

@@ -1,0 +1,218 @@
+"""Lead an `explain` screen with what is true now, or with all replicas of a manifest.
+
+The verdict and the exit code concern one imagined pod. A reader first wants to know about the real ones, so these
+functions reword the subject of such a report.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.reports.diagnostic.findings import untested_step
+from kschedctl.reports.diagnostic.model import NextStep
+from kschedctl.reports.diagnostic.subject import ScreenSubject, short_name
+from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.pod_states import BATCH_KINDS
+from kschedctl.reports.explain.present_model import PastEvictionReport, ReplicaFit, RunningPods, UnevenPods
+from kschedctl.reports.explain.sentences import selection_text, victims_phrase
+from kschedctl.reports.scale_up.document import with_new_nodes_subject
+from kschedctl.reports.sentences import join_names
+
+_MAX_PLACES: Final = 3
+_MAX_PLACES_WIDTH: Final = 60
+
+
+def present_subject(subject: ScreenSubject, report: Explanation) -> ScreenSubject:
+    """Reword the subject of a report that has `eviction`, `replicas` or `running`."""
+    if report.eviction is not None:
+        return _eviction_subject(report, report.eviction)
+    if report.replicas is not None:
+        return _with_all_replicas(subject, report, report.replicas)
+    assert report.running is not None
+    if report.pod.workload is None:
+        return _with_running_pod(subject, report, report.running)
+    return _with_running_workload(subject, report, report.running)
+
+
+def _eviction_subject(report: Explanation, eviction: PastEvictionReport) -> ScreenSubject:
+    """Say what happened to a pod that no longer runs."""
+    words = eviction.wording
+    step = untested_step(words.advice, words.commands, report.cluster)
+    return ScreenSubject(
+        result=words.reason,
+        question=f"what became of {report.pod.full_name}",
+        warnings=words.evidence,
+        steps=[step] if step else [],
+        is_qualified=True,
+    )
+
+
+def replica_fit_text(name: str, replicas: ReplicaFit) -> str:
+    """Say how many pods of a manifest fit, and why no more do."""
+    if replicas.cause is not None:
+        verb = "fits" if replicas.fitting == 1 else "fit"
+        return f"only {replicas.fitting:,} of {replicas.wanted:,} pods of {name} {verb}: {replicas.cause.reason}"
+    count = "both" if replicas.wanted == 2 else f"all {replicas.wanted:,}"
+    text = f"{count} pods of {name} fit"
+    if replicas.new_nodes:
+        text += f" after autoscaling adds {plural(replicas.new_nodes, 'node')}"
+    return f"{text}, but only by preempting {plural(replicas.preempted, 'pod')}" if replicas.preempted else text
+
+
+def _with_all_replicas(subject: ScreenSubject, report: Explanation, replicas: ReplicaFit) -> ScreenSubject:
+    """Lead with the number of a manifest's pods that fit."""
+    workload = report.pod.workload
+    assert workload is not None
+    name = f"{workload.namespace}/{workload.name}"
+    evidence = [f"The first pod would go to {report.selected_node}."]
+    step = None
+    if (cause := replicas.cause) is not None:
+        evidence[:0] = [sentence for sentence in cause.evidence if sentence not in cause.asides][:2]
+        step = None if report.fixes else untested_step(cause.next_step, cause.commands, report.cluster)
+    elif replicas.new_nodes:
+        evidence.append("The new nodes are assumed to launch.")
+    else:
+        evidence += subject.evidence
+    return replace(
+        subject,
+        result=as_sentence(replica_fit_text(name, replicas)).removesuffix("."),
+        question=f"whether {name} fits",
+        evidence=evidence,
+        steps=[step] if step else [],
+        is_qualified=bool(replicas.finding),
+    )
+
+
+def _with_running_pod(subject: ScreenSubject, report: Explanation, running: RunningPods) -> ScreenSubject:
+    """Lead with the node of a running pod, and say whether it would return there."""
+    pod = report.pod
+    state = f"{pod.full_name} {'is terminating' if pod.name in running.terminating else 'runs'} on {pod.running_on}"
+    if running.workload.kind == "Node":
+        return replace(subject, result=f"{state} as a static pod, which kube-scheduler does not place", evidence=[])
+    if running.workload.kind == "DaemonSet":
+        return replace(subject, result=f"{state}, and its DaemonSet could recreate it there", evidence=[])
+    if report.ties is not None and pod.running_on in report.ties.nodes:
+        outcome = "may return there"
+    elif report.selected_node == pod.running_on:
+        outcome = "would return there"
+    else:
+        outcome = f"would move to {report.selected_node}"
+    evidence = [as_sentence(_own_node_text(report))]
+    if pod.name in running.unready:
+        evidence.insert(0, "It is not ready.")
+    if pod.owner is None:
+        evidence.append("It has no controller, so nothing recreates it after an eviction.")
+    event = "recreated" if pod.owner is None or pod.name in running.terminating else "evicted"
+    subject = replace(subject, result=f"{state}, and {outcome} if it were {event}", evidence=evidence)
+    if (uneven := running.uneven) is not None:
+        warning = f"{running_state(running)}, but {uneven.wording.reason}."
+        subject = replace(subject, warnings=[*subject.warnings, warning], steps=_spreading_steps(report, uneven))
+    return with_new_nodes_subject(subject, report.cluster)
+
+
+def _own_node_text(report: Explanation) -> str:
+    """Compare a running pod's node with the one that wins today."""
+    nodes = {node.name: node for node in report.nodes}
+    own = nodes.get(report.pod.running_on or "")
+    winner = nodes.get(report.selected_node or "")
+    if own is None or winner is None:
+        return selection_text(report)
+    if details := [detail.text for failure in own.all_failures for detail in failure.details]:
+        return f"Its own node would not take it again: {details[0]}"
+    if own.total is None or own.total == winner.total:
+        return selection_text(report)
+    plugin = max(own.scores, key=lambda name: winner.scores[name].weighted - own.scores[name].weighted)
+    return (
+        f"Today its own node scores {own.total} against {winner.total}, mainly because of {plugin}. "
+        "Kubernetes does not move a running pod for a better score"
+    )
+
+
+def running_state(running: RunningPods) -> str:
+    """Say how many pods a workload has."""
+    name = short_name(running.workload)
+    if running.desired:
+        return f"{name} has {running.ready:,} of {running.desired:,} pods ready"
+    if running.desired == 0 and not running.nodes:
+        return f"{name} is scaled to 0"
+    count = plural(running.ready, "running pod") if running.ready else "no running pod"
+    return f"{running.workload.kind} {name} has {count}"
+
+
+def _with_running_workload(subject: ScreenSubject, report: Explanation, running: RunningPods) -> ScreenSubject:
+    """Lead with a workload's ready pods and where they run. One more pod comes after those."""
+    state = running_state(running)
+    uneven = running.uneven
+    next_pod = _next_pod_text(report, running)
+    subject = replace(subject, warnings=list(_unready_sentences(running)))
+    if uneven is not None and uneven.needs_attention:
+        return replace(
+            subject,
+            result=f"{state}, but {uneven.wording.reason}",
+            evidence=uneven.wording.evidence,
+            warnings=[*subject.warnings, as_sentence(next_pod)],
+            steps=_spreading_steps(report, uneven),
+            is_qualified=True,
+        )
+    evidence = list(_place_sentences(running))
+    if uneven is not None:
+        evidence += [as_sentence(uneven.wording.reason), *uneven.wording.evidence]
+    if report.verdict == "no":
+        return replace(subject, result=f"{state}, but {next_pod}", evidence=evidence, is_qualified=True)
+    if running.workload.kind == "DaemonSet":
+        evidence.append("Each of its nodes could take a new pod in place of the present one.")
+    else:
+        subject = replace(subject, short_result=f"{state}, and {next_pod}")
+        evidence += [as_sentence(next_pod), *subject.evidence]
+    return replace(subject, result=state, evidence=evidence, is_qualified=running.ready < (running.desired or 0))
+
+
+def _next_pod_text(report: Explanation, running: RunningPods) -> str:
+    """Say what would happen to one more pod."""
+    pod = "one more" if running.nodes and running.workload.kind not in BATCH_KINDS else "a new pod"
+    scale_up = report.cluster.scale_up
+    if scale_up is not None and scale_up.verdict == "fits-with-new-nodes" and scale_up.new_nodes:
+        return f"{pod} would need a new node, which {scale_up.new_nodes[0].autoscaler} would add"
+    if report.preemption is not None and report.needs_preemption:
+        return f"{pod} would fit only by preempting {victims_phrase(report.preemption)}"
+    if report.blocked_workloads:
+        return f"{pod} would not fit: {report.blocked_workloads[0].cause.reason}"
+    return f"{pod} would go to {report.selected_node}"
+
+
+def _place_sentences(running: RunningPods) -> Iterator[str]:
+    nodes = running.nodes
+    if len(nodes) == 1:
+        yield f"{'Its pod is' if sum(nodes.values()) == 1 else 'Its pods are'} on {next(iter(nodes))}."
+    elif nodes:
+        places = _counts_phrase(nodes, "on") or _counts_phrase(running.zones, "in")
+        yield f"Its pods are on {len(nodes):,} nodes{f': {places}' if places else ''}."
+
+
+def _counts_phrase(counts: dict[str, int], preposition: str) -> str:
+    """List the pods in a few places. The result is empty if it would be too long to read."""
+    if not 0 < len(counts) <= _MAX_PLACES or len("".join(counts)) > _MAX_PLACES_WIDTH:
+        return ""
+    return join_names([f"{count:,} {preposition} {place}" for place, count in counts.items()])
+
+
+def _unready_sentences(running: RunningPods) -> Iterator[str]:
+    if unready := running.unready:
+        predicate = "have a node, but are" if unready[1:] else "has a node, but is"
+        yield f"{format_names(unready, 2)} {predicate} not ready."
+
+
+def _spreading_steps(report: Explanation, uneven: UnevenPods) -> list[NextStep]:
+    if uneven.fixes:
+        from kschedctl.reports.suggest.next_step import step_of_fix  # most workloads are even
+
+        return [step_of_fix(fix, report.cluster) for fix in uneven.fixes]
+    step = untested_step(uneven.wording.advice, uneven.wording.commands, report.cluster)
+    if step is None:
+        return []
+    limits = ["Depending on timing, the pods may still end up uneven."] if uneven.restart == "some-orders" else []
+    return [replace(step, proof="tested" if uneven.restart else "", limits=limits)]

@@ -1,0 +1,68 @@
+"""The parts of an `explain` report that are about more than the one evaluated pod."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.wording import Wording
+from kschedctl.reports.model import BlockedCause
+from kschedctl.reports.suggest.fixes import FixReport
+
+_FindingCode = Annotated[str, doc("The code of the finding that says the same. Empty if there is none.")]
+RestartProof = Literal["passes", "some-orders"]
+
+
+class UnevenPods(ReportObject, frozen=True, kw_only=True):
+    """How running pods are uneven, and why."""
+
+    topology_key: Annotated[str, doc("The node label over which they are uneven.")]
+    counts: Annotated[dict[str, int], doc("The pods in each domain, the fullest first.")]
+    max_skew: Annotated[int | None, doc("The maxSkew of their spread constraint. Null if they have none.")]
+    cause: Annotated[str, doc("A stable identifier, such as nodes-came-later, or unknown.")]
+    guess: Annotated[bool, doc("Whether the input only suggests that cause.")]
+    needs_attention: Annotated[bool, doc("False for a skew that preferences leave in any busy cluster.")]
+    wording: Annotated[Wording, doc("The state and its cause in words.")]
+    restart: Annotated[RestartProof | None, doc("Set if a simulated restart evens them out.")] = None
+    fixes: Annotated[list[FixReport], doc("A change to the template that evens them out.")] = []
+    finding: _FindingCode = ""
+
+
+class RunningPods(ReportObject, frozen=True, kw_only=True):
+    """Where the pods of a workload run now."""
+
+    workload: Annotated[NamedObject, doc("The workload, or a pod without a controller.")]
+    ready: Annotated[int, doc("Its ready pods.")]
+    desired: Annotated[int | None, doc("Its desired pods. Null if unknown, or if its pods run to completion.")]
+    nodes: Annotated[dict[str, int], doc("Its pods on each node, the fullest first.")]
+    zones: Annotated[dict[str, int], doc("Its pods in each zone, the fullest first.")]
+    unready: Annotated[list[str], doc("Its pods that have a node, but are not ready.")]
+    terminating: Annotated[list[str], doc("Its terminating pods, which are not counted.")]
+    lacks_only_headroom: Annotated[
+        bool, doc("Whether it has all its pods and could replace one, although one more does not fit.")
+    ] = False
+    uneven: Annotated[UnevenPods | None, doc("Set if the pods are uneven.")] = None
+
+
+class ReplicaFit(ReportObject, frozen=True, kw_only=True):
+    """How many replicas of a manifest fit together."""
+
+    wanted: Annotated[int, doc("The pods that the workload should have.")]
+    fitting: Annotated[int, doc("Those that get or keep a node.")]
+    preempted: Annotated[int, doc("The running pods that they preempt.")] = 0
+    new_nodes: Annotated[int, doc("The nodes that they get from autoscalers, with --autoscale.")] = 0
+    cause: Annotated[BlockedCause | None, doc("Why the others do not fit.")] = None
+    finding: _FindingCode = ""
+
+
+class PastEvictionReport(ReportObject, frozen=True, kw_only=True):
+    """What a pod's status and Events say about its eviction or preemption."""
+
+    reason: Annotated[str, doc("The recorded reason, such as Evicted or Preempted.")]
+    message: Annotated[str, doc("The recorded message. Empty in a redacted snapshot.")]
+    node: Annotated[str | None, doc("The node that it ran on, if known.")]
+    time: Annotated[str | None, doc("When it happened (RFC 3339), if known.")]
+    preemptor: Annotated[NamedObject | None, doc("The workload that took its place, if known.")]
+    recovered: Annotated[bool, doc("False if nothing recreates the pod, or if its workload is stuck now.")]
+    wording: Annotated[Wording, doc("What happened, in words.")]
+    finding: _FindingCode = ""
