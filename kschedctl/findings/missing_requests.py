@@ -12,8 +12,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.findings.finding import CheckResult, Finding
-from kschedctl.findings.wording import titles_of
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.phrases import format_names
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.resource_index import CPU, MEMORY
@@ -37,15 +37,16 @@ def missing_request_findings(
         return
     samples = {pod.pod_class.index: pod for pods in pods_by_row.values() for pod in pods}
     workloads = list(dict.fromkeys(root_owner(pod.pod, cluster.objects) for pod in samples.values()))
-    names = titles_of(workloads)
+    names = format_names([workload.full_name for workload in workloads], 1 if workloads[2:] else 2)
     subject = f"{names} {'request' if workloads[1:] else 'requests'} no cpu or memory"
-    evidence = ["kube-scheduler counts requests, not usage, so such pods fit until a node reaches its pod limit."]
-    if session.has_autoscaler:
-        evidence.append("Until then, their load makes no autoscaler add a node.")
+    consequence = (
+        ", and no autoscaler adds a node for their load" if session.has_autoscaler else ", however busy it is"
+    )
+    evidence = [f"Such pods fit until a node reaches its pod limit{consequence}."]
     pile_size, pile_row = max((_pile_size(cluster, row, pods), row) for row, pods in pods_by_row.items())
-    pile = f"{subject}, so {pile_size:,} such pods share {cluster.nodes.names[pile_row]}"
+    pile = f"{subject}, and {pile_size:,} such pods share {cluster.nodes.names[pile_row]}"
     if pile_size >= _MIN_PODS_FOR_HEADLINE:
-        step = "Set resources.requests for cpu and memory in each container, to what it uses"
+        step = "Set resources.requests to the cpu and memory that the pods use"
         yield check.finding(pile, workloads, evidence=evidence, next_step=step)
         return
     full_nodes = (text for row in pods_by_row for text in _full_node_texts(cluster, row))

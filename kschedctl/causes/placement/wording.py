@@ -39,13 +39,9 @@ def _state(distribution: PodDistribution) -> str:
 def _skew_sentence(distribution: PodDistribution) -> str:
     rule = distribution.rule
     key = distribution.topology_key
+    limit = f", although maxSkew is {rule.max_skew}" if rule and rule.max_skew else ""
     if distribution.is_together:
-        has_max_skew = rule is not None and rule.max_skew is not None
-        return (
-            f"That is a skew of {distribution.skew}, although maxSkew is {rule.max_skew}."
-            if rule and has_max_skew
-            else ""
-        )
+        return f"That is a skew of {distribution.skew}{limit}." if limit else ""
     domains = list(distribution.counts)
     if len(domains) > _MAX_DOMAINS:
         counts = (
@@ -53,7 +49,6 @@ def _skew_sentence(distribution: PodDistribution) -> str:
         )
     else:
         counts = listed([f"{distribution.counts[name]:,} {located_in(key, name)}" for name in domains], _MAX_DOMAINS)
-    limit = f", although maxSkew is {rule.max_skew}" if rule and rule.max_skew else ""
     return f"The pod counts are {counts}: a skew of {distribution.skew}{limit}."
 
 
@@ -67,9 +62,7 @@ def _cause_texts(distribution: PodDistribution, cause: UnevenCause) -> list[str]
             others = f"the {plural(len(cause.nodes), 'node')} with fewer" if cause.nodes[1:] else nodes
             others = "the other nodes" if cause.nodes[1:] and distribution.is_together else others
             reasons = [
-                as_sentence(
-                    f"On {nodes_phrase([node for node in cause.nodes if node in reason.nodes])}: {lower_first(reason.text)}"
-                )
+                as_sentence(f"On {nodes_phrase(reason.nodes)}: {lower_first(reason.text)}")
                 for reason in cause.reasons[:_MAX_REASONS]
             ]
             return [f", because {others} cannot take them now", *reasons]

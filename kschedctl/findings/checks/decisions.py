@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import CreatedPods, SinglePod
+from kschedctl.findings.subjects import CreatedPods, Disruptions, SinglePod
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
@@ -141,6 +141,14 @@ def _controller_name(pod: PodRecord) -> str:
 def created_pods_without_requests(created: CreatedPods) -> Iterable[Finding]:
     """Note missing requests that matter for the pods of a simulation."""
     return () if created.is_trial else bound_without_requests(created.session, created.pods)
+
+
+@runs_on(Disruptions)
+def checked_pods_without_requests(disruptions: Disruptions) -> Iterable[Finding]:
+    """Note missing requests of the workloads whose risks are asked for."""
+    if disruptions.restarted is None:
+        return ()
+    return bound_without_requests(disruptions.result.session, disruptions.displaced)
 
 
 def bound_without_requests(session: Session, pods: Iterable[PodRecord]) -> Iterable[Finding]:

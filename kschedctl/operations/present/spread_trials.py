@@ -25,6 +25,7 @@ from kschedctl.reports.suggest.build import fix_report
 from kschedctl.simulation.order import EventOrder
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import StrategicPatch
+from kschedctl.whatif.orders import options_for_order
 from kschedctl.whatif.pod_distribution import PodDistribution, bound_pods, uneven_distribution
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from kschedctl.workloads import WorkloadKey
@@ -49,12 +50,14 @@ def with_tested_step(
     if isinstance(workload, Deployment) and not is_rolling_update(workload):
         return uneven  # a better spread is not worth an outage
     definitions = Definitions(ManifestSet(), store, admission=FixAdmission(cluster.session, ManifestSet()))
-    if cause.code in _CAUSES_IN_THE_PAST and (proof := _trial(cluster, key, StrategicPatch(str(key), _RESTART))):
+    if cause.code in _CAUSES_IN_THE_PAST and (
+        proof := _trial(cluster, key, distribution, StrategicPatch(str(key), _RESTART))
+    ):
         command = kubectl_on("rollout restart", key)
         words = replace(uneven.wording, advice=f"Restart {key.full_name}", commands=(command,))
         return replace(uneven, restart=proof, wording=words)
     for step in rule_changes(workload, distribution, cause):
-        if not definitions.refuses(step.changes) and (proof := _trial(cluster, key, *step.changes)):
+        if not definitions.refuses(step.changes) and (proof := _trial(cluster, key, distribution, *step.changes)):
             answer = CommandAnswer(passes=True, depends_on_order=proof == "some-orders")
             fix = fix_report(answered((step,), [key], definitions, answer))
             words = replace(uneven.wording, advice=fix.text, commands=tuple(fix.steps[0].commands))
@@ -62,20 +65,24 @@ def with_tested_step(
     return uneven
 
 
-def _trial(cluster: Cluster, key: WorkloadKey, *changes: Change) -> RestartProof | None:
-    """Return how reliably some changes even out the pods. None if they mostly do not, or do harm in any order."""
+def _trial(cluster: Cluster, key: WorkloadKey, before: PodDistribution, *changes: Change) -> RestartProof | None:
+    """Return how reliably some changes even out the pods. None if an order does harm, or brings no gain."""
     order_count = cluster.options.orders or _ORDERS
     even_count = 0
     with candidate_errors():
         for seed in range(order_count):
             spec = SimulationSpec(changes=changes, order=EventOrder(seed), pending_of=frozenset())
-            result = simulate(cluster.session, trial_options(cluster.options), spec)
+            options = options_for_order(cluster.session, trial_options(cluster.options), spec.order)
+            result = simulate(cluster.session, options, spec)
             if key in result.affected_workloads or result.evictions:
                 return None
             if seed == 0 and any(caveat.blocks for caveat in cluster.caveats(SettledCluster(cluster.input, result))):
                 return None
             remaining = uneven_distribution(result.api_state, bound_pods(result.api_state, key))
-            even_count += remaining is None or not remaining.needs_attention
-        if 2 * even_count > order_count:
+            if remaining is None or not remaining.needs_attention:
+                even_count += 1
+            elif remaining.skew >= before.skew or remaining.is_together:
+                return None
+        if even_count:
             return "passes" if even_count == order_count else "some-orders"
     return None

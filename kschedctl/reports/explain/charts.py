@@ -13,6 +13,7 @@ from kschedctl.reports.charts import Bar, BarChart, Chart, Curve, CurveChart, No
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.pod_group_charts import group_panels
 from kschedctl.reports.explain.pod_group_report import GroupReport
+from kschedctl.reports.explain.resource_shortage import node_scope
 from kschedctl.reports.explain.sentences import ranked_nodes
 from kschedctl.reports.free_capacity.eligible_nodes import eligible_nodes
 from kschedctl.reports.free_capacity.node_grid import capacity_grid
@@ -61,7 +62,7 @@ def _free_capacity_curves(report: Explanation) -> Iterator[CurveChart]:
             if not index or free_amounts[index - 1] != amount
         ]
         curves = [Curve("free", curve_points), Curve("pod request", [(0.0, float(shortage.needs))])]
-        title = f"Free {shortage.resource} on the {len(free_amounts)} otherwise eligible nodes"
+        title = f"Free {shortage.resource} on the {len(free_amounts)} nodes{node_scope(shortage)}"
         yield CurveChart(title, "nodes, most free first", len(free_amounts), curves, resource=shortage.resource)
 
 

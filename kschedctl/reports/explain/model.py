@@ -183,6 +183,7 @@ class Room(ReportObject, frozen=True, kw_only=True):
     free_in_all: Annotated[int, doc("The total free on these nodes.")]
     largest_free: Annotated[int, doc("The most that is free on one node.")]
     largest_free_on: Annotated[str, doc("The node with the most free.")]
+    pool: Annotated[str | None, doc("The pool, if the counted nodes are exactly its nodes.")] = None
 
 
 class Event(ReportObject, frozen=True, kw_only=True):

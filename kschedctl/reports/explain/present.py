@@ -96,7 +96,7 @@ def _with_running_pod(subject: ScreenSubject, report: Explanation, running: Runn
     if running.workload.kind == "DaemonSet":
         return replace(subject, result=f"{state}, and its DaemonSet could recreate it there", evidence=[])
     if report.ties is not None and pod.running_on in report.ties.nodes:
-        outcome = "may return there"
+        outcome = "could return there"
     elif report.selected_node == pod.running_on:
         outcome = "would return there"
     else:
@@ -214,5 +214,5 @@ def _spreading_steps(report: Explanation, uneven: UnevenPods) -> list[NextStep]:
     step = untested_step(uneven.wording.advice, uneven.wording.commands, report.cluster)
     if step is None:
         return []
-    limits = ["Depending on timing, the pods may still end up uneven."] if uneven.restart == "some-orders" else []
+    limits = ["Depending on timing, a smaller skew may remain."] if uneven.restart == "some-orders" else []
     return [replace(step, proof="tested" if uneven.restart else "", limits=limits)]

@@ -149,12 +149,14 @@ def _reason_group(accumulator: _ReasonAccumulator, name_order: Ints, sorted_name
     free_amounts = [detail.free for detail in accumulator.details if detail.free is not None]
     eligible_details = accumulator.eligible_details or accumulator.details
     reason_text = _reason_text(accumulator)
+    is_shorter = len(accumulator.subject) < len(reason_text)
     eligible_text = reason_text
     if len(eligible_details) < len(accumulator.details):
         eligible_text = _reason_text(replace(accumulator, details=eligible_details))
     return ReasonGroup(
         plugin=accumulator.plugin,
         text=reason_text,
+        requirement=accumulator.subject if is_shorter and not free_amounts else "",
         eligible_text="" if eligible_text == reason_text else eligible_text,
         too_large=bool(eligible_details) and all(map(_exceeds_allocatable, eligible_details)),
         nodes=sorted_names[has_reason[name_order]].tolist(),

@@ -7,6 +7,7 @@ from typing import Final
 
 import numpy as np
 
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.units import (
     format_request,
     format_resource_amount,
@@ -64,6 +65,7 @@ def resource_shortages(decision: Decision, nodes: Sequence[NodeReport]) -> list[
                 free_in_all=int(free_amounts.sum()),
                 largest_free=int(free_amounts[most_free_index]),
                 largest_free_on=node_names[most_free_index],
+                pool=_whole_pool(node_names, decision),
             )
         )
     return entries
@@ -110,10 +112,26 @@ def request_with_decimal_suffix(shortage: Room) -> str:
     return ""
 
 
+def _whole_pool(node_names: Sequence[str], decision: Decision) -> str | None:
+    """Return the pool that consists of exactly these nodes, if there is one."""
+    pool_by_node = {node.name: node_pool(node) for node in decision.cluster.nodes.objects}
+    pool = pool_by_node[node_names[0]]
+    members = {name for name, own_pool in pool_by_node.items() if own_pool == pool}
+    return pool if members == set(node_names) else None
+
+
+def node_scope(shortage: Room) -> str:
+    """Return the words after "nodes" that tell which ones were counted, such as ` of pool gpu`."""
+    if not shortage.others:
+        return ""
+    return f" of pool {shortage.pool}" if shortage.pool else " that the pod may use"
+
+
 def _shortage_text(shortage: Room) -> str | None:
     resource_name = shortage.resource
-    node_noun = "otherwise eligible node" if shortage.others else "node"
-    nodes_have = f"the only {node_noun} has" if shortage.nodes == 1 else f"the {shortage.nodes} {node_noun}s have"
+    scope = node_scope(shortage)
+    node_noun = f"node{scope}"
+    nodes_have = f"the only {node_noun} has" if shortage.nodes == 1 else f"the {shortage.nodes} nodes{scope} have"
     request_text, largest_node_text = format_request(resource_name, shortage.needs, shortage.largest_node)
     # The request is included so that no free amount is rounded up to it.
     total_free_text, largest_free, _ = format_sums_with_units(

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_states import pod_label
@@ -27,10 +28,13 @@ def running_summary(reports: Sequence[Explanation]) -> tuple[ScreenSubject, Tabl
     table.add(Column("workload", CellKind.NAME), lambda report: pod_label(report.pod))
     table.add(Column("ready"), _ready_cell)
     table.add(Column("a new pod", CellKind.NAME_CUT), _new_pod_cell)
+    result = f"{complete_count:,} of {len(workloads):,} workloads have all their pods ready"
+    if without_room := [workload_of_pod(report.pod).full_name for report in reports if report.verdict == "no"]:
+        result += f", but one more pod of {format_names(without_room, 2)} would not fit"
     subject = ScreenSubject(
-        result=f"{complete_count:,} of {len(workloads):,} workloads have all their pods ready",
+        result=result,
         question="whether their next pods can be scheduled",
-        is_qualified=complete_count < len(workloads) or any(report.verdict == "no" for report in reports),
+        is_qualified=complete_count < len(workloads) or bool(without_room),
     )
     return subject, Table(table.columns, table.rows, row_noun="workload")
 

@@ -48,6 +48,7 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
         yield MediaSpecificBlock(DEFAULT_MEDIA, partial(short_reasons_table, report))
     if report.verdict != "no":
         yield FactList.from_pairs(equivalent_pod_rows(report.pod))
+    if report.verdict != "no" and report.running is None:  # these notes concern the imagined pod
         yield FactList.from_pairs(("" if index else "note", text) for index, text in enumerate(report.surprises))
 
 

@@ -62,8 +62,8 @@ def without_stated_finding(answer: Answer, report: Explanation) -> Answer:
     part = report.eviction or report.replicas or (report.running.uneven if report.running else None)
     if part is None or not leads_with_present(report):
         return answer
-    stated = [caveat for caveat in report.cluster.caveats if caveat.code == part.finding]
-    return replace(answer, caveats=[caveat for caveat in answer.caveats if caveat not in stated])
+    stated = {caveat.message for caveat in report.cluster.caveats if caveat.code == part.finding}
+    return replace(answer, caveats=[caveat for caveat in answer.caveats if caveat.message not in stated])
 
 
 def _pod_subject(report: Explanation) -> ScreenSubject:

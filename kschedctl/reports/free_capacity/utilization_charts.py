@@ -19,7 +19,7 @@ def utilization_strips(
     title = "Requested share of each schedulable node, fullest first"
     if eligible is not None:
         node_capacities = [node for node in node_capacities if node.name in eligible]
-        title = "Requested share of each otherwise eligible node, fullest first"
+        title = "Requested share of each node that the pods may use, fullest first"
     all_strips = (_resource_strip(resource, node_capacities) for resource in charted_resources(node_capacities))
     strips = [strip for strip in all_strips if strip.after]
     return [UtilizationStrips(title, strips)] if strips else []

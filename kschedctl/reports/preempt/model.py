@@ -190,6 +190,7 @@ class Preemption(DiagnosedReport, frozen=True, kw_only=True):
     ]
     group: Annotated[GroupReport | None, doc("The pod's group, if any.")] = None
     resize: Annotated[bool, doc("Whether a running pod's deferred resize was evaluated.")] = False
+    past_victims: Annotated[list[str], doc("For a running pod: the pods that Events show it to have preempted.")] = []
     event: Annotated[str | None, doc("The event message. Null if kube-scheduler emits none.")]
     rooms: Annotated[
         list[NodeRoom], doc("Every node's capacity. Empty with -q or when all pending pods are evaluated.")

@@ -318,6 +318,6 @@ def _is_or_are(count: int) -> str:
     return "is" if count == 1 else "are"
 
 
-def short_obstacle(reason: NoCandidates) -> str:
+def short_obstacle(reason: NoCandidates, report: Preemption) -> str:
     """Say on one row why some nodes are no candidates."""
-    return short_text(reason.text, reason.cause) if reason.why == "NotHelpful" else reason.text
+    return short_text(reason.text, reason.cause, report.pod) if reason.why == "NotHelpful" else reason.text

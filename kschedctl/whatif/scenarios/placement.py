@@ -49,6 +49,7 @@ def _check_spread(expectation_index: int, expectation: SpreadExpectation, contex
     placement_text = ", ".join(f"{domain_name} {pod_count}" for domain_name, pod_count in pod_count_by_domain.items())
     no_pod_findings = context.require_scheduled_pods(workload_key)
     violations = no_pod_findings.copy()
+    has_rolled = any(rollout.workload == workload_key and rollout.steps > 1 for rollout in context.result.rollouts)
 
     def violation(text: str, amounts: dict[str, float], wording: Wording) -> Violation:
         field = pod_field(workload_key, "topologySpreadConstraints")
@@ -71,7 +72,7 @@ def _check_spread(expectation_index: int, expectation: SpreadExpectation, contex
             f"{workload_key} has a skew of {skew} over {expectation.topology_key}, expected "
             f"at most {expectation.max_skew} ({placement_text})"
         )
-        wording = uneven_wording(workload_key, expectation, pods, pod_count_by_domain)
+        wording = uneven_wording(workload_key, expectation, pods, pod_count_by_domain, has_rolled=has_rolled)
         violations.append(violation(violation_text, {"skew": skew}, wording))
     used_domains = sum(pod_count > 0 for pod_count in pod_count_by_domain.values())
     min_domains = expectation.min_domains
@@ -80,7 +81,7 @@ def _check_spread(expectation_index: int, expectation: SpreadExpectation, contex
             f"{workload_key} spans {plural(used_domains, 'domain')} of {expectation.topology_key}, "
             f"expected {expectation.min_domains} ({placement_text})"
         )
-        wording = uneven_wording(workload_key, expectation, pods, pod_count_by_domain)
+        wording = uneven_wording(workload_key, expectation, pods, pod_count_by_domain, has_rolled=has_rolled)
         violations.append(violation(violation_text, {"domains": -used_domains}, wording))
     limit_phrases = [f"skew at most {expectation.max_skew}"] if expectation.max_skew is not None else []
     limit_phrases += [f"at least {expectation.min_domains} domains"] if expectation.min_domains is not None else []

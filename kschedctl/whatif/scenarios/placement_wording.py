@@ -14,6 +14,7 @@ from kschedctl.objects.wording import Wording
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.scenarios.values import SpreadExpectation
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.replica_sets import HASH_LABEL
 
 _SINGLE_LABEL: Final = re.compile(r"([\w./-]+)==?([\w.-]+)")
 
@@ -70,9 +71,14 @@ def unlabeled_wording(workload: WorkloadKey, label: str, nodes: Sequence[str], *
 
 
 def uneven_wording(
-    workload: WorkloadKey, expectation: SpreadExpectation, pods: Sequence[Pod], pods_by_domain: Mapping[str, int]
+    workload: WorkloadKey,
+    expectation: SpreadExpectation,
+    pods: Sequence[Pod],
+    pods_by_domain: Mapping[str, int],
+    *,
+    has_rolled: bool,
 ) -> Wording:
-    """Describe the pods that have too large a skew, or use too few domains."""
+    """Describe the pods that have too large a skew, or use too few domains. `has_rolled` is set after a rollout."""
     label = expectation.topology_key
     noun = "node" if label == HOSTNAME else "zone" if label in ZONE_KEYS else f"{label} domain"
     counts = sorted(pods_by_domain.items(), key=lambda entry: -entry[1])
@@ -86,13 +92,21 @@ def uneven_wording(
     fullest, most = counts[0]
     emptiest, fewest = counts[-1]
     placement = f"It would have {plural(most, 'pod')} in {fullest} and {fewest} in {emptiest}."
-    reason, advice = _spread_cause(expectation, pods, noun, len(counts), emptiest)
+    reason, advice = _spread_cause(
+        expectation, pods, noun, len(counts), emptiest, had_old_pods=has_rolled and workload.kind == "Deployment"
+    )
     evidence = ([placement] if counts[1:] else []) + [f"The scenario expects {expected}."]
     return Wording(f"{workload.full_name} {state}, because {reason}", tuple(evidence), advice)
 
 
 def _spread_cause(
-    expectation: SpreadExpectation, pods: Sequence[Pod], noun: str, domain_count: int, emptiest: str
+    expectation: SpreadExpectation,
+    pods: Sequence[Pod],
+    noun: str,
+    domain_count: int,
+    emptiest: str,
+    *,
+    had_old_pods: bool,
 ) -> tuple[str, str]:
     """Return the reason and the advice."""
     label = expectation.topology_key
@@ -111,6 +125,11 @@ def _spread_cause(
             "it has no spread constraint for them",
             f"{first} add an entry to topologySpreadConstraints with topologyKey: {label}, maxSkew: {max_skew}, "
             f"whenUnsatisfiable: DoNotSchedule and a labelSelector for {_shared_labels(pods) or 'its pods'}",
+        )
+    if had_old_pods and constraint.max_skew <= max_skew and HASH_LABEL not in constraint.match_label_keys:
+        return (
+            "its spread constraint also counts the old pods during the rollout",
+            f"Add matchLabelKeys: [{HASH_LABEL}] to that constraint",
         )
     if constraint.when_unsatisfiable != "DoNotSchedule":
         return (
