@@ -35,7 +35,8 @@ def test_missing_resource_is_traced_to_its_agent(command, agents, name, field):
     report = result(command, [*NODES, *agents], m.pod("train", gpu_spec(1, **TOLERANT)))
     cause = report["cause"]
     assert (cause["code"], cause["object"]["name"], cause["field"].rpartition(".")[2]) == ("NodeAgent", name, field)
-    assert not report["suggestions"]
+    changed = [change["object"]["name"] for fix in report["fixes"] for change in fix["changes"]]
+    assert changed == ([name] if field == "tolerations" else [])
 
 
 @pytest.mark.parametrize("is_crashing", [True, False])

@@ -84,13 +84,12 @@ class GroupInBackoff(BlockCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return f"node group {self.group} is in backoff after a failed scale-up"
+        return f"node group {self.group} is in backoff"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
-        if self.error:
-            yield _recorded_error(self.error)
-        yield Remark(self.symptom.code, f"it needs a new node, because {self.symptom.text()}")
+        yield _failed_scale_up("the group", self.error)
+        yield Remark(self.symptom.code, f"the pod needs a new node, because {self.symptom.text()}")
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -111,9 +110,10 @@ def with_backoff(cause: BlockCause, facts: PodFacts) -> BlockCause:
     error = backoff.error or next(events, "")
     if backoff.has_template and all(reason.code is not NoScaleUpCode.LIMIT for reason in facts.pool_reasons):
         return GroupInBackoff(owner=NamedObject(kind="NodeGroup", name=group), group=group, error=error, symptom=cause)
-    return cause.with_remarks(_recorded_error(error, f"for node group {group}, ")) if error else cause
+    return cause.with_remarks(_failed_scale_up(f"node group {group}", error)) if error else cause
 
 
-def _recorded_error(error: str, opening: str = "") -> Remark:
+def _failed_scale_up(group_title: str, error: str) -> Remark:
+    text = f"Cluster Autoscaler's last scale-up of {group_title} failed"
     quote = shorten(error, _MAX_QUOTE, placeholder=" [...]").removesuffix(".")
-    return Remark("ScaleUpFailed", f'{opening}Cluster Autoscaler recorded "{quote}"')
+    return Remark("ScaleUpFailed", f'{text} with "{quote}"' if quote else text)

@@ -317,7 +317,7 @@ def with_lost_location(origin: Origin, attempt: FailedAttempt) -> Origin:
             f"{origin.bound_claim} and then the pod"
         )
     none = "no node it can use" if bystanders.difference(attempt.main.nodes) else "no node"
-    return replace(origin, hint=hint, clause=f"{origin.demand}, which has {none}")
+    return replace(origin, hint=hint, alternative=hint, clause=f"{origin.demand}, which has {none}")
 
 
 def _with_lost_node(origin: Origin, host: str, attempt: FailedAttempt) -> Origin:
