@@ -218,7 +218,7 @@ def blocked_in(result: SimulationResult) -> Iterator[BlockedWorkload]:
         yield replace(entry, cause=cause)
     yield from kept_on_nodes(result)
     for key, shortfall in unstarted.items():
-        yield cause_of_reason(shortfall.reason, key).entry(shortfall.count, shortfall.pods[0])
+        yield cause_of_reason(shortfall.reason, key).entry(shortfall.count, next(iter(shortfall.pods), None))
     yield from (stuck_rollout_cause(rollout).entry() for rollout in result.stuck_rollouts)
 
 

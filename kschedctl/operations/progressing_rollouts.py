@@ -51,7 +51,7 @@ def _lacks_node(pod: PodRecord, cluster: Cluster) -> bool:
 def _shortfall(key: WorkloadKey, pod_records: list[PodRecord]) -> Shortfall:
     pods = tuple(record.pod.source for record in pod_records if record.pod.source)
     wording = Wording(
-        f"the rollout of {key.full_name} is in progress, and all its new pods will fit",
+        f"The rollout of {key.full_name} is in progress, and all its new pods will fit",
         (f"Pod {pods[0].name} is pending only until the rollout has removed more old pods.",),
     )
     reason = BlockReason(Stage.SCHEDULE, BlockCode.ROLLOUT_IN_PROGRESS, key, wording.reason, wording=wording)

@@ -94,3 +94,9 @@ def start_failure_of(reason: str, message: str) -> StartFailure | None:
 def is_attached_elsewhere(reason: str, message: str) -> bool:
     """Return whether a record can mean that another node has the volume. A redacted one has no message."""
     return reason == "FailedAttachVolume" and (not message or bool(re.search(_ATTACHED_ELSEWHERE, message)))
+
+
+def named_volume_users(message: str) -> list[str]:
+    """Return the pods that a Multi-Attach error names, if it names all that use the volume."""
+    match = re.search(r"Volume is already used by pod\(s\) ([\w.-]+(?:, [\w.-]+)*)$", message)
+    return match[1].split(", ") if match else []

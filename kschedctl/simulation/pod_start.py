@@ -17,7 +17,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.times import epoch_seconds
-from kschedctl.products.start_failures import is_attached_elsewhere
+from kschedctl.products.start_failures import is_attached_elsewhere, named_volume_users
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.volumes.multi_attach import AttachConflict, ClaimUsers, are_revisions
 from kschedctl.scheduler.volumes.unscheduled_claims import claim_awaiting_scheduler, pvc_names
@@ -101,7 +101,13 @@ class StartRule:
     def _is_reason_gone(self, pod: Pod, record: Record) -> bool:
         """Return whether the question has removed the reason for a failure. The caller has ruled out a conflict."""
         manifests = self._session.admission_inputs.release.skipped_objects
-        return is_supplied(record, manifests) or self._waited_for_other_pod(pod, record)
+        if is_supplied(record, manifests) or self._waited_for_other_pod(pod, record):
+            return True
+        # Without the PVC, only the Event says which pods have the volume.
+        holders = [
+            self._loaded_records.store.pod((pod.namespace, name)) for name in named_volume_users(record.message)
+        ]
+        return bool(holders) and all(holder and self._session.find_bound(holder) is None for holder in holders)
 
     def _waited_for_other_pod(self, pod: Pod, record: Record) -> bool:
         """Return whether a failure is explained by a pod of the input that had the same volume on another node."""

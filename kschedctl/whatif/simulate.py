@@ -142,6 +142,7 @@ class SimulationResult:
                 "which frees their volumes"
                 for rollout in self.rollouts
                 for pod in (() if rollout.old else rollout.starting_pods[:1])
+                if any(volume.persistent_volume_claim for volume in pod.spec.volumes)
             ),
             *_batching_notes(scheduling_loop.hints_taken),
         ]

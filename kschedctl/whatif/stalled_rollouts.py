@@ -16,6 +16,7 @@ from kschedctl.simulation.replicas import is_in_rollout, resume_controller
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+from kschedctl.whatif.unstarted_pods import unsimulated_refusals
 from kschedctl.workloads import WorkloadKey, workload_key
 
 
@@ -74,7 +75,9 @@ def unfinished_workloads(records: Records, session: Session) -> tuple[WorkloadKe
         can_roll = isinstance(workload, ROLLOUT_KINDS) and not workload.metadata.deletion_timestamp
         if can_roll and is_in_rollout(records.store, workload):
             workloads.append(workload)
-    return tuple(sorted(set(map(workload_key, workloads))))
+    # What the cluster has recorded outranks a simulation in which those pods would be created.
+    refused_anyway = {refusal.workload for refusal in unsimulated_refusals(session)}
+    return tuple(sorted(set(map(workload_key, workloads)) - refused_anyway))
 
 
 def rollouts_that_end(session: Session, keys: Collection[WorkloadKey]) -> set[WorkloadKey]:

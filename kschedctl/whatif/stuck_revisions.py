@@ -16,6 +16,7 @@ from kschedctl.objects.times import epoch_seconds
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.records import SILENT_GRACE, Record, Records, created_after
 from kschedctl.simulation.stages import BlockReason, Stage
+from kschedctl.simulation.start_wording import start_wording
 from kschedctl.workloads import daemon_set_update, stateful_set_update
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.stateful_set import REVISION_LABEL, pod_ordinal
@@ -51,6 +52,7 @@ def stuck_revision(
     purpose = " after applying the template" if updated else ", so that it is recreated from the current template"
     kind = type(controller).__name__
     state = failure.reason if failure else "not ready"
+    symptom = f"The pod is in {state}: {start_wording(pod, failure).reason}." if failure else "The pod is not ready."
     reference = NamedObject(kind="Pod", namespace=pod.namespace, name=pod.name)
     return BlockReason(
         Stage.START,
@@ -62,7 +64,7 @@ def stuck_revision(
         next_step=f"Delete pod {pod.full_name}{purpose}",
         wording=Wording(
             f"pod {pod.name} fails with an old revision, and its {kind} does not replace it",
-            (f"The pod is {'in ' * bool(failure)}{state}.", "It gets the current template only when it is deleted."),
+            (symptom, "It gets the current template only when it is deleted."),
         ),
     )
 

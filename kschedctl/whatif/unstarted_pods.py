@@ -1,4 +1,4 @@
-"""Find the pods of the input that have a node, and that still do not run when a simulation has settled.
+"""Find the pods of the input that do not run for a reason outside the scheduler, even when a simulation has settled.
 
 They are described as `explain` describes them, so that all commands name the same cause. They count only if the
 question is about their workload: another workload's failure to start does not fail a release.
@@ -16,6 +16,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.simulation.pod_start import StartRule
 from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.simulation.store import pod_key
 from kschedctl.whatif.missing_pods import Shortfall
@@ -30,7 +31,11 @@ def unstarted_in_question(result: SimulationResult) -> list[Shortfall]:
     """Return one shortfall for each workload that the question is about, and that has pods which never start."""
     spec = result.spec
     if spec.is_about_present:
-        return shortfalls_of(list(unready_loaded_pods(result)), result)
+        retried = {pod.workload for pod in result.tasks if not pod.was_pending}
+        refusals = [
+            refusal for refusal in unsimulated_refusals(result.base_session) if refusal.workload not in retried
+        ]
+        return [*refusals, *shortfalls_of(list(unready_loaded_pods(result)), result)]
     keys = {rollout.workload for rollout in result.stuck_rollouts}
     if spec.retries_refused or not spec.ignore_pending:
         keys.update(workload_key(manifest) for manifest in spec.manifests)
@@ -40,6 +45,28 @@ def unstarted_in_question(result: SimulationResult) -> list[Shortfall]:
     # The pods of a failed node are no fault of a release. If they hold up a rollout, its result says so.
     codes = (BlockCode.NOT_STARTED, BlockCode.ROLLOUT_STUCK)
     return [shortfall for shortfall in shortfalls_of(own_pods, result) if shortfall.reason.code in codes]
+
+
+def unsimulated_refusals(session: Session) -> list[Shortfall]:
+    """Return the pods that a webhook or a kubelet refuses in the input, and that a simulation would let through."""
+    from kschedctl.whatif.shortfalls import find_shortfalls, model_refusal  # slow to import
+
+    loaded = session.autoscaling.loaded
+    records = loaded_records(loaded)
+
+    def find_refusals() -> Iterator[Shortfall]:
+        for shortfall in find_shortfalls(records, session):
+            record = shortfall.record
+            if record is None or not shortfall.is_certain:
+                continue
+            if shortfall.reason.code == BlockCode.KUBELET:
+                yield shortfall
+            elif shortfall.reason.code == "failed-create":
+                controller = records.store.ownership.workload(record.subject)
+                if controller is not None and model_refusal(records, session, controller) is None:
+                    yield replace(shortfall, reason=replace(shortfall.reason, server_message=record.message))
+
+    return loaded.cached(unsimulated_refusals, lambda: list(find_refusals()))
 
 
 def unready_loaded_pods(result: SimulationResult) -> Iterator[Pod]:

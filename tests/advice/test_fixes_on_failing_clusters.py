@@ -145,4 +145,4 @@ def test_bound_pod_starts_once_the_holder_of_its_volume_is_gone(ask, holder, is_
     fix = m.deployment("wiki", 1, m.pod_spec(200), strategy={"type": "Recreate"})
     _, report = ask(SIMULATE, c=cluster, m=[fix])
     assert [rollout["updated"] for rollout in report["rollouts"]] == [1]
-    assert unknown_codes(report) == (set() if is_fixed else {"recorded-start-failure"})
+    assert (report["verdict"], unknown_codes(report)) == ("yes" if is_fixed else "no", set())

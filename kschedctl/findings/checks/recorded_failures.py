@@ -28,7 +28,7 @@ from kschedctl.objects.manifest_spec import dry_run_of
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
-from kschedctl.products.start_failures import start_failure_of
+from kschedctl.products.start_failures import named_volume_users, start_failure_of
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.records import is_supplied
 from kschedctl.simulation.stages import Stage
@@ -52,7 +52,7 @@ RECORDED_CREATE_FAILURE = register(
     "recorded-create-failure",
     Stage.CREATE,
     Weight.UNKNOWN,
-    "The API server refuses pods that the simulation admits.",
+    "The API server refuses pods that the simulation admits. A blocker in a simulation without changes.",
     "the cluster refuses such pods now",
     "Correct what the recorded message names, and confirm that on the live cluster with --server-dry-run",
 )
@@ -377,8 +377,8 @@ def _binding_findings(
 def _is_volume_freed(contradiction: Contradiction, store: Store) -> bool:
     """Return whether all pods that a Multi-Attach error names are gone."""
     record = contradiction.record
-    match = re.search(r"Volume is already used by pod\(s\) ([\w.-]+(?:, [\w.-]+)*)$", record.message)
-    return match is not None and not any(store.pod((record.subject.namespace, name)) for name in match[1].split(", "))
+    names = named_volume_users(record.message)
+    return bool(names) and not any(store.pod((record.subject.namespace, name)) for name in names)
 
 
 def _ended_by_defaults(contradiction: Contradiction, pod: Pod, session: Session) -> Finding | None:

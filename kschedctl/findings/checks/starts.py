@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
-from kschedctl.findings.checks.recorded_failures import RECORDED_START_FAILURE
+from kschedctl.findings.checks.recorded_failures import RECORDED_CREATE_FAILURE, RECORDED_START_FAILURE
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import runs_on
 from kschedctl.findings.subjects import DrainedNodes, SettledCluster
@@ -14,6 +14,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.records import MAX_AGE, Records, created_after, loaded_records
+from kschedctl.simulation.stages import Stage
 from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -73,12 +74,19 @@ def _may_be_reconfigured(shortfall: Shortfall, release: ManifestSet) -> bool:
 def _finding(shortfall: Shortfall, doubt: str) -> Finding:
     """Return a blocker, or an unknown if there is a sentence of `doubt`."""
     words = shortfall.reason.wording or Wording(shortfall.reason.text)
-    return RECORDED_START_FAILURE.finding(
-        f"a pod of {shortfall.workload.in_words} already fails to start",
+    is_refused = shortfall.reason.stage is Stage.CREATE and not shortfall.pods
+    check = RECORDED_CREATE_FAILURE if is_refused else RECORDED_START_FAILURE
+    message = words.reason
+    evidence = words.evidence
+    if doubt:
+        message = f"a pod of {shortfall.workload.in_words} already fails to start"
+        evidence = (as_sentence(words.reason), doubt)
+    return check.finding(
+        message,
         [shortfall.workload],
         weight=Weight.UNKNOWN if doubt else Weight.BLOCKER,
         blocks=[shortfall.workload],
-        evidence=[as_sentence(words.reason), *words.evidence[:1], doubt],
+        evidence=evidence,
         next_step=words.advice,
         commands=words.commands,
     )

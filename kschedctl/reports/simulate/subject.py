@@ -109,8 +109,13 @@ def already_pending_workloads(report: Simulation) -> set[NamedObject]:
 def blocked_state(report: Simulation, entry: Blocked) -> str:
     """Say what happens to a blocked workload, as in `the rollout of shop/web would get stuck`."""
     name = short_name(entry.workload)
-    is_stuck = any(rollout.stuck and named_workload(rollout.workload) == entry.workload for rollout in report.rollouts)
-    if is_stuck and entry.stage != "apply":
+    stuck = [
+        rollout for rollout in report.rollouts if rollout.stuck and named_workload(rollout.workload) == entry.workload
+    ]
+    if stuck and entry.stage != "apply":
+        pods_exist = entry.stage == "start" or entry.workload in already_pending_workloads(report)
+        if pods_exist and not stuck[0].steps and sentences.rollout_state(report) == "stuck":
+            return f"the rollout of {name} is stuck"
         predicate = "get stuck" if sentences.rollout_state(report) == "stuck" else "wait for new nodes"
         state = f"the rollout of {name} would {predicate}"
     elif entry.stage == "schedule" and entry.workload in already_pending_workloads(report):

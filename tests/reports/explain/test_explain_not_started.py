@@ -30,9 +30,8 @@ def cluster(*pods):
 def test_container_waiting_reason_is_reported(run, target, output):
     result = run("explain", *target, "-c", cluster(stuck()), "-o", output)
 
-    assert result.code == (0 if target else 1)
-    state = "is bound to n1 but has not started" if target else "does not run"
-    assert f"default/web {state}: the kubelet cannot pull image" in result.out
+    assert result.code == 1
+    assert "default/web does not run: the kubelet cannot pull image" in result.out
     assert "on n1 shows ImagePullBackOff" in result.out
     assert output == "table" or "ImagePullBackOff (container main)" in result.out
     assert "No pending pods" not in result.out
