@@ -155,6 +155,8 @@ def explain_request(
         from kschedctl.operations.bound_pods import explain_bound  # slow to import
 
         return explain_bound(evaluation_request.cluster, [pod])[0]
+    if detail_nodes is not None:
+        evaluation_request.cluster.require_node_access()
     kueue = evaluation_request.kueue_decision()
     scale_up = evaluation_request.simulate_scale_up()
     with scale_up.new_nodes_applied() if scale_up else nullcontext():
@@ -164,10 +166,12 @@ def explain_request(
     summary = scale_up.summarize(report.cluster) if scale_up else report.cluster
     report = replace(report, cluster=summary, kueue=kueue)
     if evaluation_request.cluster.input.is_partial:
-        from kschedctl.operations.partial_input import explain_from_record  # most inputs are whole
+        from kschedctl.operations.partial_input import explain_from_record, without_capacity_doubts  # rarely needed
 
         if (recorded := explain_from_record(evaluation_request, report)) is not None:
             return recorded
+        if report.outcome == "Gated" and report.group is None:
+            report = without_capacity_doubts(report)
     if report.verdict == "no":
         from kschedctl.operations import blocked  # only a failure needs it
 

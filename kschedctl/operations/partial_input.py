@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import Remark
 from kschedctl.causes.recorded_rejection import recorded_rejection
+from kschedctl.findings.checks.cluster_input import PODS_ON_UNKNOWN_NODES
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.blocked import blocked_cluster, with_blocked_pod
 from kschedctl.operations.cluster import Cluster
@@ -17,9 +18,11 @@ from kschedctl.operations.pod_selection import PodEvaluationRequest
 from kschedctl.reports.cause.build import cause_report
 from kschedctl.reports.explain.build import ReportHeader, recorded_explanation
 from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.framework.recorded_message import has_same_reasons, parse_message, recorded_scheduler_message
 from kschedctl.simulation.records import is_from_scheduler
+from kschedctl.sources.snapshot import NAMESPACE_ONLY
 
 
 def explain_from_record(request: PodEvaluationRequest, simulated: Explanation) -> Explanation | None:
@@ -37,13 +40,22 @@ def explain_from_record(request: PodEvaluationRequest, simulated: Explanation) -
     else:
         gap = "the input lacks the pods of other namespaces"
     cause = cause.with_remarks(Remark("PartialInput", f"no fix can be tested, because {gap}"))
-    # What the input lacks puts a simulation in doubt, but not the record.
-    notes = [replace(caveat, weight="note", may_change_answer=False) for caveat in cluster.summary.caveats]
     blockers = [caveat for caveat in simulated.cluster.caveats if caveat.blocks]
-    header = ReportHeader(simulated.scheduler, replace(cluster.summary, caveats=[*blockers, *notes]))
+    header = ReportHeader(simulated.scheduler, with_caveats(cluster.summary, *blockers))
     report = recorded_explanation(message, pod.spec.scheduler_name, header, simulated.pod)
     report = replace(report, cause=cause_report(cause), records=simulated.records)
-    return with_blocked_pod(report, blocked_cluster(cluster), request.pod, cause)
+    return with_blocked_pod(without_capacity_doubts(report), blocked_cluster(cluster), request.pod, cause)
+
+
+def without_capacity_doubts(report: Explanation) -> Explanation:
+    """Turn the doubts about unread nodes and namespaces into notes, for a result that depends on neither."""
+    caveats = [
+        replace(caveat, weight="note", may_change_answer=False, summary="", next_step="", commands=[])
+        if caveat.code in (NAMESPACE_ONLY, PODS_ON_UNKNOWN_NODES.id)
+        else caveat
+        for caveat in report.cluster.caveats
+    ]
+    return replace(report, cluster=replace(report.cluster, caveats=caveats))
 
 
 def _current_message(cluster: Cluster, pod: Pod) -> str | None:
@@ -54,6 +66,9 @@ def _current_message(cluster: Cluster, pod: Pod) -> str | None:
         return None
     events = (event.message for event in cluster.records.events_of(pod) if is_from_scheduler(event, pod))
     message = recorded_scheduler_message(pod) or next(events, "")
+    condition = cluster.records.condition(pod, "PodScheduled", "False")
+    if not message and condition is not None and condition.reason == "Unschedulable":
+        message = condition.reason  # a redacted snapshot has no messages
     has_new_nodes = node_count > parse_message(message).nodes
     return message if message and not has_new_nodes else None
 
@@ -63,5 +78,8 @@ def _reproduces(simulated: Explanation, message: str) -> bool:
     if simulated.outcome == "NoProfile":
         return simulated.cause is not None
     if simulated.simulated_answer() != "no" or simulated.event is None:
+        return False
+    # A dump may only seem partial. A snapshot is known to be, so its figures for free capacity are too high.
+    if simulated.room and simulated.cluster.taken_at:
         return False
     return has_same_reasons(message, simulated.event.message)

@@ -71,6 +71,8 @@ def explain_missing_first(
             yield from (report for report in stuck.reports if report.shortfall is not None)
             if any(report.kueue for report in stuck.reports):
                 continue  # one more pod would wait for the same reason
+            if stuck.cluster.input.lacks_nodes(stuck.cluster.session) and stuck.has_missing_pods:
+                continue  # one more pod would only add a doubt
             if workload.kind == "DaemonSet" and stuck.pending:
                 continue  # a node gets no second pod
             is_refused = any(
@@ -214,6 +216,10 @@ class StuckWorkloads:
         reports = [*map(self._explanation, groups.values()), *map(self._queued_explanation, queued), *bound_reports]
         reports.sort(key=_is_consequence)  # a list takes the cause of a workload from its first report
         reports = list(self._with_start_fixes(reports))
+        if self.cluster.input.lacks_nodes(self.cluster.session):
+            from kschedctl.operations.partial_input import without_capacity_doubts  # most inputs have Nodes
+
+            reports = [without_capacity_doubts(report) if report.verdict == "no" else report for report in reports]
         return self._with_blocked(reports) if any(report.verdict == "no" for report in reports) else reports
 
     def _with_start_fixes(self, reports: Sequence[Explanation]) -> Iterator[Explanation]:
@@ -373,6 +379,11 @@ class StuckWorkloads:
     @property
     def _report_count(self) -> int:
         return len(self.pending) + sum(report.shortfall is not None for report in self.reports)
+
+    @property
+    def has_missing_pods(self) -> bool:
+        """Whether any pod is unscheduled, or is known to be stuck at another stage."""
+        return bool(self.pending) or any(report.verdict == "no" for report in self.reports)
 
     @property
     def has_several_causes(self) -> bool:

@@ -420,6 +420,11 @@ SNAPSHOT_AND_CONFORMANCE = [
     turns_on("--keep-annotation example.com/rack", has("example.com/rack")),
     turns_on("--output out.json", wrote_file, only="snapshot take"),
     turns_off("--quiet", has_stderr, only="snapshot take"),
+    turns_off(
+        "--namespace shop",
+        lambda outcome: any(seen.path == "/api/v1/pods" for seen in outcome.requests),
+        only="snapshot take",
+    ),
     turns_on("--chunk-size 7", lambda outcome: any(seen.query.get("limit") == "7" for seen in outcome.requests)),
     Effect("--min 0", exit_code, 1, 0),
     turns_on("--emit", has("results")),

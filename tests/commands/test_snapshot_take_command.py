@@ -222,11 +222,24 @@ class TestRbacAllowsOnlyOneNamespace:
         assert caveats["namespace-only"]["mayChangeAnswer"]
         assert "only namespace shop could be read for pods" in caveats["namespace-only"]["message"]
 
-    def test_forbidden_node_list_suggests_a_nodes_file(self, run):
+    def test_pod_without_a_record_needs_the_forbidden_nodes(self, run):
         result = run("explain", "-n", "shop", "--kubeconfig", "config")
         assert result.code == 2
-        assert "cannot list nodes (403)" in result.err
-        assert "-n NAMESPACE --kubeconfig FILE --cluster NODES_FILE" in result.err
+        assert "the permission to list nodes is missing" in result.err
+
+    def test_snapshot_hint_works(self, run):
+        command = ["snapshot", "take", "--kubeconfig", "config", "-o", "shop.json"]
+        refused = run(*command)
+        assert (refused.code, Path("shop.json").exists()) == (2, False)
+        assert "-n NAMESPACE" in refused.err
+        assert run(*command, "-n", "shop").code == 0
+        snapshot = json.loads(Path("shop.json").read_text())
+        assert ("nodes", "Forbidden") in [(gap["resource"], gap["reason"]) for gap in snapshot["missing"]]
+        assert [note["code"] for note in snapshot["notes"]] == ["namespace-only"]
+
+    def test_name_of_a_pod_supplies_the_namespace(self, run):
+        result = run("explain", "shop/b", "-c", "nodes.json", "--kubeconfig", "config", "-o", "json")
+        assert json.loads(result.out)["selectedNode"] == "n1"
 
     def test_cluster_file_with_pods_cannot_be_combined_with_kubeconfig(self, run, server):
         Path("all.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [node("n1"), pod("x")]}))

@@ -195,6 +195,24 @@ _FILTERS = {
     "Devices": Case("explain", fixture("dra/cluster.yaml"), fixture("dra/pod.yaml")),
 }
 _CLASSES = {
+    "RecordedRejection": Case(
+        "explain",
+        [
+            s.unschedulable(
+                "web", None, "0/9 nodes are available: 3 node(s) had untolerated taint(s), 6 Insufficient cpu."
+            )
+        ],
+    ),
+    "node-unhealthy": ask(
+        "explain node/b1",
+        nodes=[
+            A1,
+            patched(
+                B1,
+                status={"conditions": [s.condition("Ready", "False", "KubeletNotReady", "container runtime is down")]},
+            ),
+        ],
+    ),
     "AgentFault": ask(
         "explain",
         [m.deployment("web", 1, gpu_spec(1))],

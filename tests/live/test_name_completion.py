@@ -44,6 +44,8 @@ def complete(tmp_path, monkeypatch, capsys):
         ("check -c c.json -n ''", "default shop"),
         ("-c c.json -n s", "shop"),
         ("explain -c c.json d", ""),
+        ("explain -c c.json nod", "node/n1 node/n2"),
+        ("explain -c c.json no/", "no/n1 no/n2"),
         ("explain -c c.json -n shop d", "db deployment/web"),
         ("capacity -c c.json -n shop deploy/", "deploy/web"),
         ("explain -c c.json shop/po/d", "shop/po/db"),

@@ -91,7 +91,7 @@ def _with_unevenness(running: RunningPods, cluster: Cluster, key: WorkloadKey, w
     is_settled = len(pods) >= (running.desired or 0) and len(set(map(revision_of, pods))) == 1
     if not is_settled or key.kind in BATCH_KINDS or not is_recreated(pods[0]):
         return running
-    if (distribution := uneven_distribution(store, pods)) is None:
+    if not store.nodes or (distribution := uneven_distribution(store, pods)) is None:
         return running
     from kschedctl.operations.present.uneven import explain_unevenness  # most workloads are even
 

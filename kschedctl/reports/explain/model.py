@@ -453,6 +453,11 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
         return self.preemption is not None and self.preemption.nominated is not None
 
     @property
+    def lacks_nodes(self) -> bool:
+        """Whether the pod gets no answer, and the input has no Nodes to try it on."""
+        return not self.cluster.nodes and self.verdict == "unknown" and self.simulated_answer() == "undecided"
+
+    @property
     def scheduled(self) -> bool:
         """Whether the pod is scheduled."""
         return self.outcome == "Scheduled"

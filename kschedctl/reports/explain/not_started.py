@@ -61,7 +61,7 @@ def starting_activity(states: Sequence[NotStarted]) -> str:
 
 def _waiting_wording(report: Explanation, state: NotStarted) -> Wording:
     """Return the little that can be said if no cause is known."""
-    if not state.node_found:
+    if report.cluster.nodes and not state.node_found:
         reason = "that node is not in the input, and may have been deleted"
     elif state.containers:
         reason = f"container {state.containers[0].name} is waiting with {state.containers[0].reason}"
@@ -85,7 +85,7 @@ def not_started_rows(report: Explanation, state: NotStarted) -> Iterator[tuple[s
         yield "volume", f"PVC {state.pvc} is in use by {state.pvc_user} on {state.pvc_node or 'another node'}"
     if state.node_cordoned:
         yield "note", f"Node {state.node} is cordoned, which does not keep DaemonSet pods away"
-    if not state.node_found:
+    if report.cluster.nodes and not state.node_found:
         yield "note", f"Node {state.node} is not in the input; it may have been deleted"
 
 

@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, format_names, plural
-from kschedctl.reports.diagnostic.findings import untested_step
+from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
 from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import ScreenSubject, short_name
 from kschedctl.reports.explain.model import Explanation
@@ -33,9 +33,29 @@ def present_subject(subject: ScreenSubject, report: Explanation) -> ScreenSubjec
     if report.replicas is not None:
         return _with_all_replicas(subject, report, report.replicas)
     assert report.running is not None
+    if report.lacks_nodes:
+        return _without_nodes(subject, report, report.running)
     if report.pod.workload is None:
         return _with_running_pod(subject, report, report.running)
     return _with_running_workload(subject, report, report.running)
+
+
+def _without_nodes(subject: ScreenSubject, report: Explanation, running: RunningPods) -> ScreenSubject:
+    """Say where the pods run, which is all that one namespace shows."""
+    if report.pod.workload is None:
+        state = f"{report.pod.full_name} is on {report.pod.running_on}"
+        evidence = ["Where it would go if it were recreated is unknown."]
+    else:
+        state = running_state(running)
+        evidence = [*_place_sentences(running), "Whether another pod would fit is unknown."]
+    doubt = ranked_doubts(report.cluster.caveats)[0]
+    return replace(
+        subject,
+        result=state,
+        evidence=[*evidence, as_sentence(doubt.reason or doubt.message)],
+        warnings=list(_unready_sentences(running)),
+        is_qualified=True,
+    )
 
 
 def _eviction_subject(report: Explanation, eviction: PastEvictionReport) -> ScreenSubject:

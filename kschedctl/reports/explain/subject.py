@@ -52,6 +52,8 @@ def leads_with_present(report: Explanation) -> bool:
         return True
     if report.running is None or report.not_started is not None:
         return False
+    if report.lacks_nodes:
+        return True
     if report.running.lacks_only_headroom:
         return report.searched != "fully"  # --suggest asks what makes one more pod fit
     return report.scheduled and report.verdict != "no"
@@ -101,6 +103,8 @@ def explain_answer(report: Explanation) -> Answer:
     if report.eviction is not None:
         return replace(answer, blocked=())  # the subject tells the whole story
     if report.running is not None and leads_with_present(report):
+        if report.lacks_nodes:  # the subject says what is unknown, and why
+            return replace(answer, simulated="yes", caveats=())
         return _answer_for_running_pods(answer)
     if answer.simulated != "no":
         return answer

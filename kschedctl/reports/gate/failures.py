@@ -14,7 +14,7 @@ from kschedctl.reports.diagnostic.subject import predicted_state, short_name
 from kschedctl.reports.gate.model import Expectation, GateFinding, ScenarioResult
 from kschedctl.reports.gate.sentences import place_text
 from kschedctl.reports.model import Blocked
-from kschedctl.reports.simulate.subject import blocked_state, pods_phrase
+from kschedctl.reports.simulate.subject import blocked_state, pods_phrase, unevaluated_workloads
 from kschedctl.whatif.scenarios.check_results import OMITTED
 from kschedctl.whatif.scenarios.registry import expectation_types
 
@@ -127,6 +127,8 @@ def unmet_expectations(scenario: ScenarioResult, *, in_repository: bool) -> list
     if scenario.error is not None:
         return [Statement(scenario.error)]
     explained = {entry.workload for entry in failing_workloads(scenario)}
+    if explained and scenario.simulation is not None:  # a doubt already names what the unevaluated pods lack
+        explained |= unevaluated_workloads(scenario.simulation)
     statements: dict[str, Statement] = {}
     for expectation in scenario.expectations:
         for finding in (part for whole in expectation.findings for part in whole.parts or [whole]):

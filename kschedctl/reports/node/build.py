@@ -12,6 +12,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.drain.sentences import leading_nodes
 from kschedctl.reports.free_capacity.build import current_node_capacities
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.model import Caveat, ClusterSummary, failure
@@ -66,7 +67,9 @@ def _healthy_state(node: Node, capacity: NodeRoom, exhausted: list[str]) -> Node
 
 
 def _fault_report(node: Node, fault: Wording) -> Caveat:
-    finding = failure("node-unhealthy", f"{node.name} is unhealthy: {fault.reason}", objects=[named(node)])
+    finding = failure(
+        "node-unhealthy", f"{leading_nodes([node.name])} is unhealthy: {fault.reason}", objects=[named(node)]
+    )
     return replace(
         finding,
         reason=fault.reason,

@@ -17,6 +17,7 @@ from kschedctl.reports.diagnostic.model import Diagnostic, Statement
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.drain.scale_down import ScaleDownReason
 from kschedctl.reports.drain.scale_down_wording import is_setting, reason_text, scale_down_step
+from kschedctl.reports.drain.sentences import leading_nodes
 from kschedctl.reports.drain.subject import drain_answer, drain_subject
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.node.model import NodeExplanation
@@ -57,8 +58,13 @@ def keeping_settings(report: NodeExplanation) -> list[ScaleDownReason]:
     if report.scale_down is None or report.state == "removing":
         return []
     blockers = report.scale_down.blockers
-    settings = [blocker for blocker in blockers if is_setting(blocker) or blocker.next_step]
-    return settings if len(settings) == len(blockers) else []
+    return blockers if all(map(_is_avoidable, blockers)) else []
+
+
+def _is_avoidable(blocker: ScaleDownReason) -> bool:
+    """Return whether a blocker may be unintended. A pool's minimum size is there to keep nodes."""
+    is_preference = bool(blocker.next_step) and not blocker.condition
+    return is_preference or (is_setting(blocker) and blocker.code != "minimum-size")
 
 
 def _state_text(report: NodeExplanation) -> str:
@@ -99,7 +105,7 @@ def _blocked_drain_subject(report: NodeExplanation) -> ScreenSubject:
         state = "is cordoned" if report.node.closed == "cordoned" else "is being removed"
     else:
         state = _short_state_text(report)
-    failure = f"{report.node.name} {state}, but cannot be drained"
+    failure = f"{leading_nodes([report.node.name])} {state}, but cannot be drained"
 
     def workload_state(entry: Blocked) -> str:
         return failure if entry.stage == "evict" else subject.state(entry)
@@ -194,7 +200,7 @@ def _autoscaler_evidence(report: NodeExplanation) -> Iterator[str]:
     autoscaler = scale_down.autoscaler
     if scale_down.blockers:
         # The need for its capacity comes first, since no setting changes that.
-        yield f"{autoscaler} keeps it because {_reasons_text(sorted(scale_down.blockers, key=is_setting))}."
+        yield f"{autoscaler} keeps it because {_reasons_text(sorted(scale_down.blockers, key=_is_avoidable))}."
     elif scale_down.recorded:
         event = "its Event from before the change" if scale_down.recorded_before_change else "its Event"
         yield as_sentence(f"The simulation lets {autoscaler} remove it, but {event} says {scale_down.recorded}")

@@ -56,6 +56,17 @@ def simulation_subject(report: Simulation) -> ScreenSubject:
     return with_new_nodes_subject(subject, report.cluster)
 
 
+def unevaluated_workloads(report: Simulation) -> set[NamedObject]:
+    """Return the workloads whose pending pods depend on objects that could not be read."""
+    unevaluated_pods = set(report.not_judged)
+    return {
+        named_workload(workload)
+        for group in report.pending
+        if unevaluated_pods.issuperset(group.pods)
+        for workload in (group.workload, *group.other_workloads)
+    }
+
+
 def simulation_answer(report: Simulation) -> Answer:
     """Return the causes and fixes of `simulate`."""
     answer = Answer.of(report, with_workload_fixes(report.fixes_for_question, report))
@@ -65,13 +76,7 @@ def simulation_answer(report: Simulation) -> Answer:
 
     blocked = blocked_of_groups(answer.blocked, report.pending, report.not_created, report.refused, report.rollouts)
     # A pod whose PVC could not be read has a doubt, and no cause.
-    unevaluated_pods = set(report.not_judged)
-    unevaluated = {
-        named_workload(workload)
-        for group in report.pending
-        if unevaluated_pods.issuperset(group.pods)
-        for workload in (group.workload, *group.other_workloads)
-    }
+    unevaluated = unevaluated_workloads(report)
     unevaluated -= {named_workload(name) for caveat in answer.caveats if caveat.blocks for name in caveat.workloads}
     blocked = [entry for entry in blocked if entry.workload not in unevaluated or entry.stage == "create"]
     earlier = already_pending_workloads(report)

@@ -1,0 +1,140 @@
+"""With one namespace of a cluster, records give the causes, and the unread rest gives neither a yes nor a no."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from kschedctl.causes.recorded_reason_kinds import REASON_KINDS
+from kschedctl.causes.recorded_rejection import recorded_rejection
+from kschedctl.objects.kinds import KINDS
+from kschedctl.simulation.records import Records
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.cases import parsed
+from tests.support.check_clusters import app
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+NO_CPU = "0/1 nodes are available: 1 Insufficient cpu."
+TAINT = "node(s) had untolerated taint(s)"
+SELECTOR = "node(s) didn't match Pod's node affinity/selector"
+VOLUME = "node(s) didn't match PersistentVolume's node affinity"
+RUNNING = [*app("web", "a1", "a1"), m.quota({"requests.cpu": "1600m"})]
+
+
+def ask(command, objects, release=(), nodes=()):
+    """Run a command on a snapshot of one namespace. Without `nodes`, all cluster-scoped kinds were forbidden."""
+    forbidden = [kind for kind in KINDS if not (kind.namespaced or kind.is_add_on or nodes)]
+    snapshot = {
+        "apiVersion": "kschedctl.dev/v1alpha1",
+        "kind": "ClusterSnapshot",
+        "takenAt": s.ago(0),
+        "storedKinds": [kind.resource for kind in KINDS],
+        "missing": [{"resource": kind.resource, "reason": "Forbidden", "weakens": "unknown"} for kind in forbidden],
+        "notes": [{"code": "namespace-only", "text": "the snapshot has only one namespace"}],
+        "items": [*nodes, *objects],
+    }
+    Path("cluster.json").write_text(json.dumps(snapshot))
+    Path("release.json").write_text(json.dumps(m.as_list(release)))
+    options = ["-c", "cluster.json", "-n", m.NAMESPACE, "-o", "json", *(["-f", "release.json"] if release else [])]
+    return cli.run(*command.split(), *options, exit_codes=(0, 1, 2))
+
+
+def cause_of(reasons):
+    (pod,) = parsed(s.pod("web", on=""))
+    return recorded_rejection(pod, f"0/9 nodes are available: {reasons}.", Records([pod]))
+
+
+@pytest.mark.parametrize(
+    ("reasons", "code"),
+    [
+        (f"1 Insufficient cpu, 8 {TAINT}", "InsufficientResource"),
+        (f"1 Too many pods, 8 {VOLUME}", "TooManyPods"),
+        (f"1 {TAINT}, 8 {VOLUME}", "VolumeTopology"),
+        (f"1 node(s) were unschedulable, 8 {SELECTOR}", "Cordoned"),
+        (f"1 {TAINT}, 8 {SELECTOR}", "NodeAffinity"),
+        ("9 node(s) lack {a license}", "unschedulable"),
+    ],
+)
+def test_reason_of_the_closest_nodes_leads(reasons, code):
+    assert cause_of(reasons).code == code
+
+
+def test_every_reason_has_words_and_advice():
+    for kind in REASON_KINDS:
+        cause = cause_of(f"9 {kind.prefix}cpu")
+        assert cause.text().startswith("all 9 nodes ")
+        assert cause.advice()
+
+
+@pytest.mark.parametrize("nodes", [[], [s.node("a1")]], ids=["no nodes", "nodes that look empty"])
+def test_recorded_rejection_is_a_firm_no(nodes):
+    result = ask("explain big --strict-caveats", [s.unschedulable("big", None, NO_CPU)], nodes=nodes)
+    report = result.report
+    assert (result.exit_code, report["fromRecord"], report["event"]["message"]) == (1, True, NO_CPU)
+    assert report["blocked"][0]["cause"]["type"] == "InsufficientResource"
+
+
+def test_redacted_record_is_still_a_no():
+    assert ask("explain big", [s.unschedulable("big", None)]).exit_code == 1
+
+
+@pytest.mark.parametrize(("options", "node_names"), [("--add-node like=a1", ["a1"]), ("", ["a1", "b1"])])
+def test_record_does_not_outlast_a_new_node(options, node_names):
+    nodes = [s.node(name) for name in node_names]
+    report = ask(f"explain big {options}", [s.unschedulable("big", None, NO_CPU)], nodes=nodes).report
+    assert (report["verdict"], report["fromRecord"]) == ("unknown", False)
+
+
+def test_pod_that_does_not_start_is_a_firm_no():
+    deployment, replica_set = s.deployment("web")
+    objects = [deployment, replica_set, s.pod("web-1", replica_set, waiting="ImagePullBackOff")]
+    result = ask("explain deploy/web --strict-caveats", objects)
+    assert (result.exit_code, result.report["blocked"][0]["stage"]) == (1, "start")
+
+
+def test_healthy_namespace_passes_in_strict_mode():
+    assert ask("explain --strict-caveats", RUNNING).exit_code == 0
+
+
+def test_healthy_workload_has_its_pods_but_no_verdict_on_another():
+    report = ask("explain deploy/web", RUNNING).report
+    assert (report["verdict"], report["running"]["nodes"]) == ("unknown", {"a1": 2})
+
+
+MISSING_CLAIM = [{"name": "data", "persistentVolumeClaim": {"claimName": "absent"}}]
+RELEASES = {
+    "quota": (m.deployment("new", 1, m.pod_spec(700)), "no"),
+    "missing PVC": (m.deployment("new", 1, m.pod_spec(10, volumes=MISSING_CLAIM)), "no"),
+    "healthy": (m.deployment("new", 2, m.pod_spec(10)), "unknown"),
+    "ordered replicas with PVCs": (m.stateful_set("db", 3, m.pod_spec(10), zonal=True), "unknown"),
+    "quota that old pods free": (
+        m.deployment("web", 2, m.pod_spec(400), strategy={"rollingUpdate": {"maxSurge": 2}}),
+        "unknown",
+    ),
+    "nodeName": (m.pod("pinned", m.pod_spec(10, nodeName="a1")), "unknown"),
+    "DaemonSet": (m.workload("DaemonSet", "agent", m.pod_spec(10)), "unknown"),
+    "unread class": (m.deployment("new", 1, m.pod_spec(10, priorityClassName="high")), "unknown"),
+}
+
+
+@pytest.mark.parametrize(
+    "command", ["gate", *(pytest.param(name, marks=pytest.mark.slow) for name in ("explain", "simulate"))]
+)
+@pytest.mark.parametrize(("manifest", "verdict"), RELEASES.values(), ids=RELEASES)
+def test_only_what_needs_no_node_decides(command, manifest, verdict):
+    assert ask(f"{command} --no-fixes", RUNNING, [manifest]).report["verdict"] == verdict
+
+
+def test_healthy_workload_is_not_blocked_beside_a_broken_one():
+    release = [RELEASES["quota"][0], m.deployment("fine", 1, m.pod_spec(10))]
+    assert [entry["workload"]["name"] for entry in ask("gate", RUNNING, release).report["blocked"]] == ["new"]
+
+
+@pytest.mark.parametrize("command", ["drain a1", "explain node/a1", "simulate --cordon a1", "check", "plan --shrink"])
+def test_question_about_nodes_names_the_permission(command):
+    result = ask(command, RUNNING)
+    assert result.exit_code == 2
+    assert "permission to list nodes" in result.stderr
