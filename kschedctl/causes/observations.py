@@ -50,7 +50,8 @@ def with_node_scope(attempt: FailedAttempt) -> Origins:
     has_departures = len(own) + len(others) < len(narrowing.all_nodes)
     if others and not scope:
         pools = pools_scope(map(attempt.node, own))
-        scope = f"{USABLE} {pools}" if 0 < len(pools) < _MAX_SCOPE_LENGTH - len(USABLE) else USABLE
+        usable = "that suit it" if attempt.main.is_lasting_taint else USABLE
+        scope = f"{usable} {pools}" if 0 < len(pools) < _MAX_SCOPE_LENGTH - len(usable) else usable
     elif has_departures:
         scope = f"left {scope}".rstrip()
         causes += [limit.cause for limit in narrowing.limits if limit.cause.code == CauseCode.CORDONED]

@@ -342,6 +342,11 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         code = CauseCode.CORDONED if is_status_taint(cause.key) else cause.code
         return LOCAL_VOLUME_STEPS.get(code, "").format_map(self._values)
 
+    def settings(self) -> list[Setting]:
+        """See `BlockCause.settings`. If a fact of the surroundings is the real cause, its fields go first."""
+        leading = self.lead.settings if self.lead and self.lead in self.surroundings else ()
+        return [*leading, *super().settings()]
+
     def own_settings(self) -> Iterator[Setting]:
         """See `BlockCause.own_settings`."""
         if self.owner is not None and self.owner != self.origins.daemon_set and self.field:

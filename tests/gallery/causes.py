@@ -249,6 +249,7 @@ _CLASSES = {
     "ReplicasTogether": Case("check --fail-on interrupted", [A1, B1, *app("web", "a1", "a1")]),
     "ScaledToZero": chain("scaled-to-zero"),
     "SchedulerRefuses": refused_by_volcano(),
+    "SharedClaim": ask("gate", [web(**MOUNT, **IN_ZONE_B)], [*STORAGE, *app("db", "a1", pod=MOUNT)]),
     "SingleReplica": ask("check -o wide", nodes=[s.node("a1"), s.node("a2")]),
     "StageCause": deferred_resize(),
     "StuckTerminating": Case("explain", [*chains.NODES, *chains.CHAINS["volume"][1]]),

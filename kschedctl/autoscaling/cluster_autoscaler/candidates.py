@@ -30,9 +30,12 @@ from kschedctl.scheduler.plugins.node_affinity import REASON_POD_AFFINITY_MISMAT
 
 _NOT_TRIGGERED_PREFIX: Final = "pod didn't trigger scale-up: "
 _DECLARE_LABELS: Final = (
-    "If the pod is meant for the empty node group {}, add those labels to its template (on AWS, as the tag "
-    "k8s.io/cluster-autoscaler/node-template/label/KEY=VALUE). Otherwise, correct the pod's selector"
+    "If the pod is meant for the empty node group {}, add those labels to its template{}. "
+    "Otherwise, correct the pod's selector"
 )
+_AWS_LABEL_TAG: Final = " (on AWS, as the tag k8s.io/cluster-autoscaler/node-template/label/KEY=VALUE)"
+_OTHER_CLOUDS: Final = ("cloud.google.com/", "kubernetes.azure.com/")
+"""The prefixes of node labels that show that a group is not on AWS."""
 _DECLARE_STORAGE: Final = (
     "Declare a node's allocatable ephemeral-storage in the template of node group {} (on AWS, as the tag "
     "k8s.io/cluster-autoscaler/node-template/resources/ephemeral-storage) and in --node-groups"
@@ -144,8 +147,9 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
             clause = f"the autoscaler expects its next node in {zones}, where the pod cannot run"
         elif self._lacks_only_labels(pod_class):
             message = "its template lacks the labels that the pod selects, although the pod tolerates its taints"
-            remedy = _DECLARE_LABELS.format(self.group.name)
             labels = tuple(self.best_fit.template.node.metadata.labels.items())
+            is_other_cloud = any(key.startswith(_OTHER_CLOUDS) for key, _ in labels)
+            remedy = _DECLARE_LABELS.format(self.group.name, "" if is_other_cloud else _AWS_LABEL_TAG)
         elif self._lacks_only_storage(pod_class):
             message = f"it is empty, and its template declares no {EPHEMERAL_STORAGE}"
             remedy = _DECLARE_STORAGE.format(self.group.name)

@@ -98,7 +98,8 @@ def _says_more(mismatch: Mismatch, cause: FilterRejection) -> bool:
         return True
     if holder == "NodePool":  # the existing nodes would not matter if the pool added one
         return True
-    return not cause.lead and cause.code in _VAGUE_CODES and not cause.origin.clause
+    has_wrong_toleration = _is_taint(mismatch) and mismatch.distance < Distance.UNRELATED
+    return (has_wrong_toleration or not cause.lead) and cause.code in _VAGUE_CODES and not cause.origin.clause
 
 
 def _holder_kind(mismatch: Mismatch) -> str:

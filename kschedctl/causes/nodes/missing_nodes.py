@@ -61,7 +61,7 @@ def _fault_remark(fault: ReasonGroup, names: Sequence[str], attempt: FailedAttem
     others = "the other nodes are full" if attempt.main.cause.code in SHORTAGES else "no other node can take the pod"
     return Remark(
         NODES_DOWN,
-        "",
+        f"the taint {fault.cause.key} keeps new pods off {'those nodes' if names[1:] else 'that node'}",
         f"Repair or replace {nodes}",
         settings=(field_of(attempt.node(names[0]), "spec", "taints"),),
         commands=(kubectl_command("describe", "node", names[0]),),

@@ -329,14 +329,15 @@ def _mislabeled(
     if label := next(filter(None, near_labels.values()), ""):
         nodes = [node for node in candidates if near_labels[node] == label]
         subject = NamedNodes(nodes)
-        demand = attempt.origins.by_cause[reason.cause].demand
+        origin = attempt.origins.by_cause[reason.cause]
+        demand = origin.demand
         other_key, _, other_value = label.partition("=")
         if other_key == key:
             found = found_label(key, [other_value])
         elif "/" not in key:
             found = label
         else:  # the keys are long, and the values equal
-            demand = f"its nodeSelector asks for {key}"
+            demand = f"its {title(origin.owner)} selects {key}" if origin.owner else f"its nodeSelector asks for {key}"
             found = other_key
         yield Remark(
             "MislabeledNodes",

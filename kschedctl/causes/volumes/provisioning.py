@@ -194,6 +194,8 @@ def storage_capacity(facts: PodFacts) -> BlockCause | None:
     cause = facts.main.cause
     if cause.code != CauseCode.STORAGE_CAPACITY or not facts.has_one_obstacle:
         return None
+    if any(limit.cause.code == CauseCode.VOLUME_TOPOLOGY for limit in facts.narrowing.limits):
+        return None  # the volume's topology has a say too, which only the comparison of both sides shows
     nodes = facts.nodes
     claim = objects.find(PersistentVolumeClaim, cause.name, cause.namespace)
     if claim is None or (storage_class := objects.find(StorageClass, claim_class_name(claim))) is None:

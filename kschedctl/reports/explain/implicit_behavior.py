@@ -152,7 +152,10 @@ def _unadvertised_resource_notes(decision: Decision) -> Iterator[str]:
         if any(resource_name in node.status.capacity for node in nodes.objects):
             continue
         offered_text = f"; nodes offer {format_names(offered_resources, _MAX_NAMES)}" if offered_resources else ""
-        yield f"No node has {resource_name}: its device plugin is not running, or the name is wrong{offered_text}"
+        yield (
+            f"No node has {resource_name}: its pool is empty, its device plugin is not running, "
+            f"or the name is wrong{offered_text}"
+        )
 
 
 def _selector_typo_notes(decision: Decision) -> Iterator[str]:

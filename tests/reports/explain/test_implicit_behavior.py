@@ -63,14 +63,15 @@ def _notes(objects, candidate, **more):
         pytest.param(
             [node("n1"), node("n2")],
             pod("new", more={"x.io/gpu": "1"}),
-            "No node has x.io/gpu: its device plugin is not running, or the name is wrong",
+            "No node has x.io/gpu: its pool is empty, its device plugin is not running, or the name is wrong",
             id="a resource that no node has",
         ),
         pytest.param(
             [node("n1", more={"x.io/gpu.shared": "1"})],
             pod("new", more={"x.io/gpu": "1"}),
             (
-                "No node has x.io/gpu: its device plugin is not running, or the name is wrong; nodes offer "
+                "No node has x.io/gpu: its pool is empty, "
+                "its device plugin is not running, or the name is wrong; nodes offer "
                 "x.io/gpu.shared"
             ),
             id="a resource of another name",

@@ -82,6 +82,10 @@ class MutationLearner:
                     first_peer = first_peer or peer
                     if common_additions == AdmissionAdditions():
                         break
+            # Even without its template, a pod that lacks a selector shows that admission does not add it to all.
+            for peer in self._existing_pods.samples_in(pod.namespace) if common_additions.node_selector else ():
+                selector = common_additions.node_selector.intersection((peer.pod.spec.node_selector or {}).items())
+                common_additions = replace(common_additions, node_selector=selector)
             self._common_additions_cache[cache_key] = first_peer, common_additions
         return self._common_additions_cache[cache_key]
 
