@@ -73,7 +73,7 @@ def test_label_that_no_node_has_is_the_cause_and_other_requirements_are_asides()
     )
 
     (aside,) = cause["asides"]
-    assert "their node affinity asks for generation > 5, but no node has that label" in default
+    assert "its node affinity asks for generation > 5, but no node has that label" in default
     assert "nodeSelector" in aside
     assert (aside in cause["evidence"], aside in wide, aside in default) == (True, True, False)
 

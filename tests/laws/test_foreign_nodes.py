@@ -59,12 +59,21 @@ def foreign_objects(generator, *, is_autoscaled):
     return [*nodes, *(karpenter(nodes, generator.choice([0, 2])) if is_autoscaled else [])]
 
 
+def effect(change, cluster):
+    """Return a change without the name of the node that it copies, since the nodes of a pool are equal here."""
+    if addition := (change["entry"] or {}).get("add-node"):
+        labels = next(obj["metadata"]["labels"] for obj in cluster if obj["metadata"]["name"] == addition["like"])
+        return labels["pool"], addition.get("zone"), addition["count"]
+    return change
+
+
 def cause_and_first_fix(command, cluster, release):
     name, *flags = command.split()
     report = run(name, cluster, *release, flags=(*flags, "-o", "json")).report
     cause = report["blocked"][0]["cause"]
     settings = [(setting["object"], setting["path"]) for setting in cause["settings"][:2]]
-    return cause["code"], cause["type"], settings, [fix["changes"] for fix in report["fixes"][:1]]
+    effects = [effect(change, cluster) for fix in report["fixes"][:1] for change in fix["changes"]]
+    return cause["code"], cause["type"], settings, effects
 
 
 @pytest.mark.slow(keep=6)
