@@ -128,9 +128,10 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
     if not (risks.pods or shortfalls):
         hint = "Check -n and -l." if question.namespace or question.selector else "The input needs the cluster's pods."
         raise UsageError("no workloads found", hint=hint)
+    header = prepared.checked(prepared.settled(settled))  # before the trials add their own assumptions
     rows = _ranked_risks(risks, shortfalls, stuck, question, observer)
     groups = sorted(grouped(rows, lambda row: row[1].group), key=lambda group: _urgency(group[0], question))
-    report = _check_report(prepared.checked(prepared.settled(settled)), risks, question, shortfalls, rows, groups)
+    report = _check_report(header, risks, question, shortfalls, rows, groups)
     failing = _failing_risks(report, rows)
     report = replace(report, blocked_workloads=merged_entries([(blocked_report(risk.blocked) for risk in failing)]))
     if failing and cluster.earlier is not None:

@@ -28,7 +28,7 @@ from kschedctl.whatif.risks.rivalry import have_no_rivals
 
 _MAX_NODES: Final = 30
 _NODES_OF_LARGE_POOL: Final = 10
-_MAX_REPEATED_NODES: Final = 3
+_MAX_REPEATED_NODES: Final = 6
 _ORDERS: Final = 7
 
 

@@ -60,13 +60,15 @@ class NodeGrid(Struct, frozen=True):
 class StackedBars(Struct, frozen=True):
     """A stacked bar chart.
 
-    Each bar is (label, values), with one value and optional tone per entry of `series_labels`.
+    Each bar is (label, values), with one value and optional tone per entry of `series_labels`. `captions` replace
+    the sums that follow the bars.
     """
 
     title: str
     series_labels: Sequence[str]
     bars: Sequence[tuple[str, Sequence[int]]]
     tones: Sequence[Tone] = ()
+    captions: Sequence[str] = ()
 
 
 class UtilizationStrip(Struct, frozen=True):

@@ -12,6 +12,7 @@ from tests.laws.files import write, write_export, write_objects, write_scenario
 from tests.laws.questions import QUESTIONS, ask
 from tests.laws.trial import assume, law
 from tests.support import manifests as m
+from tests.support.check_clusters import running
 from tests.support.own_formats import catalogue
 from tests.support.running_workloads import on_nodes
 
@@ -71,6 +72,20 @@ def test_reported_growth_fits_and_its_limit_does_not(trial):
     assert_passes(ask(f"simulate --grow {fitting} --no-preemption {options}"))
     assert_passes(ask(f"gate {write_scenario({'growth': fitting})} {options}"))
     assert_fails(ask(f"gate {write_scenario({'growth': too_much})} {options}"))
+
+
+@law(seeds=3, quick=0)
+def test_reported_growth_displaces_only_placeholders(trial):
+    spare = m.deployment("spare", 2, m.pod_spec(500, image="pause:3.10", priorityClassName="spare", priority=-1000))
+    hosts = [name for name in ("n1", "n2", "n3", "n4") if trial.cluster.free_cpu[name] >= 500][:2]
+    assume(len(hosts) == 2)
+    write_objects("cluster.json", [*trial.cluster.objects, m.priority_class("spare", -1000), *running(spare, *hosts)])
+    growth = ask("capacity").report["growth"]
+    assume(growth and growth["percent"])
+    fitting = f"{growth['percent']}%"
+    assert_passes(ask(f"gate {write_scenario({'growth': fitting})} --ignore-pending"))
+    blocked = ask(f"{SIMULATE} --grow {fitting}").report["blocked"]
+    assert {entry["workload"]["name"] for entry in blocked} <= {"spare"}
 
 
 @law(seeds=3)

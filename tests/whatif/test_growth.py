@@ -35,6 +35,7 @@ def small(name, count, **pod):
         ("shop/deploy/web=50%", [*small("web", 1), *small("api", 4)], 1, "yes"),
         ("app=api=50%", [*small("web", 2), *small("api", 4)], 2, "yes"),
         ("namespace/shop=50%", [*small("web", 2), *small("api", 4)], 3, "yes"),
+        ("shop=50%", [*small("web", 2), *small("api", 4)], 3, "yes"),
         ("100%", [*small("web", 1), hpa(1, 2)], 1, "yes"),
         ("100%", [*small("web", 2), hpa(1, 3)], 1, "unknown"),
         ("100%", [*small("web", 2), hpa(2, 2), *small("api", 3)], 3, "yes"),
@@ -174,7 +175,7 @@ def test_headline_states_the_change_since_a_snapshot(earlier_workloads, clause):
     case = Case("capacity --since earlier.json", [*NODES, *WEB], earlier=[*NODES, *earlier_workloads])
     case.report()  # writes the files
 
-    assert f"growth fits, and {clause}" in " ".join(cli.run(*case.arguments).stdout.split())
+    assert f"(cpu), and the cluster's {clause}" in " ".join(cli.run(*case.arguments).stdout.split())
 
 
 @pytest.mark.slow(keep=1)

@@ -62,7 +62,7 @@ def _screen_blocks(report: Check) -> Iterator[Block]:
     if groups := risks_by_cause(report):
         yield _cause_table(report, groups) if groups[1:] or report.verdict == "unknown" else _event_table(groups[0])
         return
-    yield from _uncounted_blocks(report)
+    yield from _uncounted_blocks(report, with_expected=not report.down_by_design)  # the headline counts those
     if report.pools:
         yield _pool_table(report)
 
@@ -87,9 +87,10 @@ def _is_plain_restart(risk: WorkloadRisk) -> bool:
     return risk.expected and risk.effect is RiskEffect.INTERRUPTED
 
 
-def _uncounted_blocks(report: Check) -> Iterator[Block]:
+def _uncounted_blocks(report: Check, *, with_expected: bool = True) -> Iterator[Block]:
     """Yield the risks that do not count, and the events that were not tried."""
-    closed = grouped((risk for risk in report.risks if not risk.is_open), sentences.status)
+    shown = (risk for risk in report.risks if with_expected or not risk.expected)
+    closed = grouped((risk for risk in shown if not risk.is_open), sentences.status)
     yield FactList.from_pairs((sentences.status(risks[0]), sentences.closed_risks_text(risks)) for risks in closed)
     if event_labels := [sentences.EVENT_LABELS[event] for event in RiskEvent if event not in report.events]:
         unit = "zone" if RiskEvent.NODE_LOSS in report.events else "node"

@@ -103,13 +103,11 @@ def verdict(report: Check) -> str:
 
 
 def down_by_design_sentence(report: Check) -> str:
-    """Name the workloads that stay down by design, with the cause of the first. Empty if there are none."""
+    """Say why the first of the workloads that stay down by design does so. Empty if there are none."""
     if not (down := worst_by_workload(report.down_by_design)):
         return ""
-    first, *others = down
-    text = as_sentence(f"{risk_state(first)}: {first.cause.reason or first.cause.text}")
-    names = format_names([short_name(risk.workload) for risk in others], 2)
-    return f"{text} The {'others are' if others[1:] else 'other is'} {names}." if others else text
+    first = down[0]
+    return as_sentence(f"{risk_state(first)}: {first.cause.reason or first.cause.text}")
 
 
 def scale_up_sentence(report: Check) -> str:

@@ -6,7 +6,13 @@ from kschedctl.objects.units import format_total
 from kschedctl.reports.charts import Chart, PoolChart, ShareChange, StackedBars
 from kschedctl.reports.document import KeyFigure
 from kschedctl.reports.overview.model import MAIN_RESOURCES, CapacityOverview, CapacityTrend, PoolTrend
-from kschedctl.reports.overview.pool_wording import difference_text, growth_text, pool_name, resource_title
+from kschedctl.reports.overview.pool_wording import (
+    amount_text,
+    difference_text,
+    growth_text,
+    pool_name,
+    resource_title,
+)
 from kschedctl.reports.tone import Tone
 
 
@@ -31,6 +37,7 @@ def overview_charts(report: CapacityOverview) -> list[Chart]:
     """Return the trend, and one bar for each pool. All bars have the same scale, so that none dwarfs another."""
     charts: list[Chart] = [_trend_chart(report.since)] if report.since else []
     bars = []
+    captions = []
     for pool in report.ranked_pools:
         if (room := pool.room) and (load := pool.resources.get(room.resource)):
             requested = load.requested - pool.placeholders.get(room.resource, 0)
@@ -38,10 +45,11 @@ def overview_charts(report: CapacityOverview) -> list[Chart]:
             filled = round(100 * (requested + room.amount) / load.allocatable)
             label = f"{pool_name(pool)}: {resource_title(room.resource)}"
             bars.append((label, [used, filled - used, max(100 - filled, 0)]))
+            captions.append(f"room: {amount_text(room.resource, room.amount)}")
     if bars:
         title = "The resource that runs out first, in percent of each pool"
         series = ["requested", "usable room", "free, but fragmented"]
-        charts.append(StackedBars(title, series, bars, [Tone.PLAIN, Tone.YES, Tone.MIXED]))
+        charts.append(StackedBars(title, series, bars, [Tone.PLAIN, Tone.YES, Tone.MIXED], captions))
     return charts
 
 

@@ -118,7 +118,11 @@ def _pool_table(pools: Sequence[PoolOverview], *, draws_bars: bool) -> Table:
     fullest = [pool.fullest for pool in pools if pool.resources]
     for resource in dict.fromkeys([*MAIN_RESOURCES, *fullest]):
         title = PODS if resource == PODS else resource_title(resource).rpartition("/")[2]
-        table.add(Column(title, CellKind.SHARE if draws_bars else CellKind.NUMBER), partial(share, resource=resource))
+        long_title = f"{'CPU' if resource == 'cpu' else resource_title(resource)} requested"
+        table.add(
+            Column(title, CellKind.SHARE if draws_bars else CellKind.NUMBER, long_title),
+            partial(share, resource=resource),
+        )
     if any(pool.node_loss for pool in pools):  # reports of earlier releases have neither column
         table.add(Column("usable room"), lambda pool: room_text(pool.room))
         table.add(Column("node loss"), loss_cell)

@@ -116,6 +116,12 @@ class PoolOverview(ReportObject, frozen=True, kw_only=True):
         return self.node_loss is not None and self.node_loss.lacks_capacity
 
 
+def _urgency(pool: PoolOverview) -> tuple[bool, bool, float, int]:
+    """Among pools that are at most half full, the one that runs the most matters most."""
+    cpu = pool.resources["cpu"].requested if "cpu" in pool.resources else 0
+    return pool.is_nearly_full, pool.lacks_spare_node, max(pool.load_share, 1 / 2), cpu
+
+
 class WorkloadTrend(ReportObject, frozen=True, kw_only=True):
     """The requests of one workload in one pool, with its pod count as `pods`."""
 
@@ -162,9 +168,7 @@ class CapacityOverview(DiagnosedReport, frozen=True, kw_only=True):
     @property
     def ranked_pools(self) -> list[PoolOverview]:
         """The pools, with the one that most needs attention first."""
-        return sorted(
-            self.pools, key=lambda pool: (not pool.is_nearly_full, not pool.lacks_spare_node, -pool.load_share)
-        )
+        return sorted(self.pools, key=_urgency, reverse=True)
 
     @property
     def changes_fit(self) -> bool:

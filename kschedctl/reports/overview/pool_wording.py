@@ -90,7 +90,7 @@ def loss_clause(pool: PoolOverview) -> str:
         return "no pod depends on its only node"
     if loss.survives:
         nodes = "any node" if loss.nodes_tried == pool.nodes else f"any of its {loss.nodes_tried} largest nodes"
-        return f"survives the loss of {nodes}"
+        return f"survives the loss of {nodes} today"
     if pool.nodes == 1:
         return "has only one node"
     if loss.lacks_capacity:
@@ -126,4 +126,4 @@ def loss_sentence(pool: PoolOverview, *, with_reason: bool = False) -> str:
         text += f" until {loss.autoscaler} adds {plural(loss.new_nodes, 'node')}"
     elif loss.survives_with_autoscaler is False:
         text += ", even with --autoscale"
-    return as_sentence(f"{text}: {loss.first.cause.reason}" if with_reason else text)
+    return as_sentence(f"{text}: {loss.first.cause.reason}" if with_reason and loss.first.cause.reason else text)

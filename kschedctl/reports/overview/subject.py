@@ -112,10 +112,10 @@ def _pending_warnings(report: CapacityOverview) -> Iterator[str]:
 def _warnings(report: CapacityOverview) -> Iterator[str]:
     """Name the first node loss that fails, and the pods that make the pools look fuller or emptier than they are."""
     yield from _pending_warnings(report)
-    failing = (pool for pool in report.ranked_pools if pool.nodes > 1 and loss_sentence(pool))
+    failing = filter(loss_sentence, report.ranked_pools)
     if report.verdict != "no" and (pool := next(failing, None)):
         is_rescued = pool.node_loss is not None and pool.node_loss.survives_with_autoscaler
-        yield loss_sentence(pool, with_reason=not (is_rescued or pool.lacks_spare_node))
+        yield loss_sentence(pool, with_reason=not (is_rescued or pool.lacks_spare_node or pool.nodes == 1))
     if count := sum(pool.placeholders.get(PODS, 0) for pool in report.pools):
         yield f"The requests of {plural(count, 'placeholder pod')} count as room."
     if without_cpu := sum(pool.pods_without_cpu_request for pool in report.pools):

@@ -23,9 +23,10 @@ def stacked_bars(chart: StackedBars) -> Markup:
         _NEUTRAL_COLORS[index % len(_NEUTRAL_COLORS)] for index in range(len(chart.series_labels))
     ]
     row_elements: list[str] = []
-    for label, series_values in chart.bars:
+    captions = chart.captions or [str(sum(series_values)) for _, series_values in chart.bars]
+    for (label, series_values), caption in zip(chart.bars, captions, strict=True):
         segments = list(zip(chart.series_labels, colors, series_values, strict=True))
-        row_elements += [element("span", label), _bar(segments, axis_max), element("span", str(sum(series_values)))]
+        row_elements += [element("span", label), _bar(segments, axis_max), element("span", caption)]
     row_elements += [element("span"), x_axis(ticks(0, axis_max))]
     used_series_indexes = [
         index for index in range(len(chart.series_labels)) if any(values[index] for _, values in chart.bars)

@@ -1,0 +1,169 @@
+"""The overview and `check` tell load from what is not: single replicas, fixed stores and placeholders."""
+
+import pytest
+
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support.autoscaled_nodes import cluster_autoscaler, karpenter
+from tests.support.cases import Case, gate, labeled, patched
+from tests.support.check_clusters import app, hpa, nodes, running
+
+pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
+
+NODES = [m.node(name) for name in "ab"]
+WEB = app("web", "a", "b", cpu=1000)
+CLOUD_POOL = {"eks.amazonaws.com/nodegroup": "main"}
+
+
+def singles(**cpu_by_node):
+    sizes = [(node, cpu) for node, cpus in cpu_by_node.items() for cpu in cpus]
+    return [obj for index, (node, cpu) in enumerate(sizes) for obj in app(f"single{index}", node, cpu=cpu)]
+
+
+def low_priority(image="pause:3.10", priority=-1):
+    spec = m.pod_spec(3000, image=image, priorityClassName="low", priority=priority)
+    return [m.priority_class("low", priority), *running(m.deployment("spare", 2, spec), "a", "b")]
+
+
+def store(name="store", **rules):
+    return running(m.stateful_set(name, 2, m.pod_spec(1000, **rules)), "a", "b")
+
+
+def only_pool(*workloads):
+    (pool,) = Case("capacity --no-fixes", [*NODES, *workloads]).report()["pools"]
+    return pool
+
+
+@pytest.mark.parametrize(
+    ("workloads", "amount", "percent"),
+    [
+        pytest.param(singles(a=[1000], b=[1000]), 6000, 300, id="nothing grows"),
+        pytest.param(app("web", "a", "b", cpu=2500), 0, 0, id="gaps"),
+        pytest.param(singles(a=[3500], b=[500, 500]), 3500, 78, id="one large pod"),
+        pytest.param(app("web", "a", cpu=1000, pod={"nodeSelector": {m.HOSTNAME: "a"}}), 3000, 300, id="selector"),
+        pytest.param([*WEB, hpa(1, 2)], 6000, 300, id="at the HPA's maximum"),
+        pytest.param([*WEB, *low_priority()], 6000, 300, id="placeholders"),
+        pytest.param([], 8000, None, id="empty"),
+    ],
+)
+def test_usable_room(workloads, amount, percent):
+    room = only_pool(*workloads)["room"]
+
+    assert (room["resource"], room["amount"], room["percent"]) == ("cpu", amount, percent)
+
+
+@pytest.mark.parametrize("cpu", [300, 700, 1100])
+def test_room_for_one_size_is_what_the_scheduler_places(cpu):
+    web = app("web", *"aab", cpu=cpu)
+    count = Case("capacity deploy/web -n shop", [*NODES, *web]).report()["sets"]
+
+    assert only_pool(*web)["room"]["requests"]["pods"] == count
+
+
+@pytest.mark.parametrize(
+    ("workloads", "survives", "lacks_capacity"),
+    [
+        (singles(a=[3000], b=[2000]), False, True),
+        (singles(a=[2000], b=[2000]), True, False),
+        (store(**m.one_per_node("store")), False, False),
+        ([*singles(a=[1000], b=[1000]), *low_priority()], True, False),
+        (app("web", "a", pod={"schedulerName": "other"}), None, False),
+    ],
+)
+def test_node_loss_is_tried_although_nothing_grows(workloads, survives, lacks_capacity):
+    pool = only_pool(*workloads)
+
+    assert pool["growth"] is None
+    assert (pool["nodeLoss"]["survives"], pool["nodeLoss"]["lacksCapacity"]) == (survives, lacks_capacity)
+
+
+@pytest.mark.parametrize(
+    ("workloads", "options", "percent"),
+    [
+        ([*WEB, *low_priority()], "", 300),
+        ([*WEB, *low_priority()], "--no-preemption", 0),
+        ([*WEB, *low_priority(image="batch:1")], "", 0),
+        ([*WEB, *low_priority(priority=0)], "", 0),
+        ([*WEB, *low_priority(), m.quota({"pods": "6"})], "", 100),
+        ([*app("web", "a", "b", cpu=1000, pod={"priorityClassName": "low", "priority": -1}), *low_priority()], "", 0),
+        ([*WEB, *store(**m.one_per_node("store"))], "", 200),
+        ([*WEB, *store()], "", 100),
+        (
+            [
+                *store("web", **m.one_per_node("web")),
+                patched(hpa(1, 9), spec={"scaleTargetRef": {"kind": "StatefulSet"}}),
+            ],
+            "",
+            0,
+        ),
+    ],
+)
+def test_overview_and_expectation_agree_on_what_is_load(workloads, options, percent):
+    cluster = [*NODES, *workloads]
+    options += " --no-fixes"
+
+    assert Case(f"capacity {options}", cluster).report()["growth"]["percent"] == percent
+    assert gate({"growth": f"{percent}%"}, cluster, options=options).report()["verdict"] == "yes"
+    assert gate({"growth": f"{percent + 1}%"}, cluster, options=options).report()["verdict"] == "no"
+
+
+@pytest.mark.parametrize(
+    ("name", "workload"), [("deploy/spare", low_priority()), ("sts/store", store(**m.one_per_node("store")))]
+)
+def test_named_workload_grows(name, workload):
+    assert gate({"growth": f"shop/{name}=50 %"}, [*NODES, *workload]).report()["verdict"] == "no"
+
+
+def test_pods_without_requests_are_counted():
+    bare = {"containers": [{"name": "main", "image": "tool:1"}]}
+
+    assert only_pool(*running(m.deployment("tool", 1, bare), "a"), *singles(a=[100]))["podsWithoutRequests"] == 1
+
+
+def test_pool_that_cannot_lose_a_node_leads_although_another_is_fuller():
+    pools = {"big": "abcd", "small": "ef"}
+    cluster = [labeled(m.node(name), {"pool": pool}) for pool, names in pools.items() for name in names]
+    cluster += app("web", *"abcd" * 3, cpu=900, pod={"nodeSelector": {"pool": "big"}})
+    cluster += app("api", *"ef" * 3, cpu=700, pod={"nodeSelector": {"pool": "small"}})
+    case = Case("capacity", cluster)
+
+    assert [pool["nodeLoss"]["survives"] for pool in case.report()["pools"]] == [True, False]
+    assert "Pool small" in cli.run(*case.arguments, "-q").stdout
+
+
+@pytest.mark.all_orders
+@pytest.mark.parametrize(("labels", "verdict"), [(CLOUD_POOL, "yes"), ({"pool": "main"}, "unknown")])
+def test_single_database_is_a_doubt_only_outside_a_cloud_pool(labels, verdict):
+    database = running(m.stateful_set("db", 1, m.pod_spec(100), zonal=True), "a1")
+    cluster = [*(labeled(node, labels) for node in nodes()), m.storage_class(), *database, *app("web", "a1", "b1")]
+    case = Case("check --allow-caveat kind-absent", cluster)
+
+    assert case.report()["verdict"] == verdict
+    assert "1 would stay down after a zone loss" in cli.run(*case.arguments, "-q").stdout
+
+
+@pytest.mark.all_orders
+@pytest.mark.parametrize(("fail_on", "verdict"), [("down", "yes"), ("blocks-maintenance", "unknown")])
+def test_commands_agree_on_a_node_that_the_autoscaler_replaces(fail_on, verdict):
+    """A drained node stays in its group, so only then is the zone of the new node in doubt."""
+    cluster = [m.node(f"{zone}1", zone) for zone in "ab"]
+    cluster += [
+        m.storage_class(),
+        *cluster_autoscaler(cluster, 5),
+        *running(m.stateful_set("db", 1, m.pod_spec(100), zonal=True), "a1"),
+    ]
+
+    (pool,) = Case("capacity", cluster).report()["pools"]
+    report = Case(f"check --fail-on {fail_on} --allow-caveat kind-absent", cluster).report()
+
+    assert [pool["nodeLoss"][key] for key in ("failingNodes", "survivesWithAutoscaler")] == [["a1"], True]
+    assert {entry["event"]: entry["targets"] for entry in report["scaleUps"]} == {"node-loss": ["a1"], "drain": ["a1"]}
+    assert report["verdict"] == verdict
+
+
+@pytest.mark.all_orders
+def test_karpenter_launches_no_node_into_a_lost_zone_in_any_order():
+    cluster = nodes()
+    cluster += [*karpenter(cluster, None), *app("web", "a1", "a2", "b1", "b2", cpu=3000)]
+
+    assert Case("check --orders 7 --no-fixes", cluster).report()["risks"] == []
