@@ -59,7 +59,7 @@ from kschedctl.whatif.node_planning.consolidation import consolidate as shrink
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog, catalog_for_cluster
 from kschedctl.whatif.node_planning.present_safety import already_failing, present_tolerance
 from kschedctl.whatif.node_planning.right_sized_shrink import RightSizedPlan, shrink_right_sized
-from kschedctl.whatif.node_planning.safe_shrink import lost_failure, without_failing_pools
+from kschedctl.whatif.node_planning.safe_shrink import lost_failure, safe_requirements, without_failing_pools
 from kschedctl.whatif.node_planning.unremovable_nodes import SCALE_DOWN_REASONS, KeepReasonCode
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
@@ -192,7 +192,7 @@ class _ShrinkPlanner:
         failure = lost_failure(minimum.result, tolerance, self._prepared.scheduling)
         if failure is None and minimum.right_sized is None:  # resized pods can land elsewhere, which a search tries
             return replace(report, safety=safety)
-        safe = _search(self._prepared, replace(self.requirements, survival=tolerance), self._observer)
+        safe = _search(self._prepared, safe_requirements(self.requirements, tolerance, minimum.result), self._observer)
         if failure or safe.result.savings < minimum.result.savings:
             bare = BareMinimum(
                 nodes=report.total - len(report.nodes),

@@ -10,6 +10,10 @@ from kschedctl.reports.schema import shipped_schema
 from tests.support.builders import node, pod
 from tests.support.karpenter import ec2
 
+BARE_MINIMUM = (
+    "warning: -o name prints the bare minimum, with which a node loss can leave pods of shop/search and 1 more "
+    "pending. Add --survive today for the recommended plan.\n"
+)
 STORED = Path(__file__).parent / "golden"
 RELEASE = ("fixtures/plan/release.yaml", "-c", "fixtures/plan/cluster.yaml")
 PRICED = ("--catalogue", "fixtures/plan/catalogue.yaml")
@@ -43,7 +47,7 @@ pytestmark = pytest.mark.usefixtures("in_the_root")
 def test_what_is_printed(run, golden, name, arguments, code):
     result = run("plan", *arguments)
 
-    assert (result.code, result.err) == (code, "")
+    assert (result.code, result.err) == (code, BARE_MINIMUM if name == "shrink-name" else "")
     golden(STORED / f"{name}.txt", result.out)
 
 
@@ -76,7 +80,7 @@ def test_planned_nodes_suffice_and_one_fewer_does_not(run, tmp_path):
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (("--survive", "racks=1"), "--survive expects nodes=N or zones=N, got 'racks=1'"),
+        (("--survive", "racks=1"), "--survive expects nodes=N, zones=N or today, got 'racks=1'"),
         (("--headroom", "gpu=1"), "no node has any gpu"),
     ],
 )

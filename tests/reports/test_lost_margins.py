@@ -28,7 +28,7 @@ def test_lost_margins_are_never_cut(run, monkeypatch, plan):
     data = json.loads(Path("report.json").read_text())
     report = msgspec.convert(data, REPORT_KINDS[data["kind"]].type())
     warnings = REPORT_KINDS[report.kind].document(report).diagnostic.warnings
-    assert any("loss of" in warning for warning in warnings)
+    assert any("loss" in warning and "pending" in warning for warning in warnings)
 
     for max_lines in (1, 12, 24):
         monkeypatch.setattr("kschedctl.writers.terminal.document.SCREEN_LINES", max_lines)

@@ -171,7 +171,7 @@ def _removal_step(report: Consolidation) -> NextStep:
         wait = "Apply the changes and wait" if report.changes else "Wait"
         instruction = f"{wait} for the autoscaler, or {lower_first(instruction)}"
     evictions = f" in {report.moves} evictions" if report.moves > report.moved else ""
-    price = f"That moves {plural(report.moved, 'pod')}{evictions}."
+    price = f"That moves {plural(report.moved, 'pod')}{evictions}." if report.moved else "No pod has to move."
     if report.safe_plan:
         instruction = f"If you accept that risk, {lower_first(instruction)}"
     elif report.safety.minimum:

@@ -45,7 +45,11 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
             subject,
             result=action_text(pool) + _saving_text(pool.cost_before, best.cost),
             evidence=list(_evidence(report, pool)),
-            warnings=[*map(as_sentence, pool.gives_up), *preemption_warnings(report.evictions)],
+            warnings=[
+                *map(as_sentence, pool.gives_up),
+                *preemption_warnings(report.evictions),
+                *_minimum_warnings(report),
+            ],
             steps=[_move_step(report, pool)] if pool.removed else [],
         )
     if best.fits and report.max_cost is not None and (best.cost or 0) > report.max_cost:
@@ -63,10 +67,13 @@ def _evidence(report: NodePlan, pool: PoolReplacement) -> Iterator[str]:
     is_unchanged = not (pool.removed or report.nodes)
     if is_unchanged and report.safety.minimum:
         yield "No cheaper plan survives the loss of a node as well as the pool does today."
-    elif not is_unchanged and pool.options[1:]:
+    elif pool.options[1:] and not (is_unchanged or report.safety.minimum):
         yield f"Today it has {_today_text(pool)}."
     if not (is_unchanged and report.safety.as_today):
         yield from safety_sentences(report.safety)
+
+
+def _minimum_warnings(report: NodePlan) -> Iterator[str]:
     if minimum := report.safety.minimum:
         nodes = ("" if minimum.verified else "about ") + _nodes_text(minimum.nodes, minimum.node_type)
         yield f"The bare minimum is {nodes}{_cost_text(minimum.cost)}, but then {exposure_text(minimum)}."
@@ -97,12 +104,13 @@ def _move_step(report: NodePlan, pool: PoolReplacement) -> NextStep:
     others = [change for change in report.changes if not change.startswith("replace-pool")]
     rollouts = f"roll out the other changes ({format_names(others)}), " if others else ""
     elsewhere = f", {pool.moved_elsewhere} of them to other pools" if pool.moved_elsewhere else ""
-    instruction = f"{first} {nodes}, {rollouts}then drain and delete one node at a time"
+    drained = "one node at a time" if pool.removed[1:] else "it"
+    instruction = f"{first} {nodes}, {rollouts}then drain and delete {drained}"
     price = f"The drains move {plural(pool.moved, 'pod')}{elsewhere}."
     action = StepAction(instruction, [price])
     if report.safety.minimum:
         command = safe_plan_command(["plan"], ["--save-fix", "pool-plan.yaml"], report.cluster)
-        action = StepAction(instruction, [price, "This command saves the plan for --changes."], [command])
+        action = StepAction(instruction, [price, "This saves the plan for --changes."], [command])
     return NextStep([action], "tested" if report.verdict == "yes" else "")
 
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
@@ -12,6 +13,7 @@ from kschedctl.objects.node_group_members import GroupMatcher
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.node_selection import did_you_mean
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.well_known import HOSTNAME, OS
 from kschedctl.scheduler.cache.state import ClusterState
@@ -35,7 +37,8 @@ def pool_members(api_state: ApiState, name: str) -> list[Node]:
     unnamed = pools.pop("", [])
     if name in pools:
         return pools[name]
-    parts = _named_parts(api_state, nodes)
+    parts = dict(_pool_parts(nodes, lambda node: api_state.pods_on([node.name])))
+    parts.pop("", None)
     in_parts = {node.name for members in parts.values() for node in members}
     workers = [node for node in unnamed if CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)]
     pools = parts | pools
@@ -53,36 +56,34 @@ def _group_members(nodes: list[Node], name: str) -> list[Node]:
     return list(filter(GroupMatcher([name]).group_for_node, nodes))
 
 
-def _named_parts(api_state: ApiState, nodes: list[Node]) -> dict[str, list[Node]]:
-    """Return the rows of the overview that have a name."""
-    if api_state.session is None:
-        return {}
-    cluster = api_state.session.cluster
-    part_by_node = {cluster.nodes.names[row]: name for name, rows in pool_rows(cluster) for row in rows}
-    return group_pairs((part_by_node[node.name], node) for node in nodes if part_by_node.get(node.name))
-
-
 def pool_rows(cluster: ClusterState) -> list[tuple[str, list[int]]]:
     """Return each set of nodes that the same ordinary pods can use, with its name. Both are sorted by name."""
-    nodes = sorted(enumerate(cluster.nodes.objects), key=lambda item: item[1].name)
-    rows_by_pool = group_pairs(
-        (pool_or_instance_type(node) or "", row)
-        for row, node in nodes
-        if cluster.present.mask[row] and unschedulable_reason(node) is None and not is_tainted_control_plane(node)
-    )
-    return sorted(part for whole in rows_by_pool.items() for part in _parts(cluster, *whole))
+    row_of = cluster.nodes.row_of
+
+    def pods_on(node: Node) -> list[AdmittedPod]:
+        return [cluster.pods.records[pod].pod for pod in cluster.usage.pods[row_of[node.name]]]
+
+    nodes = [node for row, node in enumerate(cluster.nodes.objects) if cluster.present.mask[row]]
+    return sorted((name, [row_of[node.name] for node in part]) for name, part in _pool_parts(nodes, pods_on))
 
 
-def _parts(cluster: ClusterState, pool: str, rows: list[int]) -> Iterator[tuple[str, list[int]]]:
-    """Split a pool by what keeps its pods from some of its nodes: taints, the OS, and the labels that all select."""
-    records = (cluster.pods.records[pod] for row in rows for pod in cluster.usage.pods[row])
-    selectors = [set(record.pod.spec.node_selector or ()) for record in records if is_recreated(record.pod)]
-    keys = (set.intersection(*selectors) if selectors else set()) - {HOSTNAME} | {OS}
-    traits = {}
-    for row in rows:
-        node = cluster.nodes.objects[row]
-        labels = (f"{key}={value}" for key, value in node.metadata.labels.items() if key in keys)
-        traits[row] = {*labels, *(str(taint) for taint in lasting_taints(node) if taint.is_hard)}
-    common = set.intersection(*traits.values())
-    for own, part in group_pairs((", ".join(sorted(traits[row] - common)), row) for row in rows).items():
-        yield f"{pool} ({own})" if pool and own else pool or own, part
+def _pool_parts(
+    nodes: list[Node], pods_on: Callable[[Node], Iterable[Pod | AdmittedPod]]
+) -> Iterator[tuple[str, list[Node]]]:
+    """Split each pool by what keeps its pods from some nodes: taints, the OS, and the labels that all select."""
+    workers = [node for node in nodes if unschedulable_reason(node) is None and not is_tainted_control_plane(node)]
+    workers.sort(key=lambda node: node.name)
+    for pool, members in group_pairs((pool_or_instance_type(node) or "", node) for node in workers).items():
+        pods = (pod for node in members for pod in pods_on(node))
+        selectors = [set(pod.spec.node_selector or ()) for pod in pods if is_recreated(pod)]
+        keys = (set.intersection(*selectors) if selectors else set()) - {HOSTNAME} | {OS}
+        traits = {node.name: _traits(node, keys) for node in members}
+        common = set.intersection(*traits.values())
+        parts = group_pairs((", ".join(sorted(traits[node.name] - common)), node) for node in members)
+        for own, part in parts.items():
+            yield f"{pool} ({own})" if pool and own else pool or own, part
+
+
+def _traits(node: Node, label_keys: set[str]) -> set[str]:
+    labels = (f"{key}={value}" for key, value in node.metadata.labels.items() if key in label_keys)
+    return {*labels, *(str(taint) for taint in lasting_taints(node) if taint.is_hard)}

@@ -154,7 +154,7 @@ class PoolTypes:
         elif (old_default := self._default_pod_limit(self._old_node)) and (default := self._default_pod_limit(node)):
             limit = estimate_pod_limit(default, old_limit, old_default)
             estimates = {"pods": capped_pod_limit(limit, resources, self._old_node)}
-        else:
+        elif self._reservation:
             limit = Estimate(pod_limit(node), pod_limit(node), pod_limit(node))
             estimates = {"pods": capped_pod_limit(limit, resources, self._old_node)}
         return PoolType(name, labels, resources, {} if node is self._old_node else estimates, like=node)

@@ -29,6 +29,7 @@ from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS, Utilization
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
+from kschedctl.whatif.node_planning.likely_failures import LikelyFailures
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.removal_check import RemovalCheck
 from kschedctl.whatif.node_planning.removal_search import RemovalSearch, is_close_to_bound
@@ -46,6 +47,8 @@ from kschedctl.whatif.simulate import (
 
 DEFAULT_MAX_REMOVAL_ORDERS: Final = 40
 """The default number of removal orders to try."""
+MAX_NODES_FOR_ALL_LOSSES: Final = 10
+"""Up to this size, each step of the search tries the loss of every node."""
 _CLOSE_TO_BOUND: Final = KeepReason(KeepReasonCode.NO_CAPACITY, "The remaining pods need nearly all of these nodes")
 
 
@@ -94,6 +97,7 @@ class ConsolidationRequirements(Struct, frozen=True):
         max_removal_orders: The maximum number of removal orders to try.
         waived: The reasons to keep a node that are ignored.
         left_alone: Further nodes that stay, with their reasons.
+        first_round: Nodes to try in place of the first search. Its check keeps those that are needed.
     """
 
     spec: SimulationSpec
@@ -104,6 +108,7 @@ class ConsolidationRequirements(Struct, frozen=True):
     max_removal_orders: int = DEFAULT_MAX_REMOVAL_ORDERS
     waived: Sequence[KeepReasonCode] = ()
     left_alone: Mapping[str, KeepReason] = {}
+    first_round: Sequence[str] = ()
 
     @property
     def spec_with_headroom(self) -> SimulationSpec:
@@ -218,7 +223,10 @@ def consolidate(
     lower_bound = None
     orders_tried = 0
     search_finished = True
-    check = RemovalCheck(options, requirements.survival, RestartCheck(initial_simulation.simulator))
+    survival = requirements.survival
+    is_screened = (survival.nodes, survival.zones) == (1, 0) and len(nodes) > MAX_NODES_FOR_ALL_LOSSES
+    likely_failures = LikelyFailures(survival) if is_screened else None
+    check = RemovalCheck(options, survival, RestartCheck(initial_simulation.simulator), likely_failures)
     rejected: dict[str, KeepReason] = {}
     needed = dict(requirements.left_alone)
     while not (unscheduled_pods or fatal_failure):
@@ -245,12 +253,14 @@ def consolidate(
             requirements.max_removal_orders,
             observer,
             check.restarts,
+            likely_failures,
         )
         if lower_bound is None and not drains and search.lower_bound is not None:
             minimums_cost = ScaleDownRules(simulator.api_state).cost_of_minimums(candidate_prices)
             kept_cost = sum(price_by_node.get(name, 0) for name in keep_reasons)
             lower_bound = max(search.lower_bound.cost, minimums_cost) + kept_cost
-        drain_result, rejected = check.run(session, search.nodes(keep_inspector))
+        proposed = [] if drains else [name for name in requirements.first_round if name in candidate_prices]
+        drain_result, rejected = check.run(session, proposed or search.nodes(keep_inspector))
         orders_tried = search.orders_tried
         search_finished = search_finished and search.has_trials_left
         if drain_result is None and rejected and orders_tried < requirements.max_removal_orders:

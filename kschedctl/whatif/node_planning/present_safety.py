@@ -25,7 +25,7 @@ def present_tolerance(today: Simulator, nodes: Collection[str], mode: FailMode) 
 
     Return None if the `nodes` have nothing to keep, because none of their workloads survives a node loss today.
     """
-    tolerance = accepting_present_losses(FailureTolerance(nodes=1, mode=mode), today)
+    tolerance = accepting_present_losses(FailureTolerance(nodes=1, mode=mode, accepts_placeholders=True), today)
     return tolerance if workloads_on(today, nodes).difference(already_failing(tolerance)) else None
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from itertools import chain
+from itertools import chain, tee
 from typing import Final
 
 from msgspec import Struct
@@ -18,6 +18,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.changes import Cordon
 from kschedctl.whatif.disruption.drain import DrainSimulation, drain
+from kschedctl.whatif.node_planning.likely_failures import LikelyFailures
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
 from kschedctl.whatif.orders import can_repeat
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
@@ -37,13 +38,16 @@ class RemovalCheck(Struct, frozen=True):
     options: SchedulingOptions
     survival: FailureTolerance
     restarts: RestartCheck
+    likely_failures: LikelyFailures | None = None
 
     def run(self, session: Session, nodes: Sequence[str]) -> tuple[DrainSimulation | None, dict[str, KeepReason]]:
         """Return the drain of those `nodes` that can go, which are then deleted, and why the others stay."""
         kept: dict[str, KeepReason] = {}
         while leaving := [name for name in nodes if name not in kept]:
             drained = drain(session, self.options, leaving, one_by_one=True)
-            results = map(self._needed_nodes, chain([drained], self._other_orders(session, drained)))
+            # Restarts cost the most, so they come after the drains and the failures in all orders.
+            courses, same_courses = tee(chain([drained], self._other_orders(session, drained)))
+            results = chain(map(self._needed_for_pods, courses), map(self._needed_for_restarts, same_courses))
             if not (needed := next(filter(None, results), None)):
                 _remove(drained.simulator, leaving)
                 return drained, kept
@@ -78,13 +82,18 @@ class RemovalCheck(Struct, frozen=True):
             options = replace(self.options, tie_break=TieBreak.RANDOM, seed=seed)
             yield drain(session, options, first.nodes, one_by_one=True, spec=SimulationSpec(order=EventOrder(seed)))
 
-    def _needed_nodes(self, drained: DrainSimulation) -> dict[str, KeepReason]:
+    def _needed_for_pods(self, drained: DrainSimulation) -> dict[str, KeepReason]:
         is_repeat = bool(drained.spec.order.seed)
         if not drained.succeeds or drained.first_failing_node:
             return {drained.first_failing_node or drained.nodes[-1]: _RACING_DRAIN if is_repeat else _STUCK_DRAIN}
         if failure := self._fatal_failure(drained):
+            if self.likely_failures is not None:
+                self.likely_failures.remember(failure)
             return {self._node_against(failure, drained): failure_reason(failure)}
-        if is_repeat:
+        return {}
+
+    def _needed_for_restarts(self, drained: DrainSimulation) -> dict[str, KeepReason]:
+        if drained.spec.order.seed:
             self.restarts.roll_out_all(drained.simulator, drained.spec.order)
         needed: dict[str, KeepReason] = {}
         while len(needed) < len(drained.nodes):

@@ -19,6 +19,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Cordon
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.consolidation_bound import kept_nodes_lower_bound, replacements_need_less
+from kschedctl.whatif.node_planning.likely_failures import LikelyFailures
 from kschedctl.whatif.node_planning.lower_bound import meets_requirements
 from kschedctl.whatif.node_planning.node_fit import cannot_fit, free_capacity_per_node, request_matrix
 from kschedctl.whatif.node_planning.removal_check import failure_reason, restart_reason, without_nodes
@@ -50,6 +51,7 @@ class RemovalSearch:
         most_walks: The maximum number of walks over all rounds.
         observer: Receives progress updates.
         restarts: Knows the restarts that earlier removals broke. No removal may break one of those.
+        likely_failures: If set, the walks try only these failures.
     """
 
     def __init__(
@@ -61,7 +63,9 @@ class RemovalSearch:
         most_walks: int,
         observer: Observer,
         restarts: RestartCheck | None = None,
+        likely_failures: LikelyFailures | None = None,
     ) -> None:
+        self._likely_failures = likely_failures
         self._restarts = restarts
         self._simulator = simulator
         self._session = session = simulator.session
@@ -324,6 +328,8 @@ class RemovalSearch:
         if not self._failure_tolerance.is_required:
             return None
         with without_nodes(simulator, removed_nodes) as forked_simulator:
+            if self._likely_failures is not None:
+                return self._likely_failures.first_fatal(forked_simulator)
             # The failure that was fatal last time usually is again.
             previous_failure = self._last_fatal_failure
             if (

@@ -253,7 +253,7 @@ class ReplacementCheck:
             if not (move.assumed_labels and move.added):
                 continue
             specs = {workload_key(workload): pod_template(workload).spec for workload in workloads}
-            specs |= {api_state.workload_of(pod): pod.spec for pod in move.pods}
+            specs |= {api_state.workload_of(pod): replace(pod.spec, node_name="") for pod in move.pods}
             for workload, spec in specs.items():
                 keys = move.assumed_labels & selected_label_keys(spec)
                 if keys and any(matches_node(spec, node) for node in move.added):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from msgspec.structs import replace
 
 from kschedctl.objects.grouping import group_pairs
@@ -9,13 +11,34 @@ from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.targets import find_nodes
-from kschedctl.whatif.node_planning.consolidation import ConsolidationRequirements, ConsolidationResult
+from kschedctl.whatif.node_planning.consolidation import (
+    MAX_NODES_FOR_ALL_LOSSES,
+    ConsolidationRequirements,
+    ConsolidationResult,
+)
 from kschedctl.whatif.node_planning.present_safety import accepting_present_losses, already_failing, workloads_on
 from kschedctl.whatif.node_planning.removal_check import RemovalCheck
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
 from kschedctl.whatif.own_nodes import is_system_node
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.new_risks import RestartCheck
+
+_ORDERS_DIVISOR: Final = 10
+"""A search that starts from the bare minimum needs only a fraction of the removal orders."""
+
+
+def safe_requirements(
+    requirements: ConsolidationRequirements, tolerance: FailureTolerance, minimum: ConsolidationResult
+) -> ConsolidationRequirements:
+    """Add a tolerance to the requirements of the bare `minimum`. Among many nodes, the safe plan is close to that."""
+    requirements = replace(requirements, survival=tolerance)
+    if len(minimum.simulation.api_state.nodes) <= MAX_NODES_FOR_ALL_LOSSES:
+        return requirements
+    return replace(
+        requirements,
+        first_round=[removal.node.name for removal in minimum.removals],
+        max_removal_orders=max(requirements.max_removal_orders // _ORDERS_DIVISOR, 1),
+    )
 
 
 def without_failing_pools(requirements: ConsolidationRequirements, today: Simulator) -> ConsolidationRequirements:

@@ -15,6 +15,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import IN_PROCESS, Workers, parallel_map
+from kschedctl.products.placeholder_pods import is_placeholder
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.modes import FailMode
@@ -73,6 +74,7 @@ class FailureTolerance(Struct, frozen=True):
         mode: What happens to the nodes that fail.
         is_mode_assumed: Whether the user left the mode open.
         accepted: How many pods a workload may lose in one kind of failure, because it already does so today.
+        accepts_placeholders: Whether placeholder pods may stay pending, as they are meant to.
     """
 
     nodes: int = 0
@@ -80,6 +82,7 @@ class FailureTolerance(Struct, frozen=True):
     mode: FailMode = FailMode.GONE
     is_mode_assumed: bool = False
     accepted: Mapping[tuple[FailureUnit, WorkloadKey], int] = {}
+    accepts_placeholders: bool = False
 
     @property
     def is_required(self) -> bool:
@@ -112,6 +115,8 @@ class FailureTolerance(Struct, frozen=True):
     def unaccepted(self, failure: FatalFailure, pods: tuple[TrackedPod, ...]) -> tuple[TrackedPod, ...]:
         """Return those unscheduled pods of a failure whose workloads lose more than is `accepted`."""
         unit = FailureUnit.ZONES if failure.zones else FailureUnit.NODES
+        if self.accepts_placeholders:
+            pods = tuple(pod for pod in pods if not (pod.record and is_placeholder(pod.record.pod.spec)))
         lost = {key: pod_count(own) for key, own in group_pairs((pod.workload, pod) for pod in pods).items()}
         return tuple(pod for pod in pods if lost[pod.workload] > self.accepted.get((unit, pod.workload), -1))
 

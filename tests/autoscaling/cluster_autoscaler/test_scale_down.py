@@ -6,7 +6,10 @@ import pytest
 
 from kschedctl.sources.snapshot import API_VERSION, KIND
 from tests.support import cli
+from tests.support import manifests as m
 from tests.support.builders import HOST, node, pod
+from tests.support.cases import Case
+from tests.support.check_clusters import app
 from tests.support.cluster_autoscaler import PREFIX, annotated, asg, deployment, group, member, spread, status
 from tests.support.whatif import controlled, replica, workload
 
@@ -205,3 +208,25 @@ def test_plan_shrink_keeps_nodes_that_the_autoscaler_would_not_remove(ask, clust
     accepted = "--allow-caveat no-pods --allow-caveat host-path-data"
     _, report = ask(f"plan --shrink --keep n2 -c cluster.json {accepted}", cluster=cluster)
     assert len(report["nodes"]) == removed
+
+
+CACHE = {"volumes": [{"name": "cache", "emptyDir": {}}]}
+PROTECTED_GROUP = [annotated(GROUP[0], {f"{PREFIX}scale-down-disabled": "true"}), *GROUP[1:]]
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.usefixtures("in_tmp_path")
+@pytest.mark.parametrize(
+    ("objects", "kinds"),
+    [
+        ([*PROTECTED_GROUP, *app("web", "n1", pod=CACHE)], ["Node", "Deployment"]),
+        ([*PROTECTED_GROUP, *app("web", "n1", pod={"nodeSelector": {HOST: "n1"}})], []),
+        ([*GROUP, *app("web", "n1"), m.pdb("web", minAvailable=1)], ["PodDisruptionBudget"]),
+        ([*karpenter(consolidationPolicy="WhenEmpty"), *app("web", "n1")], ["NodePool"]),
+    ],
+)
+def test_settings_that_keep_a_node_are_lifted_together_and_only_if_that_helps(objects, kinds):
+    entry = Case("plan --shrink --orders 1", objects).run().report["scaleDown"][0]
+    changes = entry["fix"]["changes"] if entry["fix"] else []
+    assert ([change["object"]["kind"] for change in changes], entry["fixFails"]) == (kinds, not kinds)
+    assert all(change["commands"] for change in changes)

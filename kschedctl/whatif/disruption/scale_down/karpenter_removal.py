@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.autoscaling.instance_types.model import SPOT
 from kschedctl.autoscaling.karpenter.assumptions import cluster_caveats
 from kschedctl.autoscaling.karpenter.consolidation import (
     MIN_BALANCED_SCORE,
@@ -23,7 +24,7 @@ from kschedctl.autoscaling.karpenter.pins import Pin, PinKind
 from kschedctl.autoscaling.karpenter.pod_batch import is_provisionable, uses_dra
 from kschedctl.autoscaling.karpenter.provisioner import Provisioner
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState
@@ -36,6 +37,7 @@ _PARTIAL_TYPES: Final = "assuming that Karpenter has only the instance types of 
 _RESPECTS_PREFERENCES: Final = (
     "assuming Karpenter's default PREFERENCE_POLICY=Respect, which treats preferences as rules"
 )
+_UNLESS_SPOT_TO_SPOT: Final = "unless the SpotToSpotConsolidation feature gate is on"
 _UNLESS_CHEAPER: Final = "unless a cheaper node can replace this one"
 _IGNORES_DRA: Final = "unless Karpenter sets IGNORE_DRA_REQUESTS=false"
 
@@ -69,7 +71,8 @@ class KarpenterRemovals:
         provisioner.run(finds_pins=True)
         if pool is None:
             blockers = _unschedulable_pod_blockers(node, provisioner)
-            return Removal([replace(blocker, condition=blocker.condition or _UNLESS_CHEAPER) for blocker in blockers])
+            condition = _UNLESS_SPOT_TO_SPOT if node.metadata.labels.get(CAPACITY_TYPE) == SPOT else _UNLESS_CHEAPER
+            return Removal([replace(blocker, condition=blocker.condition or condition) for blocker in blockers])
         removal = self._decide(node, pool, provisioner)
         assumptions = [*removal.assumptions, *self._cluster_assumptions]
         if removal.blockers and self._inputs.has_partial_types and _NO_PRICES not in assumptions:
@@ -99,7 +102,7 @@ class KarpenterRemovals:
         options = [] if price is None else cheaper_options(claim, price, spot_only=spot_only)
         if spot_only:
             is_hopeless = price is not None and len(options) < MIN_SPOT_OPTIONS
-            condition = "" if is_hopeless else "unless the SpotToSpotConsolidation feature gate is on"
+            condition = "" if is_hopeless else _UNLESS_SPOT_TO_SPOT
             blocker = ScaleDownBlocker(BlockerCode.SPOT_TO_SPOT, condition=condition)
         elif price is None:
             blocker = ScaleDownBlocker(BlockerCode.NO_OTHER_NODE, condition=_UNLESS_CHEAPER)
