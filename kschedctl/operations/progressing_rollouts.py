@@ -1,11 +1,11 @@
-"""Find the pods that are pending only until their own rollout has gone further. They are no failure.
+"""Find the pods that a workload lacks only until its own rollout has gone further. They are no failure.
 
 For example, a surge pod on a full cluster waits for an old pod that the Deployment deletes in its next step.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
@@ -18,28 +18,51 @@ from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.whatif.missing_pods import Shortfall
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import revision_of
+from kschedctl.workloads.revisions import outdated_pods
 
 
-def progressing_rollouts(cluster: Cluster, pending: Iterable[PodRecord]) -> list[Shortfall]:
-    """Return the pending pods of each workload whose rollout ends by itself in a simulation."""
+def progressing_rollouts(
+    cluster: Cluster, pending: Iterable[PodRecord], shortfalls: Sequence[Shortfall]
+) -> list[Shortfall]:
+    """Return what replaces the `pending` pods and `shortfalls` of each workload whose rollout ends by itself."""
     records = cluster.records
-    by_workload = group_pairs((records.store.workload_of(pod.pod.source), pod) for pod in pending if pod.pod.source)
-    keys = [key for key, pods in by_workload.items() if _is_moving(key, records) and _lacks_node(pods[0], cluster)]
-    if not keys:
+    pending_by_workload = group_pairs(
+        (records.store.workload_of(pod.pod.source), pod) for pod in pending if pod.pod.source
+    )
+    shortfalls_by_workload = group_pairs((shortfall.workload, shortfall) for shortfall in shortfalls)
+    candidates = {}
+    for key in sorted({*pending_by_workload, *shortfalls_by_workload}):
+        own_pending = pending_by_workload.get(key, [])
+        own_shortfalls = shortfalls_by_workload.get(key, [])
+        if not _is_moving(key, records) or (own_pending and not _lacks_node(own_pending[0], cluster)):
+            continue
+        if all(_waits_for_own_quota(shortfall, cluster) for shortfall in own_shortfalls):
+            candidates[key] = _transient_shortfall(key, own_pending, sum(refused.count for refused in own_shortfalls))
+    if not candidates:
         return []
     from kschedctl.whatif.stalled_rollouts import rollouts_that_end  # most reports need no simulation
 
-    return [_shortfall(key, by_workload[key]) for key in sorted(rollouts_that_end(cluster.session, keys))]
+    return [candidates[key] for key in sorted(rollouts_that_end(cluster.session, candidates))]
+
+
+def _waits_for_own_quota(shortfall: Shortfall, cluster: Cluster) -> bool:
+    """Return whether a quota refuses new pods while it still counts terminating pods of the same workload."""
+    pods = cluster.records.store.descendant_pods(shortfall.workload)
+    has_quota = bool(cluster.session.quotas.quotas_in(shortfall.workload.namespace))
+    return has_quota and shortfall.reason.exceeds_quota and any(pod.is_terminating for pod in pods)
 
 
 def _is_moving(key: WorkloadKey, records: Records) -> bool:
-    """Return whether a workload has pods of several revisions, and the input does not show that it has stopped."""
+    """Return whether a workload has pods of an old revision, and the input does not show that it has stopped."""
     workload = records.store.ownership.workload(key)
     if not isinstance(workload, ROLLOUT_KINDS) or records.condition(workload, "Progressing", "False"):
         return False
     pods = records.store.pods_of(workload)
     times = [pod.metadata.deletion_timestamp or pod.metadata.creation_timestamp for pod in pods]
-    return len(set(map(revision_of, pods))) > 1 and not records.is_older(SILENT_GRACE, *times)
+    has_old_pods = len(set(map(revision_of, pods))) > 1 or bool(
+        outdated_pods(workload, records.store.replica_sets_of(workload), records.store.pods_of)
+    )
+    return has_old_pods and not records.is_older(SILENT_GRACE, *times)
 
 
 def _lacks_node(pod: PodRecord, cluster: Cluster) -> bool:
@@ -48,11 +71,13 @@ def _lacks_node(pod: PodRecord, cluster: Cluster) -> bool:
         return decision.outcome is Outcome.UNSCHEDULABLE and not decision.nominated_by_preemption
 
 
-def _shortfall(key: WorkloadKey, pod_records: list[PodRecord]) -> Shortfall:
+def _transient_shortfall(key: WorkloadKey, pod_records: Sequence[PodRecord], refused_count: int) -> Shortfall:
     pods = tuple(record.pod.source for record in pod_records if record.pod.source)
+    state = f"Pod {pods[0].name} is pending" if pods else "A ResourceQuota refuses its next pod"
+    stage = Stage.SCHEDULE if pods else Stage.CREATE
     wording = Wording(
         f"The rollout of {key.full_name} is in progress, and all its new pods will fit",
-        (f"Pod {pods[0].name} is pending only until the rollout has removed more old pods.",),
+        (f"{state} only until more of the old pods are gone.",),
     )
-    reason = BlockReason(Stage.SCHEDULE, BlockCode.ROLLOUT_IN_PROGRESS, key, wording.reason, wording=wording)
-    return Shortfall(key, reason, len(pods), pods, is_certain=False, is_transient=True)
+    reason = BlockReason(stage, BlockCode.ROLLOUT_IN_PROGRESS, key, wording.reason, wording=wording)
+    return Shortfall(key, reason, len(pods) + refused_count, pods, is_certain=False, is_transient=True)

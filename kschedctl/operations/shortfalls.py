@@ -181,7 +181,8 @@ class StuckWorkloads:
 
     @cached_property
     def _progressing(self) -> list[Shortfall]:
-        return progressing_rollouts(self.cluster, filter(self._is_selected, self.cluster.session.pending()))
+        pending = filter(self._is_selected, self.cluster.session.pending())
+        return progressing_rollouts(self.cluster, pending, self._shortfalls)
 
     def _is_selected(self, pod_record: PodRecord) -> bool:
         pod = pod_record.pod.source
@@ -205,7 +206,9 @@ class StuckWorkloads:
         groups = dict[object, list[Shortfall]]()
         queued = self._queued_workloads()
         queued_keys = {workload.key for workload in queued}
-        for shortfall in (*self._shortfalls, *self._progressing):
+        progressing = {shortfall.workload for shortfall in self._progressing}
+        lasting = (shortfall for shortfall in self._shortfalls if shortfall.workload not in progressing)
+        for shortfall in (*lasting, *self._progressing):
             is_in_queue = shortfall.workload in queued_keys or shortfall.reason.blocker in queued_keys
             if shortfall.reason.code == "job-suspended" and is_in_queue:
                 continue
@@ -285,7 +288,7 @@ class StuckWorkloads:
         count = sum(shortfall.count for shortfall in shortfalls)
         workload = shortfalls[0].workload
         report = shortfall_report(shortfalls[0], count, *self.pod_counts(workload))
-        if report.blocked_by.stage != "create" or report.blocked_by.code in CONSEQUENCES:
+        if report.transient or report.blocked_by.stage != "create" or report.blocked_by.code in CONSEQUENCES:
             return report
         if shortfalls[0].reason.code == BlockCode.OLD_POD_TERMINATING and (pod := shortfalls[0].reason.blocker):
             self._search_dead_node_fixes(workload, pod)

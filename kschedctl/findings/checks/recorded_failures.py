@@ -107,7 +107,7 @@ WORKLOAD_WAITING = register(
     "{} lacks pods",
     "Check in the workload's status and Events whether the wait is intended",
 )
-"""Reported by `explain`, for which the present state is the question."""
+"""Reported by `explain`, for which the present state is the question, and for changes that count on such pods."""
 
 _CHECK_BY_STAGE: Final = {
     Stage.CREATE: RECORDED_CREATE_FAILURE,

@@ -5,22 +5,30 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
-from kschedctl.findings.checks.recorded_failures import RECORDED_CREATE_FAILURE, RECORDED_START_FAILURE
+from kschedctl.findings.checks.recorded_failures import (
+    RECORDED_CREATE_FAILURE,
+    RECORDED_START_FAILURE,
+    WORKLOAD_WAITING,
+)
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import runs_on
 from kschedctl.findings.subjects import DrainedNodes, SettledCluster
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.wording import Wording, describe_command
+from kschedctl.simulation.pod_start import unready_revisions
 from kschedctl.simulation.records import MAX_AGE, Records, created_after, loaded_records
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.workloads import WorkloadKey, replica_count
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.readiness import revision_of
 
 if TYPE_CHECKING:
     from kschedctl.whatif.missing_pods import Shortfall
+    from kschedctl.whatif.simulate import SimulationResult
 
 _CONFIGURATION_FAILURES: Final = ("CrashLoopBackOff", "CreateContainerConfigError", "FailedMount")
 
@@ -49,6 +57,53 @@ def replacements_that_do_not_start(drained: DrainedNodes) -> Iterator[Finding]:
     replacements = [pod for pod in unready_loaded_pods(result) if _is_recent_replacement(pod, records)]
     for shortfall in shortfalls_of(replacements, result):
         yield _finding(shortfall, f"Node {cordoned[0].name} is already cordoned, so a drain may have moved that pod.")
+
+
+@runs_on(SettledCluster)
+def scaling_of_unproven_revisions(settled: SettledCluster) -> Iterator[Finding]:
+    """Doubt a scaling that builds on an unproven revision. Its rollout alone is young, and raises no alarm."""
+    result = settled.result
+    completed = {rollout.workload for rollout in result.rollouts if not rollout.stuck}
+    for key, pod in _unproven_pods(result).items() if completed else ():
+        live = result.api_state.original.ownership.workload(key)
+        applied = result.api_state.ownership.workload(key)
+        is_scaled = live is not None and applied is not None and replica_count(live) != replica_count(applied)
+        keeps_revision = revision_of(pod) in map(revision_of, result.api_state.descendant_pods(key))
+        if key in completed and is_scaled and keeps_revision:
+            yield _unproven_finding(key, pod)
+
+
+@runs_on(DrainedNodes)
+def budgets_with_unproven_revisions(drained: DrainedNodes) -> Iterator[Finding]:
+    """Doubt the evictions for which a PDB has counted on the pods of an unproven revision."""
+    from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+
+    result = drained.result
+    evicted = {pod.workload for pod in result.pods if pod.wave}
+    for key, pod in _unproven_pods(result).items():
+        if key in evicted and any(pdb.selects(pod) for pdb in DisruptionBudgets(result.api_state).all):
+            yield _unproven_finding(key, pod)
+
+
+def _unproven_pods(result: SimulationResult) -> dict[WorkloadKey, Pod]:
+    """Return for each workload a running pod that is assumed to become ready, although none of its revision has."""
+    api_state = result.api_state
+    unproven: dict[WorkloadKey, Pod] = {}
+    for pods in unready_revisions(result.session.autoscaling.loaded).values():
+        for pod in pods:
+            if pod.status.phase == "Running" and api_state.is_available(pod):
+                unproven.setdefault(api_state.original.workload_of(pod), pod)
+    return unproven
+
+
+def _unproven_finding(key: WorkloadKey, pod: Pod) -> Finding:
+    return WORKLOAD_WAITING.finding(
+        f"no new pod of {key.in_words} has become ready yet",
+        [key],
+        evidence=[f"Pod {pod.name} runs, and this change completes only if it passes its readiness probe."],
+        next_step="Wait until that pod is ready, or check its readiness probe",
+        commands=[describe_command("Pod", pod.namespace, pod.name)],
+    )
 
 
 def _is_recent_replacement(pod: Pod, records: Records) -> bool:
