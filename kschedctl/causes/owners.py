@@ -24,6 +24,7 @@ from kschedctl.sources.embedded_template import embedded_template_path, has_synt
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.pod_template import template_path
+from kschedctl.workloads.revisions import superseding_deployment
 from kschedctl.workloads.workload import key_of
 
 _COUNTERPARTS: Final = {
@@ -67,8 +68,20 @@ class SettingOwners:
             elif owned := in_workload(setting, workload):
                 if pod and setting.object is None and owned.object and self.document(owned.object) is None:
                     owned = _with_value_in(pod, setting.path, owned)
+                elif pod and setting.object is None:
+                    owned = self._in_own_template(owned, pod)
                 traced.append(self.described(owned))
         return list(dict.fromkeys(traced))
+
+    def _in_own_template(self, setting: Setting, pod: Pod) -> Setting:
+        """Name the ReplicaSet of an old pod, if its Deployment no longer has the same value in that field."""
+        owner = pod.metadata.controller
+        deployment = superseding_deployment(pod, self._session.cluster.objects.ownership.workload)
+        if owner is None or deployment is None or not setting.path.startswith("/spec/template/spec/"):
+            return setting
+        replica_set = NamedObject(kind=owner.kind, namespace=pod.namespace, name=owner.name)
+        is_same = value_at(self.document(replica_set), setting.path) == value_at(to_document(deployment), setting.path)
+        return setting if is_same else replace(setting, object=replica_set)
 
     def _in_custom_resource(self, setting: Setting, workload: NamedObject, pod: Pod) -> Setting | None:
         """Name a field of the pod by its place in the manifest of a custom resource that holds a whole template."""

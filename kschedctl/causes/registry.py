@@ -35,6 +35,7 @@ REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
     daemon_sets.with_other_short_nodes,
     awaited_pods.with_awaited_pods,
     rollouts.with_old_pods,
+    rollouts.with_old_template,
     planned_nodes.with_planned_attach_limit,
     failed_launches.with_backoff,
     scale_up.with_scale_up,

@@ -25,7 +25,8 @@ from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod
 from kschedctl.workloads import Workload, WorkloadKey, replica_count
-from kschedctl.workloads.replica_sets import is_same_template
+from kschedctl.workloads.replica_sets import expand_deployment, is_same_template
+from kschedctl.workloads.revisions import superseding_deployment
 from kschedctl.workloads.stateful_set import REVISION_LABEL, expand_stateful_set, pod_ordinal
 from kschedctl.workloads.stateful_set_update import is_deleted_by_update, uses_on_delete_strategy
 
@@ -107,6 +108,22 @@ def old_revision(facts: PodFacts) -> OldRevision | None:
         is_outdated=facts.is_outdated,
         symptom=facts.symptom,
     )
+
+
+def with_old_template(cause: BlockCause, facts: PodFacts) -> BlockCause:
+    """Say that a Deployment's pod is from an old template, if the present one does not share its problem."""
+    pod = facts.pod.pod.source
+    deployment = superseding_deployment(pod, facts.ownership.workload) if pod else None
+    if deployment is None or _selected_node(facts.session, expand_deployment(deployment, (), 1).pods[0]) is None:
+        return cause
+    status = kubectl_command("rollout", "status", f"deployment/{deployment.name}", namespace=deployment.namespace)
+    remark = Remark(
+        "OldTemplate",
+        f"the pod is from an old template, and a pod from the present template of {deployment.full_name} fits",
+        "Get the rollout to finish, which deletes this pod",
+        commands=(status,),
+    )
+    return cause.with_remarks(remark)
 
 
 class OldPods(Remark, frozen=True, kw_only=True):

@@ -46,6 +46,7 @@ from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.whatif.unstarted_pods import unstarted_in_question
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.revisions import superseding_deployment
 
 if TYPE_CHECKING:
     from kschedctl.reports.explain.model import Explanation
@@ -211,8 +212,10 @@ def blocked_in(result: SimulationResult) -> Iterator[BlockedWorkload]:
     unstarted = {shortfall.workload: shortfall for shortfall in unstarted_in_question(result)}
     for entry in blocked_pods(result.unscheduled):
         cause = entry.cause
-        if entry.workload in unstarted and cause.code == BlockCode.EARLIER_REPLICA:
-            continue  # the replica that does not start is the cause
+        if entry.workload in unstarted:
+            is_old = entry.pod and superseding_deployment(entry.pod, result.api_state.ownership.workload)
+            if is_old or cause.code == BlockCode.EARLIER_REPLICA:
+                continue  # the replica that does not start is the cause
         if entry.workload in gangs and isinstance(cause, StageCause) and cause.reason.wording is None:
             cause = replace(cause, reason=replace(cause.reason, wording=gangs[entry.workload]))
         yield replace(entry, cause=cause)

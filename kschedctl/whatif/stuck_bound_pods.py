@@ -24,6 +24,7 @@ from kschedctl.whatif.stuck_revisions import stuck_revision
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.revisions import superseding_deployment
 from kschedctl.workloads.stateful_set import desired_ordinals, pod_ordinal
 from kschedctl.workloads.workload import key_of
 
@@ -68,8 +69,13 @@ def bound_pod_shortfall(records: Records, start_rule: StartRule, pod: Pod) -> Sh
         return None if is_daemon_set_pod(pod) else Shortfall(workload, reason, 1, (pod,))
     if not is_node_down and (outdated := stuck_revision(records, pod, record)):
         return Shortfall(workload, outdated, 1, (pod,), record)
-    obstacle = start_rule.obstacle(pod)
-    return None if obstacle is None else Shortfall(workload, obstacle.reason, 1, (pod,), obstacle.record)
+    if (obstacle := start_rule.obstacle(pod)) is None:
+        return None
+    reason = obstacle.reason
+    if reason.wording and superseding_deployment(pod, records.store.ownership.workload):
+        evidence = (*reason.wording.evidence, "That pod is from an old template, which a rollout is replacing.")
+        reason = replace(reason, wording=replace(reason.wording, evidence=evidence))
+    return Shortfall(workload, reason, 1, (pod,), obstacle.record)
 
 
 def _taint_tolerated_forever(pod: Pod, node: Node) -> str:

@@ -24,7 +24,7 @@ from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import is_same_template
-from kschedctl.workloads.revisions import outdated_pods
+from kschedctl.workloads.revisions import outdated_pods, superseding_deployment
 
 
 def unstarted_in_question(result: SimulationResult) -> list[Shortfall]:
@@ -88,6 +88,8 @@ def shortfalls_of(pods: Sequence[Pod], result: SimulationResult) -> list[Shortfa
     start_rule = StartRule(result.session)
     shortfalls = []
     for key, own_pods in group_pairs((records.store.workload_of(pod), pod) for pod in pods).items():
+        # A pod of the present template says more about its workload than an old one.
+        own_pods.sort(key=lambda pod: superseding_deployment(pod, records.store.ownership.workload) is not None)
         failing = list(filter(None, (bound_pod_shortfall(records, start_rule, pod) for pod in own_pods)))
         if failing:
             shortfalls.append(replace(failing[0], count=len(failing)))

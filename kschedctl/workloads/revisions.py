@@ -16,7 +16,7 @@ from kschedctl.workloads.paused_deployments import is_paused
 from kschedctl.workloads.replica_sets import CHANGED_DIGEST, is_owned_by_deployment, is_same_template
 from kschedctl.workloads.stateful_set import REVISION_LABEL, desired_ordinals, pod_ordinal
 from kschedctl.workloads.stateful_set_update import is_deleted_by_update
-from kschedctl.workloads.workload import Workload
+from kschedctl.workloads.workload import Workload, WorkloadKey
 
 _GENERATION_LABEL: Final = "pod-template-generation"
 
@@ -41,6 +41,18 @@ def outdated_pods(
             if newest_pod is not None and _generation(newest_pod):
                 pods = _pods_not_at_revision(owned_pods, newest_pod.metadata.labels.get(REVISION_LABEL, ""))
     return [pod for pod in pods if not pod.is_terminating]
+
+
+def superseding_deployment(pod: Pod, find_workload: Callable[[WorkloadKey], Workload | None]) -> Deployment | None:
+    """Return a pod's Deployment if that is rolling out another template than the pod's."""
+    owner = pod.metadata.controller
+    replica_set = find_workload(WorkloadKey(owner.kind, pod.namespace, owner.name)) if owner else None
+    if not isinstance(replica_set, ReplicaSet) or (owner := replica_set.metadata.controller) is None:
+        return None
+    deployment = find_workload(WorkloadKey(owner.kind, pod.namespace, owner.name))
+    if not isinstance(deployment, Deployment) or is_paused(deployment):
+        return None
+    return None if is_same_template(deployment.spec.template, replica_set.spec.template) else deployment
 
 
 def rolled_back_pods(daemon_set: DaemonSet, live: DaemonSet, pods: Sequence[Pod]) -> list[Pod]:

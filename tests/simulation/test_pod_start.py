@@ -73,3 +73,11 @@ def test_new_claim_attaches_like_the_volume_that_it_will_get(ask, source, attach
     ]
     _, report = ask(GATE, c=[*s.BASE, s.node("a2")], m=release)
     assert any(finding["code"] == "multi-attach" for finding in report["findings"]) == attaches
+
+
+@pytest.mark.parametrize(("selector", "owner"), [({}, "ReplicaSet"), ({"pool": "gone"}, "Deployment")])
+def test_old_pod_is_traced_to_the_template_that_has_its_setting(ask, selector, owner):
+    web, _ = s.deployment("web", spec=m.pod_spec(200, nodeSelector=selector))
+    _, old = s.deployment("web", spec=m.pod_spec(100, nodeSelector={"pool": "gone"}))
+    _, report = ask("explain -c c.json --no-fixes", c=[*s.BASE, web, old, s.unschedulable("web-1", old)])
+    assert report["blocked"][0]["cause"]["settings"][0]["object"]["kind"] == owner
