@@ -105,6 +105,7 @@ def consolidate(
         InputError: The catalogue or the manifests are invalid.
         UnsupportedError: The input lacks pods, unless that caveat is allowed.
     """
+    cluster.require_node_access()
     _require_all_pods(cluster, question)
     type_file = read_instance_types(question.catalogue or cluster.session.autoscaling.instance_types, stdin)
     ignored_autoscaling = []
@@ -116,7 +117,6 @@ def consolidate(
         ignored_autoscaling.append(NodeAutoscaling(cluster.session, ignored=ignore_reason))
     if any(isinstance(change, ReplacePool) for change in question.changes):
         cluster = cluster.with_autoscaling(False, instance_types=type_file)
-    cluster.require_node_access()
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
     return _shrink(prepared, question, type_file, ignored_autoscaling, observer)
 

@@ -25,6 +25,12 @@ STUCK_POD = s.pod("web-x", WEB[1], deletionTimestamp=s.ago(25), finalizers=["exa
 BLOCKED_EVICTIONS = {
     "pdb": [*WEB, m.pdb("web", maxUnavailable=0)],
     "two pdbs": [*WEB, m.pdb("web", maxUnavailable=1), m.pdb("web", "second", maxUnavailable=1)],
+    "stopped scheduler": [
+        *app("web", "a1", "a1"),
+        m.pdb("web", maxUnavailable=1),
+        s.lease("kube-scheduler", 30),
+        s.pod("untried", on=""),
+    ],
     "bare pod": [s.pod("bare")],
     "pending replacement": [
         *app("web", "a1", "a1", cpu=2000),

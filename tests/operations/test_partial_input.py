@@ -21,7 +21,7 @@ NO_CPU = "0/1 nodes are available: 1 Insufficient cpu."
 TAINT = "node(s) had untolerated taint(s)"
 SELECTOR = "node(s) didn't match Pod's node affinity/selector"
 VOLUME = "node(s) didn't match PersistentVolume's node affinity"
-RUNNING = [*app("web", "a1", "a1"), m.quota({"requests.cpu": "1600m"})]
+RUNNING = [*(s.aged(obj, 60) for obj in app("web", "a1", "a1")), m.quota({"requests.cpu": "1600m"})]
 
 
 def ask(command, objects, release=(), nodes=()):

@@ -47,7 +47,11 @@ class NodeExplanation(DiagnosedReport, frozen=True, kw_only=True):
     @property
     def blocks_evictions(self) -> bool:
         """Whether a drain of the node would never finish."""
-        return self.drain.verdict == "no" and (self.drain.blocked or self.drain.has_eviction_blocker)
+        drain = self.drain
+        # If a check finds that replacements never run, a PDB that only delays the simulated drain stops the real one.
+        has_blocker = any(caveat.blocks for caveat in drain.cluster.caveats)
+        waits_in_vain = has_blocker and any(pod.waited_for for pod in drain.pods)
+        return drain.verdict == "no" and (drain.blocked or drain.has_eviction_blocker or waits_in_vain)
 
     @property
     def has_stuck_drain(self) -> bool:

@@ -48,7 +48,8 @@ def find_nodes(world: Store, target: str) -> list[Node]:
         return select_nodes(remaining, target)
     except UsageError:
         if isinstance(world, ApiState):
-            if not world.loaded.nodes and are_nodes_forbidden(world.autoscaling.loaded.headers):
+            headers = world.admission_inputs.cluster.headers if world.admission_inputs else ()
+            if not world.loaded.nodes and are_nodes_forbidden(headers):
                 raise forbidden_nodes_error() from None
             _reject_removed_nodes(world, target, {node.name for node in remaining})
         raise
