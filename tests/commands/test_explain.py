@@ -409,8 +409,8 @@ def test_pod_of_another_scheduler_is_reported_and_exits_1(run, tmp_path):
             id="no such pod",
         ),
         pytest.param(
-            ("explain", "node/a", "-c", "fixtures/explain-tie/cluster.yaml"),
-            "a Node has no pods of its own",
+            ("explain", "pv/a", "-c", "fixtures/explain-tie/cluster.yaml"),
+            "a PersistentVolume has no pods of its own",
             id="no pod",
         ),
         pytest.param(
