@@ -124,15 +124,17 @@ def explain(
 ) -> int:
     """Show where a pod would be scheduled, or why it is unschedulable.
 
-    Pass a manifest, or name a pod or workload in the cluster. A running pod is evaluated as if it were
-    recreated. For a workload, its missing pods are explained, and then one additional replica. Without arguments,
-    list what is stuck, grouped by cause.
+    Pass a manifest, or name a pod or workload in the cluster. For a manifest, show how many replicas fit. For a
+    workload, show its ready pods, why any are missing or unevenly spread, and where one more would go. For a running
+    pod, show whether it would return to its node, and for an evicted one, what happened. Without arguments, list what
+    is stuck, grouped by cause.
 
     For node/NAME, show whether the node takes pods, what fills it, and what keeps a drain or its autoscaler from
     removing it. A node fails if it is unhealthy, or cordoned with pods that cannot be evicted.
 
     Exit codes: 0 all pods are schedulable, 1 a pod is unschedulable or blocked, 2 error. With --strict-caveats, an
-    uncertain result also gives 2.
+    uncertain result also gives 2. For a workload, the code includes one more replica. For a manifest, it is about the
+    first replica, and others that do not fit make the result uncertain.
     """
     from kschedctl.advice.search_limits import FULL_LIMITS, default_limits_for
     from kschedctl.operations.explain import explain_request

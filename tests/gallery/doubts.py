@@ -237,6 +237,7 @@ _SCALING = {
     "upgrade-assumed": ask("drain a1 b1 --replace --orders 1", cluster=app("web", "a1", "b1")),
     "upgrade-restricted": scheduled_budget(),
     "upgrade-zones-assumed": zonal_upgrade(),
+    "replicas-do-not-fit": ask("explain", [m.deployment("web", 8, m.pod_spec(1500))]),
     "volume-limits-unknown": planned_node_with_volume(),
     "vpa-update-pending": ask(
         "gate",

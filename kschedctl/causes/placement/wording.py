@@ -23,7 +23,10 @@ def located_in(topology_key: str, domain: str) -> str:
 def uneven_placement_wording(distribution: PodDistribution, cause: UnevenCause) -> Wording:
     """Return a clause that continues `shop/web has 6 pods, but`, and its evidence."""
     because, *evidence = _cause_texts(distribution, cause)
-    return Wording(_state(distribution) + because, tuple(filter(None, [_skew_sentence(distribution), *evidence])))
+    skew = _skew_sentence(distribution)
+    # If the headline cannot hold the reason itself, that comes before the counts.
+    sentences = [*evidence, skew] if cause.reasons else [skew, *evidence]
+    return Wording(_state(distribution) + because, tuple(filter(None, sentences)))
 
 
 def _state(distribution: PodDistribution) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -23,6 +24,7 @@ from kschedctl.reports.explain.pod_states import BATCH_KINDS
 from kschedctl.reports.explain.present_model import RunningPods
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
@@ -31,6 +33,9 @@ from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_recreated
 from kschedctl.workloads.readiness import is_ready, revision_of
+
+_HEADROOM_BLOCKERS: Final = {BlockCode.UNSCHEDULABLE, BlockCode.QUOTA, MULTI_ATTACH_RULE}
+"""What can stop a pod merely because it is one too many."""
 
 
 def with_running_pods(report: Explanation, request: PodEvaluationRequest, *, with_fixes: bool) -> Explanation:
@@ -103,7 +108,7 @@ def _lacks_only_headroom(report: Explanation, running: RunningPods, cluster: Clu
     if not running.ready or running.unready or running.ready < (running.desired or 0) or key.kind == "DaemonSet":
         return False
     blockers = {finding.code for finding in report.findings if finding.blocks}
-    if not blockers <= {BlockCode.UNSCHEDULABLE, BlockCode.QUOTA}:
+    if not blockers <= _HEADROOM_BLOCKERS:
         return False
     if BlockCode.QUOTA in blockers and not _quotas_admit_replacement(
         cluster, bound_pods(cluster.records.store, key)[0]

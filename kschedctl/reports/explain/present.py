@@ -168,6 +168,7 @@ def _with_running_workload(subject: ScreenSubject, report: Explanation, running:
     state = running_state(running)
     uneven = running.uneven
     next_pod = _next_pod_text(report, running)
+    # The other warnings are about the victims of a pod that nobody has asked for.
     subject = replace(subject, warnings=list(_unready_sentences(running)))
     if uneven is not None and uneven.needs_attention:
         return replace(
@@ -180,14 +181,14 @@ def _with_running_workload(subject: ScreenSubject, report: Explanation, running:
         )
     evidence = list(_place_sentences(running))
     if uneven is not None:
-        evidence += [as_sentence(uneven.wording.reason), *uneven.wording.evidence]
+        evidence = [as_sentence(uneven.wording.reason), *uneven.wording.evidence]
     if report.verdict == "no":
         return replace(subject, result=f"{state}, but {next_pod}", evidence=evidence, is_qualified=True)
     if running.workload.kind == "DaemonSet":
         evidence.append("Each of its nodes could take a new pod in place of the present one.")
     else:
         subject = replace(subject, short_result=f"{state}, and {next_pod}")
-        evidence += [as_sentence(next_pod), *subject.evidence]
+        evidence = [*evidence[:2], as_sentence(next_pod), *evidence[2:], *subject.evidence]
     return replace(subject, result=state, evidence=evidence, is_qualified=running.ready < (running.desired or 0))
 
 
@@ -200,7 +201,10 @@ def _next_pod_text(report: Explanation, running: RunningPods) -> str:
     if report.preemption is not None and report.needs_preemption:
         return f"{pod} would fit only by preempting {victims_phrase(report.preemption)}"
     if report.blocked_workloads:
-        return f"{pod} would not fit: {report.blocked_workloads[0].cause.reason}"
+        entry = report.blocked_workloads[0]
+        if entry.stage == "start":
+            return f"{pod} could not use its ReadWriteOnce volume from another node"
+        return f"{pod} would {'be rejected' if entry.stage == 'create' else 'not fit'}: {entry.cause.reason}"
     return f"{pod} would go to {report.selected_node}"
 
 

@@ -34,6 +34,10 @@ def explain_subject(report: Explanation) -> ScreenSubject:
     if report.recent_evictions:
         subject = replace(subject, warnings=[*subject.warnings, f"Earlier, {report.recent_evictions}."])
     if not leads_with_present(report):
+        if report.running is not None and any(entry.cause.names_workload for entry in report.blocked_workloads):
+            # Such a cause is a whole headline, which leaves no room for the ready pods.
+            ready = [f"{text} now." for text in map(ready_text, report.pod.statuses[:1]) if text]
+            subject = replace(subject, warnings=[*ready, *subject.warnings])
         return (
             subject if report.verdict == "no" and report.scheduled else _with_admission_and_new_nodes(subject, report)
         )
@@ -154,6 +158,13 @@ def _state(report: Explanation, entry: Blocked) -> str:
         return f"{pod_title(pod)} {verb} only by preempting {sentences.victims_phrase(report.preemption)}"
     if entry.stage == "schedule" and report.group is not None and report.group.outcome == "WaitingForPreemption":
         return f"{pod_title(report.pod)} has to wait"
+    if (
+        report.running is not None
+        and report.running.desired == 0
+        and entry.stage == "schedule"
+        and report.pod.workload
+    ):
+        return f"{short_name(entry.workload)} is scaled to 0, and a new pod would not fit"
     old_pods = report.predecessors
     if old_pods and not old_pods.terminating and report.pod.exists and report.pod.statuses:
         return stuck_rollout_state(short_name(entry.workload))
