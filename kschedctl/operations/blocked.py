@@ -40,8 +40,6 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count, workload_reason
 from kschedctl.whatif.disruption.drain import DrainSimulation
-from kschedctl.whatif.risks.disruption import Disruption, pending_first
-from kschedctl.whatif.scenarios.baseline import by_workload
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.whatif.unstarted_pods import unstarted_in_question
 from kschedctl.workloads import WorkloadKey
@@ -194,7 +192,7 @@ def blocked_by_reason(
 
 def blocked_pods(unscheduled: Iterable[TrackedPod]) -> Iterator[BlockedWorkload]:
     """Yield the workloads of inspected pods. An unschedulable pod holds up those that are not created yet."""
-    for key, pods in by_workload(unscheduled).items():
+    for key, pods in group_pairs((pod.workload, pod) for pod in unscheduled).items():
         if diagnosed := next(((pod, cause) for pod in pods if pod.pending and (cause := cause_of_pod(pod))), None):
             pod, cause = diagnosed
             reasons = filter_reasons([other for other in pods if other.message == pod.message and other.pending])
@@ -235,6 +233,8 @@ def blocked_by_loss(
     cluster: Cluster, settled: SimulationResult, failed: Sequence[str], fail_mode: FailMode
 ) -> list[BlockedWorkload]:
     """Repeat the loss of some nodes or zones, to diagnose the pods while those are gone."""
+    from kschedctl.whatif.risks.disruption import Disruption, pending_first  # most failures involve no lost node
+
     loss = Disruption.loss_of(failed, settled.api_state, fail_mode)
     with loss.trial(settled.simulator, Inspector(keep_node_results=False).inspect) as result:
         add_causes(result, cluster)

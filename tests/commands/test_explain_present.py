@@ -21,7 +21,7 @@ APART = ["a1", "b1"]
 BACKGROUND = placed(APART, PLAIN, "other")
 WEB = "explain shop/deploy/web"
 
-pytestmark = pytest.mark.usefixtures("in_tmp_path")
+pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=3)]
 
 
 def soft(app="web", **fields):
@@ -161,6 +161,7 @@ def with_disk():
     claim["metadata"] |= {"uid": "1", "annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
     objects = [A1, m.node("b1", "a"), m.storage_class(), claim | {"status": {"phase": "Bound"}}]
     spec = PLAIN | {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
+    objects += [m.manifest("storage.k8s.io/v1", "CSINode", name, spec={"drivers": []}) for name in APART]
     return [*objects, m.zonal_volume(claim, "a"), *BACKGROUND], spec
 
 
@@ -173,8 +174,10 @@ def test_single_replica_with_a_disk_is_healthy():
 
 def test_replicas_that_cannot_share_their_disk_are_no_firm_yes():
     cluster, spec = with_disk()
+    code, report, _ = run("explain", cluster, m.deployment("web", 2, spec))
 
-    assert run("explain", cluster, m.deployment("web", 2, spec))[1]["verdict"] != "yes"
+    assert (code, report["verdict"], report["replicas"]["fitting"]) == (0, "unknown", 1)
+    assert run("explain", cluster, m.deployment("web", 1, spec))[1]["verdict"] == "yes"
 
 
 @pytest.mark.parametrize(("spec", "node", "words"), [(PLAIN, "b1", "move to b1"), (PREFERS_A, "a1", "return there")])

@@ -6,7 +6,7 @@ from typing import Final
 
 from kschedctl.causes.naming import domain_noun, listed
 from kschedctl.causes.placement.uneven import UnevenCause
-from kschedctl.objects.phrases import as_sentence, lower_first, nodes_phrase, plural
+from kschedctl.objects.phrases import lower_first, nodes_phrase, plural
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.objects.wording import Wording
 from kschedctl.whatif.pod_distribution import PodDistribution
@@ -65,7 +65,7 @@ def _cause_texts(distribution: PodDistribution, cause: UnevenCause) -> list[str]
             others = f"the {plural(len(cause.nodes), 'node')} with fewer" if cause.nodes[1:] else nodes
             others = "the other nodes" if cause.nodes[1:] and distribution.is_together else others
             reasons = [
-                as_sentence(f"On {nodes_phrase(reason.nodes)}: {lower_first(reason.text)}")
+                f"kube-scheduler rules out {nodes_phrase(reason.nodes)} ({lower_first(reason.text)})."
                 for reason in cause.reasons[:_MAX_REASONS]
             ]
             return [f", because {others} cannot take them now", *reasons]
@@ -73,7 +73,7 @@ def _cause_texts(distribution: PodDistribution, cause: UnevenCause) -> list[str]
             assert rule is not None
             return [
                 f", because no node has the topologyKey of its {rule_name}",
-                f"That key is {rule.term.topology_key}, so the rule has no effect.",
+                f"With topologyKey: {rule.term.topology_key}, the rule has no effect.",
             ]
         case "selector-misses-pods":
             return [f", because the labelSelector of its {rule_name} does not match its own pods"]

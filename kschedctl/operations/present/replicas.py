@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from kschedctl.errors import EndlessError, UnsupportedError
 from kschedctl.findings.checks.decisions import bound_without_requests
 from kschedctl.findings.checks.placement import REPLICAS_DO_NOT_FIT
-from kschedctl.findings.subjects import ClusterInput, NodeAutoscaling
+from kschedctl.findings.subjects import ClusterInput, NodeAutoscaling, SettledCluster
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.pod_selection import PodEvaluationRequest
 from kschedctl.reports.blocked_by import workload_of_pod
@@ -23,6 +23,8 @@ from kschedctl.reports.explain.present_model import ReplicaFit
 from kschedctl.reports.model import BlockedCause, Caveat
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.simulation.attachments import blocked_by_volumes, waiting_for_volumes
+from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import pod_count
@@ -55,7 +57,8 @@ def with_replica_fit(report: Explanation, request: PodEvaluationRequest, *, with
         scale_up = NodeAutoscaling(result.session, ScaleUpOutcome.from_simulation(result), counted=True)
         summary = cluster.checked(summary, scale_up)
     if replicas.fitting == replicas.wanted and not replicas.preempted:
-        return replace(report, replicas=replicas, cluster=summary)
+        doubts = [caveat for caveat in _attachment_caveats(request, result) if not caveat.blocks]
+        return replace(report, replicas=replicas, cluster=with_caveats(summary, *doubts))
     cause = _cause(request, result, key) if replicas.fitting < replicas.wanted else None
     replicas = replace(replicas, cause=cause, finding=REPLICAS_DO_NOT_FIT.id)
     finding = REPLICAS_DO_NOT_FIT.finding(
@@ -81,7 +84,12 @@ def _simulation_for(request: PodEvaluationRequest, key: WorkloadKey) -> Simulati
     if not shared:
         shared.append(_simulate(request, keys))
     together = shared[0]
-    has_contention = key in together.affected_workloads or together.evictions or together.api_state.scale_up.nodes
+    has_contention = (
+        key in together.affected_workloads
+        or together.evictions
+        or together.api_state.scale_up.nodes
+        or waiting_for_volumes(together.session, together.tasks)
+    )
     return _simulate(request, [key]) if has_contention and len(keys) > 1 else together
 
 
@@ -120,6 +128,7 @@ def _lazy_inspector(_: Session) -> DecisionInspector:
 def _count_replicas(result: SimulationResult, key: WorkloadKey) -> ReplicaFit:
     fitting = len(bound_pods(result.api_state, key))
     wanted = fitting + pod_count(pod for pod in result.unscheduled if pod.workload == key)
+    fitting -= sum(pod.workload == key for pod in blocked_by_volumes(result.session, result.tasks))
     workload = result.api_state.ownership.workload(key)
     for rollout in result.stuck_rollouts:
         if rollout.workload == key and workload is not None:  # its old pods have nodes too
@@ -135,14 +144,25 @@ def _request_notes(request: PodEvaluationRequest, result: SimulationResult, key:
     return [caveat_of(finding, request.cluster.allowed_caveats) for finding in findings]
 
 
+def _attachment_caveats(request: PodEvaluationRequest, result: SimulationResult) -> list[Caveat]:
+    """Return the findings on replicas that need one volume on several nodes, which a single pod cannot show."""
+    if not waiting_for_volumes(result.session, result.tasks):
+        return []
+    cluster = request.loaded_cluster
+    caveats = cluster.caveats(SettledCluster(cluster.input, result))
+    return [caveat for caveat in caveats if caveat.code == MULTI_ATTACH_RULE]
+
+
 def _cause(request: PodEvaluationRequest, result: SimulationResult, key: WorkloadKey) -> BlockedCause:
     from kschedctl.causes.blocked import blocked_workloads  # only a failure needs these
-    from kschedctl.operations.blocked import blocked_cluster, blocked_in
+    from kschedctl.operations.blocked import blocked_by_finding, blocked_cluster, blocked_in
     from kschedctl.operations.inspectors import add_causes
     from kschedctl.reports.cause.build import blocked_report
 
     cluster = request.loaded_cluster
     add_causes(result, cluster)
-    own_entry = next(entry for entry in blocked_in(result) if entry.workload == key)
+    own_entry = next((entry for entry in blocked_in(result) if entry.workload == key), None)
+    if own_entry is None:  # all pods have nodes, so a volume keeps some from starting
+        own_entry = blocked_by_finding(_attachment_caveats(request, result)[0], key)
     entries = blocked_workloads([own_entry], blocked_cluster(cluster, result, request.release))
     return blocked_report(entries[0]).cause

@@ -42,7 +42,7 @@ _RESTART: Final = {"spec": {"template": {"metadata": {"annotations": {"kubectl.k
 def with_tested_step(
     uneven: UnevenPods, cluster: Cluster, key: WorkloadKey, distribution: PodDistribution, cause: UnevenCause
 ) -> UnevenPods:
-    """Add the first step that evens out the pods, if there is one."""
+    """Add a restart if it helps, and a change to the template unless that restart is enough."""
     store = cluster.records.store
     workload = store.ownership.workload(key)
     if not isinstance(workload, Deployment | StatefulSet) or len(bound_pods(store, key)) > _MAX_PODS:
@@ -50,18 +50,20 @@ def with_tested_step(
     if isinstance(workload, Deployment) and not is_rolling_update(workload):
         return uneven  # a better spread is not worth an outage
     definitions = Definitions(ManifestSet(), store, admission=FixAdmission(cluster.session, ManifestSet()))
-    if cause.code in _CAUSES_IN_THE_PAST and (
-        proof := _trial(cluster, key, distribution, StrategicPatch(str(key), _RESTART))
-    ):
+    restart = StrategicPatch(str(key), _RESTART)
+    if cause.code in _CAUSES_IN_THE_PAST and (proof := _trial(cluster, key, distribution, restart)):
         command = kubectl_on("rollout restart", key)
         words = replace(uneven.wording, advice=f"Restart {key.full_name}", commands=(command,))
-        return replace(uneven, restart=proof, wording=words)
+        uneven = replace(uneven, restart=proof, wording=words)
+    if uneven.restart == "passes":
+        return uneven
     for step in rule_changes(workload, distribution, cause):
-        if not definitions.refuses(step.changes) and (proof := _trial(cluster, key, distribution, *step.changes)):
+        proof = None if definitions.refuses(step.changes) else _trial(cluster, key, distribution, *step.changes)
+        if proof in ("passes", "some-orders"):
             answer = CommandAnswer(passes=True, depends_on_order=proof == "some-orders")
             fix = fix_report(answered((step,), [key], definitions, answer))
             words = replace(uneven.wording, advice=fix.text, commands=tuple(fix.steps[0].commands))
-            return replace(uneven, fixes=[fix], wording=words)
+            return replace(uneven, fixes=[fix], wording=uneven.wording if uneven.restart else words)
     return uneven
 
 
@@ -83,6 +85,7 @@ def _trial(cluster: Cluster, key: WorkloadKey, before: PodDistribution, *changes
                 even_count += 1
             elif remaining.skew >= before.skew or remaining.is_together:
                 return None
-        if even_count:
-            return "passes" if even_count == order_count else "some-orders"
+        if even_count == order_count:
+            return "passes"
+        return "some-orders" if even_count else "partial"
     return None

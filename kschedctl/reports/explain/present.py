@@ -231,12 +231,11 @@ def _unready_sentences(running: RunningPods) -> Iterator[str]:
 
 
 def _spreading_steps(report: Explanation, uneven: UnevenPods) -> list[NextStep]:
-    if uneven.fixes:
-        from kschedctl.reports.suggest.next_step import step_of_fix  # most workloads are even
+    from kschedctl.reports.suggest.next_step import step_of_fix  # most workloads are even
 
-        return [step_of_fix(fix, report.cluster) for fix in uneven.fixes]
+    edits = [step_of_fix(fix, report.cluster) for fix in uneven.fixes]
     step = untested_step(uneven.wording.advice, uneven.wording.commands, report.cluster)
-    if step is None:
-        return []
-    limits = ["Depending on timing, a smaller skew may remain."] if uneven.restart == "some-orders" else []
-    return [replace(step, proof="tested" if uneven.restart else "", limits=limits)]
+    if step is None or uneven.restart is None:
+        return edits or ([step] if step else [])
+    limits = [] if uneven.restart == "passes" else ["That lowers the skew, but may not remove it."]
+    return [replace(step, proof="tested", limits=limits), *edits]

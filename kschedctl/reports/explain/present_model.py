@@ -10,7 +10,7 @@ from kschedctl.reports.model import BlockedCause
 from kschedctl.reports.suggest.fixes import FixReport
 
 _FindingCode = Annotated[str, doc("The code of the finding that says the same. Empty if there is none.")]
-RestartProof = Literal["passes", "some-orders"]
+RestartProof = Literal["passes", "some-orders", "partial"]
 
 
 class UnevenPods(ReportObject, frozen=True, kw_only=True):
@@ -23,7 +23,9 @@ class UnevenPods(ReportObject, frozen=True, kw_only=True):
     guess: Annotated[bool, doc("Whether the input only suggests that cause.")]
     needs_attention: Annotated[bool, doc("False for a skew that preferences leave in any busy cluster.")]
     wording: Annotated[Wording, doc("The state and its cause in words.")]
-    restart: Annotated[RestartProof | None, doc("Set if a simulated restart evens them out.")] = None
+    restart: Annotated[
+        RestartProof | None, doc("Set if a simulated restart evens them out, or for `partial`, lowers the skew.")
+    ] = None
     fixes: Annotated[list[FixReport], doc("A change to the template that evens them out.")] = []
     finding: _FindingCode = ""
 

@@ -59,7 +59,9 @@ def leads_with_present(report: Explanation) -> bool:
     if report.lacks_nodes:
         return True
     if report.running.lacks_only_headroom:
-        return report.searched != "fully"  # --suggest asks what makes one more pod fit
+        # --suggest asks what makes one more pod fit, and --since asks why it no longer does.
+        is_compared = any(caveat.code.startswith("since-") for caveat in report.cluster.caveats)
+        return report.searched != "fully" and not is_compared
     return report.scheduled and report.verdict != "no"
 
 

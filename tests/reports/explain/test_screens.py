@@ -40,7 +40,7 @@ def test_state_of_an_existing_workload(kind, ready, desired, stage, state):
     ("target", "state"),
     [
         ("pod/waits", "default/waits is pending:"),
-        ("pod/runs", "default/runs would stay pending if it were recreated:"),
+        ("pod/runs", "default/runs runs on n1, but would stay pending if it were recreated:"),
         ("new.json", "default/new would stay pending:"),
     ],
 )
