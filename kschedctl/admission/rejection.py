@@ -83,6 +83,8 @@ class RuleViolation(FieldProblem, frozen=True, kw_only=True):
     """The kind of the refused object, if that is one which a controller must create before a pod."""
     closest_name: str = ""
     """The name that a missing culprit may be a misspelling of."""
+    flaw: str = ""
+    """What is wrong with the manifest in plain words that follow "it", such as `lists PORT twice in env`."""
     next_step: str = ""
     """What to do, if that is more specific than the step of the finding."""
 

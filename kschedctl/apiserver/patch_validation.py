@@ -12,15 +12,22 @@ from msgspec.structs import replace
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.refused_fields import field_tokens
 from kschedctl.admission.rejection import FieldProblem, RuleViolation
+from kschedctl.admission.validation.field import Field
 from kschedctl.admission.validation.manifests import manifest_problems
 from kschedctl.apiserver.partial_document import PartialDocument, is_omitted
 from kschedctl.objects.field_errors import NOT_FOUND, REQUIRED_VALUE
 from kschedctl.objects.json_patch import pointer, value_at
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import TopLevel
+from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.typed_decoding import decode
+from kschedctl.workloads import WORKLOAD_TYPES
+from kschedctl.workloads.pod_template import template_path
+from kschedctl.workloads.workload import pod_template
 
 _INDEX: Final = re.compile(r"\[\d+\]")
+_HANDLER_OWNERS: Final = ("livenessProbe", "readinessProbe", "startupProbe", "postStart", "preStop")
+_HANDLERS: Final = ("exec", "grpc", "httpGet", "sleep", "tcpSocket")
 
 
 def patch_violations(
@@ -32,6 +39,7 @@ def patch_violations(
         return manifest_problems(with_manifest(typed, document), document, live, gates)
 
     if not (new_problems := problems(obj, partial.new)):
+        yield from _possible_clashes(partial, live)
         return
     earlier = Counter(map(_identity, problems(decode(partial.old, type(obj)), partial.old)))
     # A template can be whole without being written, and a handwritten one need not be valid.
@@ -51,6 +59,64 @@ def patch_violations(
             )
         else:
             yield RuleViolation.of(problem, rule="apply-rejected")
+
+
+def _possible_clashes(partial: PartialDocument, live: TopLevel | None) -> Iterator[RuleViolation]:
+    """Yield the first write to a pod template that is invalid next to a field which the input omits."""
+    if not isinstance(live, WORKLOAD_TYPES):
+        return
+    spec_path = (*template_path(type(live).__name__), "spec")
+    has_references = bool(pod_template(live).kschedctl_references)
+    for path in partial.whole_paths:
+        if path[: len(spec_path)] != spec_path or partial.is_whole(spec_path):
+            continue
+        if path[len(spec_path)] == "volumes":
+            error = _volume_clash(partial, spec_path, path, has_references=has_references)
+        else:
+            error = _container_clash(partial, path)
+        if error:
+            yield RuleViolation(
+                path_text(token for token in path if token != -1),
+                f"{error}, which the input does not show",
+                rule="apply-rejected",
+                is_certain=False,
+                next_step="Pass the object's manifest with -f, or let the patch remove what it replaces",
+            )
+            return
+
+
+def _volume_clash(partial: PartialDocument, spec_path: FieldPath, path: FieldPath, *, has_references: bool) -> str:
+    """Describe the possible error of a write to `volumes`. A patch that edits the mounts too is taken to be whole."""
+    if partial.is_whole((*spec_path, "containers")) or any("volumeMounts" in other for other in partial.whole_paths):
+        return ""
+    entry = path[: len(spec_path) + 2]
+    if entry[-1] == -1:
+        return "a volume may not be deleted if a container mounts it"
+    name = value_at(partial.new, pointer(*entry, "name")) if isinstance(entry[-1], int) else None
+    old_volumes = Field("", value_at(partial.old, pointer(*spec_path, "volumes"))).items
+    is_known = any(volume["name"].text == name for volume in old_volumes)
+    # The input omits the volumes of ConfigMaps and Secrets, and keeps only the names of those objects.
+    if name and has_references and not is_known and _keeps_omitted_fields(partial, entry):
+        return f"may not specify more than 1 volume type, if volume {name} already has another"
+    return ""
+
+
+def _container_clash(partial: PartialDocument, path: FieldPath) -> str:
+    """Describe the possible error of a write to a field that excludes its siblings."""
+    for depth in range(1, len(path)):
+        if _has(partial.old, path[: depth + 1]) or not _keeps_omitted_fields(partial, path[:depth]):
+            continue
+        if path[depth - 1] in _HANDLER_OWNERS and path[depth] in _HANDLERS:
+            return f"may not specify more than 1 handler type, if the live {path[depth - 1]} has another"
+        if path[depth] == "valueFrom":
+            return "may not be specified if the live variable has a value or another source"
+    return ""
+
+
+def _keeps_omitted_fields(partial: PartialDocument, parent: FieldPath) -> bool:
+    """Return whether a patch merges into an object, and removes none of its fields."""
+    removes_field = any(path[:-1] == parent and not _has(partial.new, path) for path in partial.whole_paths)
+    return not (partial.is_whole(parent) or removes_field)
 
 
 def _identity(problem: FieldProblem) -> str:

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from functools import cache
-from typing import Any, Final, TypeVar, cast
+from functools import cache, cached_property
+from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -33,6 +33,9 @@ from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import record_of
 from kschedctl.workloads.release import Release, ignored_hooks
 from kschedctl.workloads.workload import key_of
+
+if TYPE_CHECKING:
+    from kschedctl.apiserver.apply_method import ApplyMethods
 
 T = TypeVar("T", bound=TopLevel)
 
@@ -75,6 +78,12 @@ class ReleaseAdmission:
         requests += self._creations(generated, objects)
         return [response for response in map(control.admit, requests) if response.request.violations]
 
+    @cached_property
+    def _methods(self) -> ApplyMethods:
+        from kschedctl.apiserver.apply_method import ApplyMethods  # only a question with manifests needs it
+
+        return ApplyMethods(self._manifests, self._release)
+
     def _as_stored(self, manifest: TopLevel) -> TopLevel:
         if isinstance(manifest, Namespace):
             return applied_namespace(manifest, self._live(manifest))
@@ -107,6 +116,7 @@ class ReleaseAdmission:
                 is_answered=outcome.is_decisive,
                 may_recreate=self._release.may_recreate(obj),
                 usage=None if outcome is DryRunOutcome.REJECTED else self._usage_in,
+                method=self._methods.of_object(obj),
             )
 
     def _other_writes(self) -> Iterator[AdmissionRequest]:
@@ -122,7 +132,14 @@ class ReleaseAdmission:
             key = self._key_of(document)
             answer = answers.get(ObjectName(*key))
             is_answered = answer is not None and answer.outcome.is_decisive
-            yield AdmissionRequest(Verb.CREATE, key, document=document, place=source.place, is_answered=is_answered)
+            yield AdmissionRequest(
+                Verb.CREATE,
+                key,
+                document=document,
+                place=source.place,
+                is_answered=is_answered,
+                method=self._methods.of_document(document),
+            )
 
     def _deletions(self, pruned: Sequence[TopLevel]) -> Iterator[AdmissionRequest]:
         manifests = self._manifests

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from enum import StrEnum
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -20,6 +20,9 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.workloads import Workload, WorkloadKey
 from kschedctl.workloads.workload import key_of
+
+if TYPE_CHECKING:
+    from kschedctl.apiserver.apply_method import ApplyMethod
 
 SCHEDULER: Final = "kube-scheduler"
 """The sender that deletes the victims of a preemption."""
@@ -58,6 +61,7 @@ class AdmissionRequest(Struct, frozen=True, eq=False):
         submitted: `object` before any mutation.
         notes: What webhooks and the platform have changed so far.
         violations: What earlier plugins have found.
+        method: How a deploy tool applies `document`. None for any other request.
     """
 
     verb: Verb
@@ -80,6 +84,7 @@ class AdmissionRequest(Struct, frozen=True, eq=False):
     submitted: TopLevel | None = None
     notes: tuple[MutationNote, ...] = ()
     violations: tuple[RuleViolation, ...] = ()
+    method: ApplyMethod | None = None
 
     @classmethod
     def write(cls, obj: TopLevel, old_object: TopLevel | None = None, **fields: Any) -> AdmissionRequest:

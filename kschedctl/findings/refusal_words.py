@@ -90,6 +90,8 @@ def uses_missing(workloads: Sequence[WorkloadKey], missing: WorkloadKey) -> str:
 def _rejected(refusal: Refusal) -> Wording:
     first = refusal.first
     message = f"the API server {refusal.rejects} {refusal.target}"
+    if first.flaw:
+        return Wording(f"{message}: it {first.flaw}", (as_sentence(first.origin), refusal.quoted))
     field = first.path.removeprefix("spec.template.spec.")
     if first.is_immutable and field:
         message += f", because its {field} field is immutable"

@@ -6,7 +6,7 @@ import os
 import re
 from collections import defaultdict
 from collections.abc import Iterable
-from functools import cached_property
+from functools import cache, cached_property
 from pathlib import Path
 from typing import Final
 
@@ -39,6 +39,8 @@ class RenderedApplication(Struct):
         destination: Its cluster, for Argo CD.
         is_suspended: Whether Flux currently does not apply it.
         state: The value of its `RENDERED` annotation.
+        build_options: The flags that Kustomize needs for its sources, for Argo CD.
+        data_files: The JSON files in its directories that Argo CD can neither decode nor skip.
     """
 
     resource: Object = {}
@@ -52,6 +54,8 @@ class RenderedApplication(Struct):
     destination: str = ""
     is_suspended: bool = False
     state: str = "true"
+    build_options: set[str] = field(default_factory=set)
+    data_files: list[str] = []
 
     @property
     def name(self) -> str:
@@ -88,6 +92,7 @@ class Checkout:
         references: What Flux resources require, whether the repository has it or not.
         variable_names: The Flux variables that manifests use.
         branches: The branches of this repository that sources name.
+        sync_problems: What seems to keep its rendered applications from syncing.
         possible_url: The URL of another repository whose path also exists in this one.
     """
 
@@ -102,6 +107,8 @@ class Checkout:
         self.references: set[Key] = set()
         self.variable_names: set[str] = set()
         self.branches: set[str] = set()
+        self.sync_problems: set[str] = set()
+        self._refs = cache(self._list_refs)
         self.possible_url = ""
         self.owners: dict[Key, list[str]] = {}
         self.generated_secrets: set[tuple[str, str]] = set()
@@ -157,13 +164,18 @@ class Checkout:
                 self.possible_url = url
             return self.programs.fetch(url, revision or "HEAD")
         self.branches.add(revision)
-        if _PINNED_REVISION.fullmatch(revision) and not self._is_branch(revision):
+        name = revision.removeprefix("refs/heads/")
+        if name in ("", "HEAD") or self._refs(f"refs/heads/{name}", f"refs/remotes/*/{name}"):
+            return self.root
+        if _PINNED_REVISION.fullmatch(revision) or self._refs(f"refs/tags/{revision}"):
             return self.programs.clone(str(self.options.root), revision)
+        # A checkout in CI lacks most branches, so one that the base revision uses is taken to exist.
+        if self.previous and self.previous.branches and revision not in self.previous.branches:
+            raise RenderError(f"this checkout has no branch or tag {revision}; correct the name, or fetch it")
         return self.root
 
-    def _is_branch(self, name: str) -> bool:
-        patterns = (f"refs/heads/{name}", f"refs/remotes/*/{name}")
-        return bool(self.programs.run("git", "for-each-ref", *patterns, task="listing the branches"))
+    def _list_refs(self, *patterns: str) -> str:
+        return self.programs.run("git", "for-each-ref", *patterns, task="listing the branches")
 
     def require_directory(self, application: RenderedApplication, root: Path, path: str) -> Path:
         """Return the directory of a source. One that was never here may be on another branch."""

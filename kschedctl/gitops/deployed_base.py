@@ -7,6 +7,7 @@ from collections.abc import Callable, Container
 from functools import cache, cached_property, partial
 from typing import Final
 
+from kschedctl.gitops.argo_cd.pruning import mark_surviving_objects
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
 from kschedctl.gitops.documents import Key, application_name, key_of, objects_in
 from kschedctl.gitops.failures import RenderError
@@ -31,6 +32,7 @@ def adjust_base(base: Checkout, head: Checkout, on_warning: Callable[[str], None
             _keep_unrendered(base, head, name)
         elif before.resource.get("kind") == "Kustomization":
             apply_deletion_policy(before)
+    mark_surviving_objects(base, head)
 
 
 def _is_stopped(application: RenderedApplication | None) -> bool:

@@ -36,6 +36,11 @@ _STABLE_KINDS: Final = {
     "storage.k8s.io/v1": "CSIDriver StorageClass",
 }
 """Every supported cluster serves them. Without a cluster, Helm lists API versions but not their kinds."""
+_REMOVED_VERSION_TEST: Final = re.compile(
+    rb'APIVersions\.Has\s+"(apps|autoscaling|batch|extensions|policy|networking\.k8s\.io'
+    rb'|(apiextensions|discovery|rbac\.authorization)\.k8s\.io)/v\dbeta\d"'
+)
+"""A template's test for a beta version that no supported cluster serves by default."""
 
 
 class ChartRelease(Struct, frozen=True, kw_only=True):
@@ -78,6 +83,7 @@ def template(programs: Programs, release: ChartRelease) -> list[Document]:
             root = programs.writable(root, root)  # a template can read every file below its chart
         chart = _with_dependencies(programs, root, root / release.chart.relative_to(release.root))
         chart = _with_defaults(programs, chart, release.defaults)
+        chart = _without_removed_versions(programs, chart)
         for text in release.values:
             path = programs.directory() / "values.yaml"
             path.write_text(text, "utf-8")
@@ -105,6 +111,22 @@ def _run_template(programs: Programs, name: str, chart: Path, arguments: list[st
 def _may_mention(chart: Path, *words: bytes) -> bool:
     files = (path for path in chart.rglob("*") if path.is_file())
     return any(path.suffix == ".tgz" or any(word in path.read_bytes() for word in words) for path in files)
+
+
+def _without_removed_versions(programs: Programs, chart: Path) -> Path:
+    """Return a chart whose tests for removed API versions fail, as in a cluster.
+
+    `helm template` lists every version that its client library knows, and has no flag to take one away.
+    """
+    templates = (path for path in chart.rglob("*") if path.suffix in (".yaml", ".yml", ".tpl") and path.is_file())
+    affected = [path for path in templates if _REMOVED_VERSION_TEST.search(path.read_bytes())]
+    if not affected:
+        return chart
+    copy = Path(shutil.copytree(chart, programs.directory() / chart.name, copy_function=shutil.copyfile))
+    for path in affected:
+        text = _REMOVED_VERSION_TEST.sub(b'APIVersions.Has "removed"', path.read_bytes())
+        (copy / path.relative_to(chart)).write_bytes(text)
+    return copy
 
 
 def _with_defaults(programs: Programs, chart: Path, defaults: Object | None) -> Path:

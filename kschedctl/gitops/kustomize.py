@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
@@ -34,8 +35,19 @@ def read_kustomization(root: Path, directory: Path) -> Object:
         raise RenderError(message, SyncErrorCode.BUILD_FAILED, str(error)) from None
 
 
-def build(programs: Programs, root: Path, directory: Path, edits: Object, *, inflates_charts: bool = True) -> str:
-    """Return the output of `kustomize build`. The directory needs no kustomization file if `edits` has resources."""
+def build(
+    programs: Programs,
+    root: Path,
+    directory: Path,
+    edits: Object,
+    *,
+    inflates_charts: bool = True,
+    on_options: Callable[[set[str]], None] | None = None,
+) -> str:
+    """Return the output of `kustomize build`. The directory needs no kustomization file if `edits` has resources.
+
+    `on_options` receives the flags without which the build would fail.
+    """
     directory = require_inside(root, directory)
     content = _edited(read_kustomization(root, directory), edits)
     directory = programs.writable(root, directory)
@@ -44,7 +56,10 @@ def build(programs: Programs, root: Path, directory: Path, edits: Object, *, inf
     try:
         path.unlink(missing_ok=True)  # it may be a link
         path.write_text(dump([content]), "utf-8")
-        return _run_build(programs, programs.writable(root, root), directory, inflates_charts)
+        inputs = BuildInputs(programs.writable(root, root), directory)
+        if on_options:
+            on_options(inputs.required_options)
+        return _run_build(programs, programs.writable(root, root), directory, inputs, inflates_charts)
     finally:
         if original is None:
             path.unlink()
@@ -52,8 +67,7 @@ def build(programs: Programs, root: Path, directory: Path, edits: Object, *, inf
             path.write_bytes(original)
 
 
-def _run_build(programs: Programs, root: Path, directory: Path, inflates_charts: bool) -> str:
-    inputs = BuildInputs(root, directory)
+def _run_build(programs: Programs, root: Path, directory: Path, inputs: BuildInputs, inflates_charts: bool) -> str:
     if inputs.urls:
         programs.require_network(inputs.urls[0])
     if not (programs.find("kustomize") or programs.find("kubectl")):

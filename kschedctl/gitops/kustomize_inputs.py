@@ -48,6 +48,7 @@ class BuildInputs:
     Attributes:
         urls: What the build may download.
         is_complete: Whether all references are known. Those of a patched or downloaded plugin configuration are not.
+        required_options: The flags without which Kustomize refuses the build.
 
     Raises:
         RenderError: A reference leads outside of the repository, or a file is invalid or exceeds a limit.
@@ -56,6 +57,7 @@ class BuildInputs:
     def __init__(self, root: Path, directory: Path) -> None:
         self.urls: list[str] = []
         self.is_complete = True
+        self.required_options: set[str] = set()
         self._root = root
         self._seen: set[tuple[Path, Path | None]] = set()
         self._follow(directory, None)
@@ -90,7 +92,10 @@ class BuildInputs:
             raise RenderError(f"{name} refers to {reference}, which is outside of the repository")
         if _REMOTE.match(reference):
             self.urls.append(reference)
-        return referenced_path(self._root, file, reference)
+        path = referenced_path(self._root, file, reference)
+        if os.path.isfile(path) and not path.resolve().is_relative_to(file.parent.resolve()):
+            self.required_options.add("--load-restrictor LoadRestrictionsNone")
+        return path
 
     def _check_kustomization(self, file: Path, tree: yaml.Node, plugin_user: Path | None) -> None:
         resources = texts_at(tree, *_RESOURCE_FIELDS)
@@ -127,6 +132,7 @@ class BuildInputs:
             self._resolve(file, reference)
 
     def _check_chart(self, file: Path, chart: yaml.Node, settings: list[yaml.Node]) -> None:
+        self.required_options.add("--enable-helm")
         names = texts_at(chart, "name", "chartName")
         file_name = file.relative_to(self._root).as_posix()
         if any(texts_at(entry, "configHome", "helmHome") for entry in settings):

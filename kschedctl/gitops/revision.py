@@ -8,6 +8,7 @@ from typing import Final
 
 from kschedctl.gitops.argo_cd.application_sets import render_application_set
 from kschedctl.gitops.argo_cd.applications import render_application
+from kschedctl.gitops.argo_cd.restrictions import application_problems
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
 from kschedctl.gitops.documents import Document, get, key_of, objects_in
 from kschedctl.gitops.failures import RenderError, reading_repository
@@ -19,6 +20,7 @@ from kschedctl.gitops.flux.references import (
     KUSTOMIZE_GROUP,
     check_dependencies,
 )
+from kschedctl.gitops.flux.restrictions import flux_problems
 from kschedctl.gitops.path_arguments import render_argument
 from kschedctl.gitops.pending import PendingResources
 from kschedctl.gitops.programs import Programs
@@ -92,7 +94,28 @@ def _conclude(checkout: Checkout, application: RenderedApplication) -> None:
             application.refusal = application.refusal or error
         else:
             application.doubts[f"spec.dependsOn: {error.message}"] = None
+    _check_restrictions(checkout, application)
     application.state = render_state(checkout, application)
+
+
+def _check_restrictions(checkout: Checkout, application: RenderedApplication) -> None:
+    """Report what the deploy tool does not allow. If the base revision has it too, the cluster evidently does."""
+    find_problems = application_problems if application.resource["kind"] == "Application" else flux_problems
+    try:
+        with reading_repository():
+            problems = list(find_problems(checkout, application))
+    except RenderError as error:
+        problems = [error]
+    for problem in problems:
+        checkout.sync_problems.add(problem.message)
+        if checkout.is_deployed or (checkout.previous and problem.message in checkout.previous.sync_problems):
+            continue
+        if problem.sync_error:
+            application.refusal = application.refusal or problem
+        elif checkout.previous:
+            application.doubts[problem.message] = None
+        else:
+            application.assumptions.append(problem.message)
 
 
 def _is_proven(checkout: Checkout, application: RenderedApplication, error: RenderError) -> bool:

@@ -20,7 +20,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.template_digest import with_digest
 from kschedctl.sources.auxiliary_objects import decode_auxiliary, malformed_note
 from kschedctl.sources.cluster_autoscaler import with_autoscaler_command
-from kschedctl.sources.evidence import Evidence, with_change_time
+from kschedctl.sources.evidence import Evidence, with_managed_fields
 from kschedctl.sources.kept_annotations import AnnotationFilter
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
@@ -234,7 +234,7 @@ class _Lister:
         if self._on_source is not None:
             self._on_source(obj, raw_json)
         obj = with_field_digests(obj, raw_json)
-        obj = with_change_time(with_autoscaler_command(with_digest(obj, raw_json), raw_json), raw_json)
+        obj = with_managed_fields(with_autoscaler_command(with_digest(obj, raw_json), raw_json), raw_json)
         for path, raw_quantity in self._quantity_check.find_invalid(obj):
             raise self._decode_error(path, quantity_message(path, raw_quantity))
         return reduce_object(

@@ -511,3 +511,17 @@ def may_create_pods(api_version: str, kind: str) -> bool:
     if podless_kinds is None:
         return not is_upstream_group(api_version)
     return kind not in podless_kinds and kind_of(api_version, kind) is None
+
+
+_UNSIMULATED_NAMESPACED_KINDS = {
+    "v1": ("ConfigMap", "Endpoints", "Secret", "ServiceAccount"),
+    "networking.k8s.io/v1": ("Ingress", "NetworkPolicy"),
+    "rbac.authorization.k8s.io/v1": ("Role", "RoleBinding"),
+}
+
+
+def is_known_namespaced(api_version: str, kind: str) -> bool:
+    """Return whether a kind is known to need a namespace. The scope of most custom resources is not known."""
+    if known_kind := kind_of(api_version, kind):
+        return known_kind.namespaced
+    return kind in _UNSIMULATED_NAMESPACED_KINDS.get(api_version, ())

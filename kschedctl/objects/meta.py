@@ -52,6 +52,20 @@ class OwnerReference(KubeObject, frozen=True):
     unread_fields = "blockOwnerDeletion"
 
 
+class FieldOwnership(KubeObject, frozen=True):
+    """Our summary of `managedFields`.
+
+    Attributes:
+        manager: The field manager of the object's deploy tool.
+        server_side: Whether that tool last used a server-side apply.
+        others: For each manager that the tool can conflict with, the digests of its fields and of their values.
+    """
+
+    manager: str = ""
+    server_side: bool = False
+    others: dict[str, dict[str, str]] = {}
+
+
 class ObjectMeta(KubeObject, frozen=True):
     """`metadata` of an object."""
 
@@ -68,6 +82,7 @@ class ObjectMeta(KubeObject, frozen=True):
     generation: Int64 = 0
     kschedctl_digests: dict[str, str] | None = None
     """Our digests of fields that are not kept (see `field_digests`). None if they are unknown."""
+    kschedctl_ownership: FieldOwnership | None = None
 
     unread_fields = "clusterName deletionGracePeriodSeconds finalizers managedFields selfLink"
 

@@ -31,7 +31,14 @@ _MERGE_KEYS: Final[Mapping[object, Mapping[Any, str]]] = {
         "ports": "port",
         "topologySpreadConstraints": "topologyKey",
     },
-    "status": {"addresses": "type", "conditions": "type", "reservedFor": "uid", "resourceClaimStatuses": "name"},
+    "status": {
+        "addresses": "type",
+        "conditions": "type",
+        "hostIPs": "ip",
+        "podIPs": "ip",
+        "reservedFor": "uid",
+        "resourceClaimStatuses": "name",
+    },
     "webhooks": {"matchConditions": "name"},
     **dict.fromkeys(_CONTAINER_LISTS, _CONTAINER_KEYS),
 }

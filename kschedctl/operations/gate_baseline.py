@@ -125,7 +125,7 @@ class Baseline(Struct, frozen=True, dict=True):
         identities = set(map(_identity, base_caveats))
         base_claims = _claims(*base_caveats)
         unchanged = unchanged_keys(self.base, self.release)
-        changed = self._changed_keys
+        changed = self.changed_keys
 
         def is_in_base(caveat: Caveat) -> bool:
             # A message may list lines or other objects, which the change moves or removes.
@@ -259,7 +259,7 @@ class Baseline(Struct, frozen=True, dict=True):
 
     @cached_property
     def _scope(self) -> ReleaseScope:
-        return ReleaseScope(self.release, self.question.pruned, self._changed_keys, self.cluster.objects)
+        return ReleaseScope(self.release, self.question.pruned, self.changed_keys, self.cluster.objects)
 
     @cached_property
     def _required_keys(self) -> set[WorkloadKey]:
@@ -273,7 +273,8 @@ class Baseline(Struct, frozen=True, dict=True):
         return self.cluster.caveats(SettledCluster(self.cluster.input, self._context.result, self.base))
 
     @cached_property
-    def _changed_keys(self) -> set[WorkloadKey]:
+    def changed_keys(self) -> set[WorkloadKey]:
+        """The objects that the change adds, edits, restarts or removes."""
         unchanged = unchanged_keys(self.base, self.release) if self.base else set()
         objects = (*self.release.objects, *self.release.restarted, *self.question.pruned)
         return set(map(user_facing_key, objects)) - unchanged

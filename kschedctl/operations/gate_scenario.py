@@ -131,6 +131,11 @@ def _evaluate(
     outcomes, blocked_by_drains = _explain_drains(baseline, run.result, outcomes)
     outcomes = [_explain_preemptions(baseline, run.result, outcome) for outcome in outcomes]
     counted, excused = _split_caveats(baseline, summary.caveats, outcomes, revisions.shared_problems)
+    has_release = release.raw_input is not None or baseline.base is not None
+    if has_release and cluster.omissions.incomplete_workloads and all(outcome.passed for outcome in outcomes):
+        from kschedctl.operations.gate_missing_pods import with_harmless_gaps_as_notes  # few inputs lack pods
+
+        counted = with_harmless_gaps_as_notes(baseline, counted)
     simulation = replace(run.report, cluster=replace(summary, caveats=counted))
     verdict = scenario_verdict(scenario, outcomes, simulation, release, excused)
     return _Evaluation(run, outcomes, blocked_by_drains, impact, verdict)

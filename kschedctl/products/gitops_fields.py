@@ -14,7 +14,7 @@ class SpecFields(ProductFact, frozen=True, kw_only=True):
 
     Attributes:
         handled: The renderer or the gate reads them.
-        no_effect: They decide when, or with which credentials, a sync runs, but not what it applies.
+        no_effect: They decide when and how a sync runs, and whether it prunes, but not what it applies.
         unsupported: They change what is applied in a way that is not imitated.
         required: The API server rejects an object without them.
         choices: The supported values of some fields.
@@ -30,10 +30,14 @@ class SpecFields(ProductFact, frozen=True, kw_only=True):
 
 
 class ControllerDefault(ProductFact, frozen=True, kw_only=True):
-    """A behavior that a Flux controller has since some version, unless a feature gate decides."""
+    """A behavior that a Flux controller has since some version, unless a feature gate decides.
+
+    `since` is the controller's version, and `flux_since` the minor release of Flux that includes it.
+    """
 
     controller: str
     since: tuple[int, ...]
+    flux_since: tuple[int, ...] = ()
     enabled_by: str = ""
     disabled_by: str = ""
 
@@ -108,9 +112,7 @@ _CHART: Final = _helm(
         ),
     },
 )
-_ACTION_SETTINGS: Final = (
-    "crds disableOpenAPIValidation disableWait disableWaitForJobs remediation serverSideApply strategy timeout"
-)
+_ACTION_SETTINGS: Final = "crds disableOpenAPIValidation disableWait disableWaitForJobs remediation strategy timeout"
 _RETRIES: Final = "ignoreTestFailures remediateLastFailure retries"
 _STRATEGY: Final = _helm(no_effect="name retryInterval")
 _HELM_RELEASE: Final = _helm(
@@ -132,7 +134,7 @@ _HELM_RELEASE: Final = _helm(
         "chartRef": _REFERENCE,
         "driftDetection": _helm(no_effect="ignore mode", children={"ignore": _IGNORE}),
         "install": _helm(
-            handled="createNamespace disableHooks disableSchemaValidation",
+            handled="createNamespace disableHooks disableSchemaValidation serverSideApply",
             no_effect=f"{_ACTION_SETTINGS} replace skipCRDs",
             unsupported="disableTakeOwnership",
             children={"remediation": _helm(no_effect=_RETRIES), "strategy": _STRATEGY},
@@ -151,7 +153,7 @@ _HELM_RELEASE: Final = _helm(
         ),
         "uninstall": _helm(no_effect="deletionPropagation disableHooks disableWait keepHistory timeout"),
         "upgrade": _helm(
-            handled="disableHooks disableSchemaValidation",
+            handled="disableHooks disableSchemaValidation serverSideApply",
             no_effect=f"{_ACTION_SETTINGS} chartNameChangeStrategy cleanupOnFail",
             unsupported="disableTakeOwnership force preserveValues",
             children={"remediation": _helm(no_effect=f"{_RETRIES} strategy"), "strategy": _STRATEGY},
@@ -283,7 +285,7 @@ _APPLICATION_SET: Final = _argo(
             },
         ),
         "syncPolicy": _argo(
-            handled="applicationsSync", unsupported="preserveResourcesOnDeletion", choices={"applicationsSync": "sync"}
+            handled="applicationsSync preserveResourcesOnDeletion", choices={"applicationsSync": "sync"}
         ),
         "template": _TEMPLATE,
     },
@@ -302,15 +304,32 @@ STRICT_SUBSTITUTION: Final = ControllerDefault(
     source="fluxcd/kustomize-controller v1.10.3: CHANGELOG.md, internal/features/features.go",
     controller="kustomize-controller",
     since=(1, 9),
+    flux_since=(2, 9),
     enabled_by="StrictPostBuildSubstitutions=true",
     disabled_by="StrictPostBuildSubstitutions=false",
 )
 MERGED_IMAGES: Final = ControllerDefault(
-    source="fluxcd/kustomize-controller v1.10.3: CHANGELOG.md", controller="kustomize-controller", since=(1, 9, 4)
+    source="fluxcd/kustomize-controller v1.10.3: CHANGELOG.md",
+    controller="kustomize-controller",
+    since=(1, 9, 4),
+    flux_since=(2, 9),
 )
 POST_RENDERED_HOOKS: Final = ControllerDefault(
     source="fluxcd/helm-controller v1.7.3: CHANGELOG.md, internal/action",
     controller="helm-controller",
     since=(1, 6),
+    flux_since=(2, 9),
     disabled_by="UseHelm3Defaults=true",
 )
+_helm_removal = partial(
+    ControllerDefault, source="fluxcd/helm-controller v1.7.3: CHANGELOG.md", controller="helm-controller"
+)
+_kustomize_removal = partial(
+    ControllerDefault, source="fluxcd/flux2 issues 5474 and 5711", controller="kustomize-controller"
+)
+REMOVED_FLUX_VERSIONS: Final = {
+    "kustomize.toolkit.fluxcd.io/v1beta1": _kustomize_removal(since=(1, 7), flux_since=(2, 7)),
+    "kustomize.toolkit.fluxcd.io/v1beta2": _kustomize_removal(since=(1, 8), flux_since=(2, 8)),
+    "helm.toolkit.fluxcd.io/v2beta1": _helm_removal(since=(1, 4), flux_since=(2, 7)),
+    "helm.toolkit.fluxcd.io/v2beta2": _helm_removal(since=(1, 5), flux_since=(2, 8)),
+}

@@ -27,6 +27,7 @@ class SyncErrorCode(StrEnum):
     NAMESPACE_MISSING = "namespace-missing"
     DECRYPTION_MISSING = "decryption-missing"
     OBJECT_TOO_LARGE = "object-too-large"
+    NOT_PERMITTED = "not-permitted"
 
 
 NEXT_STEPS: Final[Mapping[str, str]] = {
@@ -37,7 +38,8 @@ NEXT_STEPS: Final[Mapping[str, str]] = {
     SyncErrorCode.SUBSTITUTION_FAILED: "Correct or define the variable, or write $${...} to keep the text",
     SyncErrorCode.INVALID_VALUES: "Correct those values",
     SyncErrorCode.TEMPLATE_FAILED: "Correct the template or its generators",
-    SyncErrorCode.NAMESPACE_MISSING: "Set metadata.namespace, or the Kustomization's targetNamespace",
+    SyncErrorCode.NAMESPACE_MISSING: "Set metadata.namespace, or the target namespace of the resource that deploys it",
     SyncErrorCode.DECRYPTION_MISSING: "Set the Kustomization's spec.decryption",
     SyncErrorCode.OBJECT_TOO_LARGE: "Add ServerSideApply=true to the Application's syncOptions",
+    SyncErrorCode.NOT_PERMITTED: "Allow that in the AppProject, or move the Application to a project that does",
 }

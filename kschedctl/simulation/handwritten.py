@@ -108,7 +108,7 @@ def complete_cluster(
     candidates = [workload for workload in workloads if is_stripped or workload.metadata.is_handwritten]
     incomplete = [
         workload_key(workload)
-        for workload, _ in _missing_pod_counts(candidates, cluster.objects)
+        for workload, _ in missing_pod_counts(candidates, cluster.objects)
         if not isinstance(workload, DaemonSet)
         or workload_key(workload) in cluster.refusals
         or _occupies_node(workload)
@@ -188,7 +188,7 @@ class _HandwrittenCluster:
         """Return the workloads whose pods can be supplied."""
         missing_counts = {
             workload_key(workload): count
-            for workload, count in _missing_pod_counts(self._handwritten, self.objects)
+            for workload, count in missing_pod_counts(self._handwritten, self.objects)
             # Without a replica count, these may only lend their selector to default topology spreading.
             if not (isinstance(workload, ReplicaSet | StatefulSet) and workload.spec.replicas is None)
         }
@@ -294,7 +294,7 @@ def _may_satisfy(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool
     return is_large_enough and (not access_modes or access_modes.issuperset(claim.spec.access_modes))
 
 
-def _missing_pod_counts(candidates: Sequence[TopLevel], objects: Sequence[TopLevel]) -> Iterator[tuple[Workload, int]]:
+def missing_pod_counts(candidates: Sequence[TopLevel], objects: Sequence[TopLevel]) -> Iterator[tuple[Workload, int]]:
     """Yield each workload among `candidates` that lacks pods in `objects`, and has no status that says why."""
     workloads = [
         obj

@@ -1,4 +1,4 @@
-"""Read what a cluster recorded: Events, CRDs, Leases, and when a workload's template last changed.
+"""Read what a cluster recorded: Events, CRDs, Leases, and the field managers of objects.
 
 These only add evidence, so a malformed one is ignored, and manifests are not searched for them.
 """
@@ -19,6 +19,7 @@ from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, LEASES, kind_of
 from kschedctl.objects.leases import CONTROL_PLANE_LEASES, Lease
 from kschedctl.objects.meta import ObjectMeta, TopLevel
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
@@ -197,6 +198,23 @@ def custom_owner_types(objects: Iterable[TopLevel]) -> list[tuple[str, str]]:
     """Return the `(apiVersion, kind)` of the controllers that are not of a supported kind."""
     owner_types = {(owner.api_version, owner.kind) for obj in objects if (owner := obj.metadata.controller)}
     return sorted(owner_type for owner_type in owner_types if "/" in owner_type[0] and kind_of(*owner_type) is None)
+
+
+def with_managed_fields(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
+    """Return an object with what its `managedFields` show: who applies it, and when its template last changed."""
+    obj = with_change_time(obj, source)
+    if obj.metadata.owner_references or isinstance(obj, Pod | Node):  # they are many, and no release has them
+        return obj
+    try:
+        managed = msgspec.convert(source, _Managed) if isinstance(source, Mapping) else _MANAGED_DECODER.decode(source)
+        if not managed.metadata.managed_fields:
+            return obj
+        from kschedctl.sources.field_managers import ownership_of  # most inputs have no managedFields
+
+        ownership = ownership_of(source if isinstance(source, Mapping) else msgspec.json.decode(source))
+    except (*_DECODE_ERRORS, ValueError):
+        return obj
+    return replace(obj, metadata=replace(obj.metadata, kschedctl_ownership=ownership))
 
 
 def with_change_time(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:

@@ -30,7 +30,7 @@ from kschedctl.sources.collected_objects import CollectedObjects
 from kschedctl.sources.content import release_pages
 from kschedctl.sources.custom_resources import add_custom_resource, template_rules
 from kschedctl.sources.document import JsonPart
-from kschedctl.sources.evidence import EVIDENCE_TYPES, with_change_time
+from kschedctl.sources.evidence import EVIDENCE_TYPES, with_managed_fields
 from kschedctl.sources.json import JsonText, TypeMeta, syntax_problem
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.list_items import decode_type_meta, decoder_for, item_from_data, item_from_json
@@ -355,7 +355,7 @@ class ObjectCollector(CollectedObjects):
             self._bare_pod_count += not obj.metadata.owner_references
             return with_field_digests(obj, source) if self._bare_pod_count <= _MAX_DIGESTED_PODS else obj
         obj = with_field_digests(obj, source)
-        return with_change_time(with_autoscaler_command(with_digest(obj, source), source), source)
+        return with_managed_fields(with_autoscaler_command(with_digest(obj, source), source), source)
 
 
 def _resembles_object(raw_object: Any) -> bool:

@@ -63,7 +63,11 @@ def with_unchanged_resources(base: ManifestSet, release: ManifestSet, live: Sequ
                 skipped_counts -= Counter([(data["apiVersion"], data["kind"])])
                 release = replace(release, restarted=(*release.restarted, *workloads), edited=(*release.edited, owner))
     return replace(
-        release, skipped_objects=skipped_objects, skipped_counts=skipped_counts, base_objects=base.skipped_objects
+        release,
+        skipped_objects=skipped_objects,
+        skipped_counts=skipped_counts,
+        base_objects=base.skipped_objects,
+        base_documents=[document.data for document in base.raw_input.documents] if base.raw_input else (),
     )
 
 

@@ -41,6 +41,7 @@ class ManifestSet(Struct, frozen=True):
         namespace: The namespace of the ignored objects that name none.
         edited: The custom resources in which only application settings differ from the base revision.
         restarted: Their live workloads, as a restart leaves them.
+        base_documents: The manifests of the base revision, as written.
     """
 
     objects: tuple[TopLevel, ...] = ()
@@ -54,6 +55,12 @@ class ManifestSet(Struct, frozen=True):
     namespace: str = "default"
     edited: Sequence[WorkloadKey] = ()
     restarted: Sequence[TopLevel] = ()
+    base_documents: Sequence[Mapping[str, Any]] = ()
+
+    def base_document(self, document: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return a manifest as the base revision has it. The result is empty if it is new, or there is no base."""
+        identity = _identity(document)
+        return next((other for other in self.base_documents if _identity(other) == identity), {})
 
     def locate_field(self, target_key: WorkloadKey, field_path: FieldPath = ()) -> Place | None:
         """Locate an object's field, or its nearest existing parent. Return None if the object is not here."""
@@ -112,6 +119,10 @@ class ManifestSet(Struct, frozen=True):
             return None
         template_key = (pod.namespace, owner.name)
         return next((template for template in self.embedded_templates if object_key(template) == template_key), None)
+
+
+def _identity(document: Mapping[str, Any]) -> tuple[str, ...]:
+    return tuple(Field("", document).at(path).text for path in ("kind", "metadata.namespace", "metadata.name"))
 
 
 def names_of(skipped_objects: Sequence[SkippedObject]) -> list[ObjectNames]:

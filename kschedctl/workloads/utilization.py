@@ -1,4 +1,4 @@
-"""The replicas that a HorizontalPodAutoscaler wants for today's load once the requests are lower."""
+"""The replicas that a HorizontalPodAutoscaler wants for today's load once it or the requests have changed."""
 
 from __future__ import annotations
 
@@ -28,7 +28,10 @@ class ReplicaDemand(NamedTuple):
 
 
 def replicas_for_requests(
-    autoscaler: HorizontalPodAutoscaler, running: Sequence[PodSpec], new: PodSpec
+    autoscaler: HorizontalPodAutoscaler,
+    running: Sequence[PodSpec],
+    new: PodSpec,
+    earlier: HorizontalPodAutoscaler | None = None,
 ) -> ReplicaDemand:
     """Follow upstream GetResourceReplicas for the load in the status.
 
@@ -36,6 +39,7 @@ def replicas_for_requests(
         autoscaler: The autoscaler.
         running: The pods that share the load today.
         new: A pod that replaces them, after admission.
+        earlier: The autoscaler before the change, if it existed.
     """
     rules = autoscaler.spec.behavior.scale_up
     if rules.select_policy == "Disabled":
@@ -43,28 +47,62 @@ def replicas_for_requests(
     tolerance = parse_quantity(rules.tolerance).nano / 10**9
     desired = 0
     unknown_loads = []
-    for metric, target in _utilization_targets(autoscaler):
+    earlier = earlier or autoscaler
+    is_edited = allows_more_replicas(earlier, autoscaler)
+    lowered = _lowered_targets(earlier, autoscaler)
+    for metric in _targets(autoscaler):
         old_requests = [_request(spec, metric) for spec in running]
         # A missing request keeps the HPA from scaling, so setting it can start that.
         before = sum(old_requests) if all(old_requests) else 0
         after = _request(new, metric) * len(running)
-        if not after or 0 < before <= after:
+        is_relative = bool(metric.target.average_utilization)
+        has_lower_request = is_relative and not 0 < before <= after
+        if not running or (is_relative and not after) or not (has_lower_request or is_edited):
             continue
-        usage = _usage(_current_value(autoscaler, metric), before, len(running))
-        if usage is None:
+        usage = _usage(_current_value(earlier, metric), before, len(running))
+        if usage is not None:
+            current = usage * 100 // after if is_relative else usage // len(running)
+            if (ratio := current / _target_amount(metric)) > 1 + tolerance:
+                desired = max(desired, ceil(ratio * len(running)))
+        elif has_lower_request or metric in lowered:
             unknown_loads.append(metric.name)
-        elif (ratio := usage * 100 // after / target) > 1 + tolerance:
-            desired = max(desired, ceil(ratio * len(running)))
+    was_at_maximum = earlier.spec.min_replicas < earlier.spec.max_replicas <= len(running)
+    if is_edited and was_at_maximum and not _shows_all_loads(earlier):
+        unknown_loads.append("metric")
     return ReplicaDemand(desired, tuple(unknown_loads))
 
 
-def _utilization_targets(autoscaler: HorizontalPodAutoscaler) -> Iterator[tuple[ResourceMetric, int]]:
+def allows_more_replicas(old: HorizontalPodAutoscaler, new: HorizontalPodAutoscaler) -> bool:
+    """Return whether an edit of an HPA can make it add pods at the same load."""
+    has_new_rules = new.spec.behavior != old.spec.behavior or list(_targets(new)) != list(_targets(old))
+    return has_new_rules or new.spec.max_replicas > old.spec.max_replicas
+
+
+def _lowered_targets(old: HorizontalPodAutoscaler, new: HorizontalPodAutoscaler) -> list[ResourceMetric]:
+    def identity(metric: ResourceMetric) -> object:
+        return metric.name, metric.container, bool(metric.target.average_utilization)
+
+    old_amounts = {identity(metric): _target_amount(metric) for metric in _targets(old)}
+    return [metric for metric in _targets(new) if _target_amount(metric) < old_amounts.get(identity(metric), 0)]
+
+
+def _shows_all_loads(autoscaler: HorizontalPodAutoscaler) -> bool:
+    """Return whether the status has a value for every metric. Only those of cpu and memory are read."""
+    values = [_current_value(autoscaler, metric) for metric in _targets(autoscaler)]
+    return len(values) >= len(autoscaler.spec.metrics) and MetricValue() not in values
+
+
+def _target_amount(metric: ResourceMetric) -> int:
+    """Return a target in percent of the request, or in milli-units for each pod."""
+    return metric.target.average_utilization or parse_quantity(metric.target.average_value or 0).milli_value()
+
+
+def _targets(autoscaler: HorizontalPodAutoscaler) -> Iterator[ResourceMetric]:
     spec = autoscaler.spec
     if spec.target_cpu_utilization_percentage or not spec.metrics:
-        yield ResourceMetric(name=CPU), spec.target_cpu_utilization_percentage or _DEFAULT_CPU_TARGET
-    for metric in _resource_metrics(spec.metrics):
-        if metric.target.average_utilization:
-            yield metric, metric.target.average_utilization
+        percentage = spec.target_cpu_utilization_percentage or _DEFAULT_CPU_TARGET
+        yield ResourceMetric(name=CPU, target=MetricValue(average_utilization=percentage))
+    yield from filter(_target_amount, _resource_metrics(spec.metrics))
 
 
 def _current_value(autoscaler: HorizontalPodAutoscaler, target: ResourceMetric) -> MetricValue:

@@ -68,6 +68,8 @@ def manifest_problems(
         pod_spec = default_pod_spec(obj.spec)
         pod = pod_document(obj.metadata, pod_spec, gates)
         return [*validate_shared_metadata(pod["metadata"], gates), *validate_pod(pod, pod_spec, gates)]
+    if document.get("kind") == "Node" and not problems:
+        return list(_validate_taint_effects(Field("", document).at("spec.taints")))
     if problems or obj.kind not in _VALIDATORS:
         return problems  # admission validates the rest of a new pod
     metadata = Field("metadata", document.get("metadata"))
@@ -81,6 +83,13 @@ def manifest_problems(
     problems += (problem for name in _COUNTS for problem in validate_nonnegative(spec[name]))
     problems += _VALIDATORS[obj.kind](_Manifest(obj, metadata["name"], spec, live, gates))
     return list(dict.fromkeys(problems))
+
+
+def _validate_taint_effects(taints: Field) -> Problems:
+    for taint in taints.items:
+        if not taint["effect"].text:
+            yield replace(taint["effect"].required(), hint="Set effect to NoSchedule, PreferNoSchedule or NoExecute")
+        yield from validate_optional_enum(taint["effect"], ("NoExecute", "NoSchedule", "PreferNoSchedule"))
 
 
 def _validate_template(manifest: _Manifest, spec: Field) -> Problems:

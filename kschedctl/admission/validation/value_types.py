@@ -29,6 +29,11 @@ def _table() -> dict[str, dict[str, str]]:
     return msgspec.json.decode(TABLE_PATH.read_bytes(), type=dict[str, dict[str, str]])
 
 
+def fields_of_type(type_name: str) -> Mapping[str, str]:
+    """Return the type of each field of a type such as `Container` or `apps/v1/Deployment`, if the table has it."""
+    return _table().get(type_name, {})
+
+
 def validate_value_types(document: Mapping[str, Any]) -> Problems:
     """Report each value of a manifest that the API server cannot decode."""
     kind = _kind(document)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import Final
 
+from kschedctl.admission.context import SYSTEM_PRIORITY_CLASSES
 from kschedctl.admission.priority import priority_problems, resolve_priority
 from kschedctl.admission.refused_fields import field_tokens
 from kschedctl.admission.rejection import FieldProblem, RuleViolation
@@ -15,6 +17,8 @@ from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.report_object import Setting
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import setting_of
+
+_MAX_USER_PRIORITY: Final = 1_000_000_000
 
 
 class PriorityAdmission(AdmissionPlugin):
@@ -41,6 +45,37 @@ class PriorityAdmission(AdmissionPlugin):
                 yield RuleViolation.of(problem, rule="", is_invalid=True)
             else:
                 yield _missing_class(problem, "priority-class-missing" if is_known else "", key, classes)
+
+
+class PriorityClassAdmission(AdmissionPlugin):
+    """Rejects a PriorityClass with a reserved name or value, and a second default class."""
+
+    name = "PriorityClass"
+    reads = (PriorityClass,)
+
+    def handles(self, request: AdmissionRequest) -> bool:
+        """See `AdmissionPlugin.handles`."""
+        return isinstance(request.object, PriorityClass) and not request.is_answered
+
+    def validate(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
+        """See `AdmissionPlugin.validate`."""
+        new = request.object
+        old = request.old_object
+        assert isinstance(new, PriorityClass)
+        if old is None and all(new.name != system_class.name for system_class in SYSTEM_PRIORITY_CLASSES):
+            if new.name.startswith("system-"):
+                message = "Forbidden: priority class names with 'system-' prefix are reserved for system use only"
+                yield RuleViolation("metadata.name", message, "Choose a name without system-", rule="apply-rejected")
+            elif new.value > _MAX_USER_PRIORITY:
+                message = f"Forbidden: maximum allowed value of a user defined priority is {_MAX_USER_PRIORITY}"
+                yield RuleViolation("value", message, "Lower its value", rule="apply-rejected")
+        if not new.global_default or (isinstance(old, PriorityClass) and old.global_default):
+            return
+        for other in self.state.objects.all(PriorityClass).values():
+            if other.global_default and other.name != new.name:
+                message = f"PriorityClass {other.name} is already marked as default. Only one default can exist"
+                hint = f"Remove globalDefault, or first set it to false in PriorityClass {other.name}"
+                yield RuleViolation("globalDefault", message, hint, rule="apply-rejected")
 
 
 class RuntimeClassAdmission(AdmissionPlugin):

@@ -12,6 +12,7 @@ from kschedctl.apiserver.plugin import AdmissionPhase, AdmissionPlugin
 from kschedctl.apiserver.request import AdmissionRequest, Verb
 from kschedctl.apiserver.state import KnownCluster
 from kschedctl.objects.core import Namespace
+from kschedctl.objects.kinds import is_known_namespaced
 from kschedctl.sources.completeness import PARTIAL_INPUT
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import setting_of
@@ -28,10 +29,12 @@ class NamespaceLifecycle(AdmissionPlugin):
     phase = AdmissionPhase.MUTATING
 
     def handles(self, request: AdmissionRequest) -> bool:
-        """See `AdmissionPlugin.handles`. The scope of a kind that is not simulated is unknown."""
+        """See `AdmissionPlugin.handles`."""
         if request.verb is Verb.DELETE:
             return request.key.kind == "Namespace" and request.key.name in _IMMORTAL_NAMESPACES
-        return bool(request.key.namespace) and request.object is not None and not request.subresource
+        api_version = str((request.document or {}).get("apiVersion"))
+        has_known_scope = request.object is not None or is_known_namespaced(api_version, request.key.kind)
+        return bool(request.key.namespace) and has_known_scope and not request.subresource
 
     def validate(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
         """See `AdmissionPlugin.validate`."""

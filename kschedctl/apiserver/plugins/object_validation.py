@@ -47,16 +47,24 @@ class ObjectValidation(AdmissionPlugin):
         """See `AdmissionPlugin.handles`."""
         is_update = request.verb is Verb.UPDATE and not request.subresource
         is_written = request.document is not None or request.partial is not None or is_update
-        return is_written and request.verb is not Verb.DELETE and not (request.sender or request.is_answered)
+        return is_written and request.verb is not Verb.DELETE and not request.sender
 
     def validate(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
-        """See `AdmissionPlugin.validate`."""
+        """See `AdmissionPlugin.validate`. A dry run does not show what a server-side apply rejects."""
+        if request.object is None and _is_hook(request.document):  # it may never run
+            return
+        violations = [] if request.is_answered else list(self._invalid_fields(request))
+        yield from violations
+        if request.method and not any(violation.is_certain for violation in violations):
+            from kschedctl.apiserver.server_side_apply import apply_violations
+
+            yield from apply_violations(request, request.method, self.inputs.release)
+
+    def _invalid_fields(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
         obj = request.submitted or request.object
         document = request.document or {}
         if obj is None:
-            # A hook may never run.
-            is_hook = HOOK_ANNOTATIONS & Field("", document).at("metadata.annotations").mapping.keys()
-            if not is_hook and (problem := next(validate_value_types(document), None)):
+            if problem := next(validate_value_types(document), None):
                 yield RuleViolation.of(problem, rule="apply-rejected", hint=None, next_step=problem.hint or "")
             return
         live = None if request.may_recreate else request.old_object
@@ -97,6 +105,10 @@ class ObjectValidation(AdmissionPlugin):
 
             has_ready_pod = workload_key(live) in cluster.cached(_ready_workloads)
             yield from webhook_problems(live, obj, has_ready_pod=has_ready_pod)
+
+
+def _is_hook(document: Mapping[str, Any] | None) -> bool:
+    return not HOOK_ANNOTATIONS.isdisjoint(Field("", document).at("metadata.annotations").mapping)
 
 
 def _ready_workloads(cluster: KnownCluster) -> set[WorkloadKey]:

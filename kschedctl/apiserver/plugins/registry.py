@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kschedctl.apiserver.plugin import AdmissionPlugin
 from kschedctl.apiserver.plugins.admission_policies import MutatingPolicyAdmission, ValidatingPolicyAdmission
-from kschedctl.apiserver.plugins.classes import PriorityAdmission, RuntimeClassAdmission
+from kschedctl.apiserver.plugins.classes import PriorityAdmission, PriorityClassAdmission, RuntimeClassAdmission
 from kschedctl.apiserver.plugins.limit_ranger import LimitRanger
 from kschedctl.apiserver.plugins.namespace_lifecycle import NamespaceLifecycle
 from kschedctl.apiserver.plugins.object_validation import ObjectValidation
@@ -27,6 +27,7 @@ PLUGINS: list[type[AdmissionPlugin]] = [
     PodSecurity,
     PodNodeSelector,
     PriorityAdmission,
+    PriorityClassAdmission,
     DefaultTolerationSeconds,
     ExtendedResourceToleration,
     DefaultStorageClass,

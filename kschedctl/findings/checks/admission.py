@@ -45,6 +45,24 @@ APPLY_REJECTED = register(
     "the API server would reject {}",
     "Correct the field that the error names",
 )
+APPLY_CONFLICT = register(
+    "apply-conflict",
+    Stage.APPLY,
+    Weight.BLOCKER,
+    "A server-side apply by Helm or kubectl changes a field that another manager owns, as after `kubectl scale`. "
+    "Accept it if you deploy with `--force-conflicts`.",
+    "the apply of {} conflicts with another field manager",
+    "Give the field its live value in the manifest, or deploy with --force-conflicts",
+)
+APPLY_MAY_FAIL = register(
+    "apply-may-fail",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "A manifest has a repeated list entry or an unknown field, and the input does not show whether the deploy "
+    "tool's kind of apply rejects that.",
+    "the API server may reject {}",
+    "Remove the entry or the field that the error names",
+)
 NAMESPACE_MISSING = register(
     "namespace-missing",
     Stage.APPLY,
@@ -150,6 +168,7 @@ _ABOUT_CULPRITS: Final = frozenset(
     )
 )
 """The findings whose object is the one at fault. All others name what is refused."""
+_ABOUT_MANIFESTS: Final = (APPLY_REJECTED.id, APPLY_MAY_FAIL.id)
 _ABOUT_ANY_REQUEST: Final = (ADMISSION_POLICY.id, ADMISSION_DENIED.id)
 """The rules that may refuse an object, its pods and their eviction in the same words."""
 _POD_KINDS: Final = frozenset(kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
@@ -231,7 +250,7 @@ def write_findings(responses: Iterable[AdmissionResponse], release: ManifestSet 
         violations = request.violations
         if request.creates_pod or (request.sender and request.usage):
             # The rest is found when the pod is created, which may be after other steps and changes.
-            violations = tuple(violation for violation in violations if violation.rule == APPLY_REJECTED.id)
+            violations = tuple(violation for violation in violations if violation.rule in _ABOUT_MANIFESTS)
         part = "deletion" if request.verb is Verb.DELETE else request.subresource.replace("scale", "scaling")
         if request.verb is Verb.DELETE and request.sender and request.key != request.workload:
             part = "pod deletion"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
 
 from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.apiserver.object_names import ClusterNames
@@ -26,6 +27,9 @@ from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet, names_of
 from kschedctl.workloads.release import Release, is_hook
 from kschedctl.workloads.workload import pod_template, user_facing_key
+
+if TYPE_CHECKING:
+    from kschedctl.apiserver.apply_method import ApplyMethods
 
 HOOKS_NOT_PHASED = register(
     "hooks-not-phased",
@@ -99,6 +103,12 @@ NAMESPACE_PRUNED = register(
 
 def _release(settled: SettledCluster) -> Release:
     return Release(settled.result.spec.manifests, settled.cluster.objects, settled.result.spec.pruned)
+
+
+def _methods(settled: SettledCluster) -> ApplyMethods:
+    from kschedctl.apiserver.apply_method import ApplyMethods  # few releases need it here
+
+    return ApplyMethods(_manifests(settled), settled.cached(_release))
 
 
 def _controllers(settled: SettledCluster) -> list[ReleaseController]:
@@ -199,7 +209,7 @@ def pruning(settled: SettledCluster) -> Iterator[Finding]:
             yield PRUNE_UNCONFIRMED.finding(
                 f"Argo CD waits for someone to confirm the deletion of {title_of(key)}",
                 [key],
-                evidence=["It has Prune=confirm. This result assumes that someone confirms."],
+                evidence=["Its sync options ask for that. This result assumes that someone confirms."],
             )
 
 
@@ -208,7 +218,7 @@ def forced_server_side_applies(settled: SettledCluster) -> Iterator[Finding]:
     """Report the sync options that some versions of Argo CD refuse together. The others ignore the force."""
     release = settled.cached(_release)
     for obj in (obj for obj in release.resources if release.has_option(obj, Option.FORCE)):
-        if release.has_option(obj, Option.SERVER_SIDE) and not release.has_option(obj, Option.REPLACE):
+        if release.tool.has_waves and settled.cached(_methods).of_object(obj).is_server_side:
             key = user_facing_key(obj)
             yield APPLY_REJECTED.finding(
                 f"Argo CD 3.5 refuses {title_of(key)}, because --force cannot be used with --server-side",
@@ -222,14 +232,14 @@ def forced_server_side_applies(settled: SettledCluster) -> Iterator[Finding]:
 def leftover_strategies(settled: SettledCluster) -> Iterator[Finding]:
     """Report each Deployment that changes to Recreate. A server-side apply keeps the defaults of rollingUpdate."""
     release = settled.cached(_release)
-    for obj in release.resources if release.managers else ():
+    for obj in release.resources:
         live = release.live_object(obj)
         if not (isinstance(obj, Deployment) and isinstance(live, Deployment)) or release.may_recreate(obj):
             continue
         limits = live.spec.strategy and live.spec.strategy.rolling_update
         has_defaults = limits and "25%" in (limits.max_surge, limits.max_unavailable)
-        may_be_server_side = not release.tool.has_waves or release.has_option(obj, Option.SERVER_SIDE)
-        if has_defaults and may_be_server_side and obj.spec.strategy and obj.spec.strategy.type == "Recreate":
+        is_recreate = obj.spec.strategy and obj.spec.strategy.type == "Recreate"
+        if has_defaults and is_recreate and settled.cached(_methods).of_object(obj).is_server_side is not False:
             yield APPLY_REJECTED.finding(
                 f"a server-side apply cannot change the strategy of {title_of(workload_key(obj))} to Recreate",
                 [workload_key(obj)],

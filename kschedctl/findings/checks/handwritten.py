@@ -37,7 +37,8 @@ WORKLOAD_PODS_MISSING = register(
     "workload-pods-missing",
     Stage.CREATE,
     Weight.UNKNOWN,
-    "A workload in the cluster input lacks pods that could not be supplied, and no status says why.",
+    "A workload in the cluster input lacks pods that could not be supplied, and no status says why. A note in a "
+    "gate whose release leaves that workload alone, and fits next to its pods.",
     "the input lacks pods of {}",
     "Add its pods to the cluster input, or pass the workload with -f to simulate their creation",
 )

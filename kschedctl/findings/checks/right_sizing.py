@@ -16,6 +16,7 @@ from kschedctl.scheduler.cache.mutation.vertical_autoscaler import resized_spec
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import (
     demand_of_new_pods,
+    has_edited_autoscaler,
     replica_bounds_by_workload,
     replica_demand,
     scale_target,
@@ -99,7 +100,7 @@ def _workloads(remarks: Sequence[EntryRemark]) -> list[WorkloadKey]:
 
 @runs_on(SettledCluster)
 def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
-    """Report the HPAs that may answer lower requests with more replicas than were simulated."""
+    """Report the HPAs that may answer an edit or lower requests with more replicas than were simulated."""
     api_state = settled.result.api_state
     has_changes = settled.result.spec.manifests or settled.result.spec.changes
     for key, bounds in replica_bounds_by_workload(api_state).items() if has_changes else ():
@@ -108,12 +109,13 @@ def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
         if bounds.paused or not bounds.scales_out or not replicas:
             continue
         demand = demand_of_new_pods(api_state, key)
+        is_edited = has_edited_autoscaler(api_state, key)
         if demand.replicas > bounds.maximum:
+            reason = "at the current load" if is_edited else "with the lower requests"
             # Replicas that are missing would pass for a saving, or for growth that fits.
             is_planning = bool(api_state.right_sizings) or key in api_state.load_factors
             message = (
-                f"with the lower requests, {title_of(key)} needs {demand.replicas} replicas, but its HPA "
-                f"allows {bounds.maximum}"
+                f"{reason}, {title_of(key)} needs {demand.replicas} replicas, but its HPA allows {bounds.maximum}"
             )
             step = (
                 f"Raise the maximum of {title_of(workload_key(bounds.source))} to {demand.replicas}, or keep the "
@@ -123,8 +125,9 @@ def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
         if replicas >= bounds.maximum:
             continue
         if resources := demand.unknown_loads:
+            change = "its new settings" if is_edited else f"the new {resources[0]} request"
             yield HPA_LOAD_UNKNOWN.finding(
-                f"with the new {resources[0]} request, an HPA may add replicas to {title_of(key)}",
+                f"with {change}, an HPA may add replicas to {title_of(key)}",
                 [key],
                 evidence=[
                     f"The status of {title_of(workload_key(bounds.source))} has no current load.",

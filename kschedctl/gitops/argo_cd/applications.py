@@ -13,10 +13,11 @@ from kschedctl.gitops.failures import RenderError, reading_repository
 from kschedctl.gitops.ignored_fields import doubt_ignored_fields
 from kschedctl.objects.kinds import kind_of
 from kschedctl.products.sync_errors import SyncErrorCode
+from kschedctl.sources.untyped_data import mapping_at
 
 IN_CLUSTER = "https://kubernetes.default.svc"
 MAX_ANNOTATION_BYTES = 256 * 1024
-_SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
+SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
 
 
 def render_application(checkout: Checkout, application: RenderedApplication) -> list[Document]:
@@ -29,7 +30,7 @@ def render_application(checkout: Checkout, application: RenderedApplication) -> 
     options = get(spec, "syncPolicy.syncOptions", [])
     if "CreateNamespace=true" in options and namespace:
         metadata = get(spec, "syncPolicy.managedNamespaceMetadata")
-        annotations = {_SYNC_OPTIONS: "Prune=false", "argocd.argoproj.io/sync-wave": "-1000"}
+        annotations = {SYNC_OPTIONS: "Prune=false", "argocd.argoproj.io/sync-wave": "-1000"}
         annotations = get(metadata, "annotations", {}) | annotations
         documents[:0] = checkout.created_namespace(namespace, get(metadata, "labels", {}), annotations, documents)
     mark(documents, "annotations", {"argocd.argoproj.io/tracking-id": f"{key_of(application.resource)[3]}:"})
@@ -41,6 +42,12 @@ def render_application(checkout: Checkout, application: RenderedApplication) -> 
         message = f"a client-side apply of {names} exceeds the limit of {MAX_ANNOTATION_BYTES} bytes for annotations"
         application.refusal = application.refusal or RenderError(message, SyncErrorCode.OBJECT_TOO_LARGE)
     return documents
+
+
+def sync_options_of(obj: Object) -> list[str]:
+    """Return the sync options in an object's annotation."""
+    text = str(mapping_at(obj, "metadata", "annotations").get(SYNC_OPTIONS) or "")
+    return [option.strip() for option in text.split(",") if option.strip()]
 
 
 def _render_sources(checkout: Checkout, application: RenderedApplication) -> list[Document]:
@@ -84,11 +91,11 @@ def _inherit_options(obj: Object, options: list[str]) -> None:
     relevant_options = ["Replace=true", "Force=true"]
     if kind_of(str(obj["apiVersion"]), str(obj["kind"])):  # on other kinds, they would only look like an edit
         relevant_options += ["Prune=false", "PruneLast=true"]
-    own_text = str(get(obj, "metadata.annotations", {}).get(_SYNC_OPTIONS) or "")
+    own_text = str(get(obj, "metadata.annotations", {}).get(SYNC_OPTIONS) or "")
     own_names = {option.partition("=")[0].strip() for option in own_text.split(",")}
     inherited = [option for option in options if option in relevant_options and option.split("=")[0] not in own_names]
     if inherited:
-        mark([obj], "annotations", {_SYNC_OPTIONS: ",".join(filter(None, (own_text, *inherited)))}, overwrites=True)
+        mark([obj], "annotations", {SYNC_OPTIONS: ",".join(filter(None, (own_text, *inherited)))}, overwrites=True)
 
 
 def _paths(rule: Object) -> list[str]:
@@ -106,7 +113,7 @@ def _selects(rule: Object, obj: Object) -> bool:
 def _is_too_large(obj: Object, options: list[str]) -> bool:
     """Follow applyObject in sync_context.go. A client-side apply keeps a copy of the object in an annotation."""
     annotations = get(obj, "metadata.annotations", {})
-    options = [*options, *map(str.strip, str(annotations.get(_SYNC_OPTIONS)).split(","))]
+    options = [*options, *sync_options_of(obj)]
     is_server_side = "ServerSideApply=true" in options and "ServerSideApply=false" not in options
     if is_server_side or "Replace=true" in options or annotations.get("argocd.argoproj.io/hook") == "Skip":
         return False

@@ -21,6 +21,7 @@ from kschedctl.gitops.helm import ChartRelease, template
 from kschedctl.gitops.kustomize import build, read_kustomization, selected_components
 from kschedctl.gitops.repository_files import kustomization_in, read_text
 from kschedctl.products.sync_errors import SyncErrorCode
+from kschedctl.sources.untyped_data import mapping_at
 
 TOOLS = ("helm", "kustomize", "directory")
 _MANIFEST_SUFFIXES = (".yaml", ".yml", ".json", ".jsonnet")
@@ -57,14 +58,23 @@ class ApplicationSource:
         tool = self._tool()
         options = get(self._source, tool, {})
         if tool == "directory":
-            return _directory(self._root, self._directory, options, self._checkout.programs.excluded)
+            return _directory(
+                self._root,
+                self._directory,
+                options,
+                self._checkout.programs.excluded,
+                self._application.data_files.append,
+            )
         if tool == "kustomize":
             if not kustomization_in(self._directory):
                 path = self._directory.relative_to(self._root)
                 raise RenderError(f"{path} has no kustomization file", SyncErrorCode.PATH_NOT_FOUND)
             edits = _kustomize_edits(read_kustomization(self._root, self._directory), options, self._expand)
             edits["components"] = selected_components(self._directory, options)
-            return list(parse(build(self._checkout.programs, self._root, self._directory, edits)))
+            on_options = self._application.build_options.update
+            return list(
+                parse(build(self._checkout.programs, self._root, self._directory, edits, on_options=on_options))
+            )
         values, flags = _helm_arguments(options, self._files_at, self._expand)
         release = ChartRelease(
             root=self._root,
@@ -192,20 +202,36 @@ def _image_entry(content: Object, image: str) -> Object:
     return {field: value for field, value in entry.items() if value}
 
 
-def _directory(root: Path, directory: Path, options: Object, excluded: Collection[Path]) -> list[Document]:
-    def matches(pattern: str, path: str) -> bool:
-        if braces := re.fullmatch(r"(.*)\{([^{}]*)\}(.*)", pattern):
-            return any(matches(braces[1] + entry + braces[3], path) for entry in braces[2].split(","))
-        return fnmatchcase(path, pattern)
+def glob_matches(pattern: str, text: str) -> bool:
+    """Match a pattern as Argo CD does, with alternatives such as `{a,b}`."""
+    if braces := re.fullmatch(r"(.*)\{([^{}]*)\}(.*)", pattern):
+        return any(glob_matches(braces[1] + entry + braces[3], text) for entry in braces[2].split(","))
+    return fnmatchcase(text, pattern)
 
+
+def _is_undecodable_json(text: str) -> bool:
+    """Return whether JSON is data that Argo CD does not skip: an array, or a dashboard with `annotations.list`."""
+    try:
+        data = json.loads(text)
+    except ValueError:
+        return False  # the caller parses it again, and reports a broken manifest
+    return isinstance(data, list) or (isinstance(data, dict) and "list" in mapping_at(data, "annotations"))
+
+
+def _directory(
+    root: Path, directory: Path, options: Object, excluded: Collection[Path], on_data_file: Callable[[str], None]
+) -> list[Document]:
     documents: list[Document] = []
     for path in descendants(directory, excluded) if options.get("recurse") else children(directory, excluded):
         name = path.relative_to(directory).as_posix()
-        is_selected = matches(get(options, "include", "*"), name) and not matches(get(options, "exclude", ""), name)
+        is_included = glob_matches(get(options, "include", "*"), name)
+        is_selected = is_included and not glob_matches(get(options, "exclude", ""), name)
         if not (is_selected and path.suffix in _MANIFEST_SUFFIXES and require_inside(root, path).is_file()):
             continue
         if path.suffix == ".jsonnet":
             raise RenderError("Jsonnet is not supported")
         if "+argocd:skip-file-rendering" not in (text := read_text(root, path)):
             documents += parse_file(text, path.relative_to(root).as_posix())
+            if path.suffix == ".json" and _is_undecodable_json(text):
+                on_data_file(path.relative_to(root).as_posix())
     return documents

@@ -58,6 +58,11 @@ def resolve(checkout: Checkout, application: RenderedApplication, reference: Obj
     return None
 
 
+def is_deleted(checkout: Checkout, key: Key) -> bool:
+    """Return whether the change makes Flux prune an object of the base revision."""
+    return not (find_object(checkout, key) or _surviving_object(checkout, key))
+
+
 def _surviving_object(checkout: Checkout, key: Key) -> Object | None:
     """Return an object of the base revision that Flux does not prune."""
     if checkout.previous is None or (obj := find_object(checkout.previous, key)) is None:
@@ -124,6 +129,11 @@ def _dependencies(resource: Object) -> list[Object]:
 
 def controller_has(checkout: Checkout, behavior: ControllerDefault) -> bool:
     """Return whether the repository's own Flux installation has a behavior. Without one, assume a current Flux."""
+    return installed_controller_has(checkout, behavior) is not False
+
+
+def installed_controller_has(checkout: Checkout, behavior: ControllerDefault) -> bool | None:
+    """Return whether Flux has a behavior, or None if the repository does not show its version."""
     installations = [obj for obj in checkout.objects_named([behavior.controller]) if obj["kind"] == "Deployment"]
     installations += checkout.objects_of_kind("FluxInstance")
     text = " ".join(strings_in(installations))
@@ -131,4 +141,11 @@ def controller_has(checkout: Checkout, behavior: ControllerDefault) -> bool:
         if feature_gate in text:
             return feature_gate == behavior.enabled_by
     version = re.search(rf"/{behavior.controller}:v(\d+)\.(\d+)\.(\d+)", text)
-    return version is None or tuple(map(int, version.groups())) >= behavior.since
+    if version:
+        return tuple(map(int, version.groups())) >= behavior.since
+    # A FluxInstance may also come from the values of its chart. A range such as 2.x means the latest release.
+    for obj in (*installations, *checkout.objects_of_kind("HelmRelease")):
+        wanted = get(obj, "spec.distribution.version") or get(obj, "spec.values.instance.distribution.version")
+        if release := re.match(r"[~=v]*(\d+)\.(\d+)", str(wanted)):
+            return tuple(map(int, release.groups())) >= behavior.flux_since
+    return None

@@ -19,7 +19,7 @@ from kschedctl.simulation.replicas import create_missing_pods, scale
 from kschedctl.simulation.store import pod_key
 from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.replica_bounds import ReplicaBounds, bounds_by_target, scale_target_key
-from kschedctl.workloads.utilization import ReplicaDemand, replicas_for_requests
+from kschedctl.workloads.utilization import ReplicaDemand, allows_more_replicas, replicas_for_requests
 from kschedctl.workloads.workload import pod_template, user_facing_key
 
 
@@ -63,13 +63,10 @@ class HorizontalAutoscaler(Controller):
             for key in (workload_key(workload), user_facing_key(workload))
         }
         for key, replica_bounds in bounds_by_workload.items():
-            if key in vpa_targets and not scale_to_bound:
+            is_updated = (type(replica_bounds.source), object_key(replica_bounds.source)) in updated_autoscalers
+            if not scale_to_bound and (key in vpa_targets or (is_updated and has_edited_autoscaler(api_state, key))):
                 self._awaited_workloads[key] = replica_bounds
-            is_scaling_requested = (
-                scale_to_bound
-                or key in changed_keys
-                or (type(replica_bounds.source), object_key(replica_bounds.source)) in updated_autoscalers
-            )
+            is_scaling_requested = scale_to_bound or key in changed_keys or is_updated
             if not is_scaling_requested and (
                 api_state.session is not None or api_state.ownership.workload(key) is None
             ):
@@ -94,14 +91,17 @@ class HorizontalAutoscaler(Controller):
         workload = scale_target(api_state, key)
         pods = api_state.descendant_pods(key)
         is_updated = all(pod_key(pod) in api_state.tracked_by_key and api_state.is_available(pod) for pod in pods)
-        if workload is None or not is_updated or len(pods) != replica_count(workload):
+        is_edited = has_edited_autoscaler(api_state, key)
+        needs_new_pods = not is_edited or _is_resized(api_state, key)
+        if workload is None or (needs_new_pods and not is_updated) or len(pods) != replica_count(workload):
             return False
         bounds = self._awaited_workloads.pop(key)
         replicas = min(demand_of_new_pods(api_state, key).replicas, bounds.maximum)
         if replicas <= len(pods) or bounds.paused or not bounds.scales_out:
             return False
         scale(api_state, workload, replicas, sender="HorizontalPodAutoscaler")
-        api_state.notes.append(f"{key}: with the lower requests, its HPA scales it to {replicas} replicas")
+        reason = "at the current load" if is_edited else "with the lower requests"
+        api_state.notes.append(f"{key}: {reason}, its HPA scales it to {replicas} replicas")
         return True
 
     def _scale_within_bounds(
@@ -148,12 +148,29 @@ class HorizontalAutoscaler(Controller):
 
 
 def demand_of_new_pods(api_state: ApiState, key: WorkloadKey) -> ReplicaDemand:
-    """Return what a workload's HPAs want for its new pods, if its template or its VPA has resized them."""
+    """Return what a workload's HPAs want, if they were edited, or if its template or its VPA has resized its pods."""
     if not _is_resized(api_state, key):
-        return ReplicaDemand()
+        pods = api_state.original.descendant_pods(key) if has_edited_autoscaler(api_state, key) else ()
+        running_pod = next(filter(is_healthy, pods), None)
+        return replica_demand(api_state, key, running_pod.spec) if running_pod else ReplicaDemand()
     tasks = ((pod, api_state.tracked_by_key.get(pod_key(pod))) for pod in api_state.descendant_pods(key))
     new_pod = next((pod for pod, task in tasks if task and task.placed and not task.was_pending), None)
     return replica_demand(api_state, key, new_pod.spec) if new_pod else ReplicaDemand()
+
+
+def has_edited_autoscaler(api_state: ApiState, key: WorkloadKey) -> bool:
+    """Return whether one of a workload's HPAs has changed so that it may add pods."""
+    return any(allows_more_replicas(old, new) for old, new in _autoscaler_versions(api_state, key))
+
+
+def _autoscaler_versions(
+    api_state: ApiState, key: WorkloadKey
+) -> list[tuple[HorizontalPodAutoscaler, HorizontalPodAutoscaler]]:
+    """Return each HPA of a workload as the input has it, and as it is now. A new one stands for both."""
+    autoscalers = api_state.index(HorizontalPodAutoscaler, scale_target_key).get(key, {}).values()
+    return [
+        (api_state.original.find(HorizontalPodAutoscaler, hpa.name, hpa.namespace) or hpa, hpa) for hpa in autoscalers
+    ]
 
 
 def _is_resized(api_state: ApiState, key: WorkloadKey) -> bool:
@@ -174,8 +191,7 @@ def _resources(workload: Workload) -> object:
 def replica_demand(api_state: ApiState, key: WorkloadKey, new: PodSpec) -> ReplicaDemand:
     """Compare with the input, whose status has the load, so that several changes in a row do not multiply."""
     running = [pod.spec for pod in api_state.original.descendant_pods(key) if is_healthy(pod)]
-    autoscalers = api_state.index(HorizontalPodAutoscaler, scale_target_key).get(key, {}).values()
-    demands = [replicas_for_requests(hpa, running, new) for hpa in autoscalers]
+    demands = [replicas_for_requests(hpa, running, new, old) for old, hpa in _autoscaler_versions(api_state, key)]
     return ReplicaDemand(
         ceil(round(max((demand.replicas for demand in demands), default=0) * api_state.load_factors.get(key, 1), 6)),
         tuple(resource for demand in demands for resource in demand.unknown_loads),

@@ -361,7 +361,16 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, FieldRule]]] = MappingProxyType(
 
 REPLACED_FIELDS: Final = MappingProxyType(
     {
-        m.ObjectMeta: ("name", "namespace", "uid", "labels", "annotations", "kschedctl_digests"),
+        m.ObjectMeta: (
+            "name",
+            "namespace",
+            "uid",
+            "labels",
+            "annotations",
+            "kschedctl_digests",
+            "kschedctl_ownership",
+        ),
+        m.FieldOwnership: ("manager", "others"),
         m.OwnerReference: ("name", "uid"),
         m.LabelSelectorRequirement: ("values",),
         m.NodeSelectorRequirement: ("values",),

@@ -73,7 +73,8 @@ def _redact_metadata(metadata: m.ObjectMeta, redaction_scope: RedactionScope) ->
         for key, value in metadata.annotations.items()
         if key in NODE_SELECTOR_ANNOTATIONS or (key in KEPT_ANNOTATIONS and not key.startswith(_DROPPED_ANNOTATIONS))
     }
-    metadata = replace(metadata, kschedctl_digests=None)  # a digest could confirm a guess about a value
+    # A digest could confirm a guess about a value.
+    metadata = replace(metadata, kschedctl_digests=None, kschedctl_ownership=None)
     return replace(metadata, labels=labels(metadata.labels, redaction_scope), annotations=annotations)
 
 

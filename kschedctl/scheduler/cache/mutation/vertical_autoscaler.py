@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from math import ceil
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -14,10 +16,17 @@ from kschedctl.objects.meta import RawQuantity
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import CPU, MEMORY
 from kschedctl.objects.quantity import ZERO, parse_quantity
-from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler, VpaContainerPolicy
+from kschedctl.objects.workload_autoscalers import (
+    VerticalPodAutoscaler,
+    VpaContainerPolicy,
+    VpaContainerRecommendation,
+)
 from kschedctl.scheduler.cache.mutation.pod_draft import PodDraft, container_requests, format_requests
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.workloads import WorkloadKey
+
+if TYPE_CHECKING:
+    from fractions import Fraction
 
 
 def vpas_by_target(store: ObjectStore, loaded_store: ObjectStore) -> dict[WorkloadKey, VerticalPodAutoscaler]:
@@ -67,7 +76,7 @@ def apply_vpa(draft: PodDraft, vpa: VerticalPodAutoscaler, limit_ranges: Sequenc
     }
     limit_items = [item for limits in limit_ranges for item in limits.spec.limits if item.type == "Container"]
     resized = dict(original)
-    for name, resource, amount in recommendations(vpa):
+    for name, resource, amount in recommendations(_within_pod_limits(vpa, original, limit_ranges)):
         if name not in resized:
             continue
         # A fix for an existing pod must not depend on that pod being recreated with lower requests.
@@ -87,6 +96,54 @@ def apply_vpa(draft: PodDraft, vpa: VerticalPodAutoscaler, limit_ranges: Sequenc
         draft.note(f"VerticalPodAutoscaler {vpa.name} has no recommendation yet and may change requests later")
     if _has_startup_boost(vpa):
         draft.warn(f"the startupBoost of VerticalPodAutoscaler {vpa.name} is not counted")
+
+
+def _within_pod_limits(
+    vpa: VerticalPodAutoscaler, containers: Mapping[str, Container], limit_ranges: Sequence[LimitRange]
+) -> VerticalPodAutoscaler:
+    """Follow capProportionallyToPodLimitRange: scale all targets so that their sum obeys the limits of type Pod."""
+    items = [item for limits in limit_ranges for item in limits.spec.limits if item.type == "Pod"]
+    recommended = {entry.container_name: entry for entry in vpa.status.recommendation.container_recommendations}
+    if not (items and recommended):
+        return vpa
+    # A container without a recommendation is scaled too, from its own requests.
+    targets = {
+        name: dict(recommended[name].target if name in recommended else container.resources.requests)
+        for name, container in containers.items()
+    }
+    for resource in (CPU, MEMORY):
+        amounts = {name: _to_resource_units(resource, target.get(resource, "0")) for name, target in targets.items()}
+        total_limit = sum(_proportional_limit(containers[name], resource, amount) for name, amount in amounts.items())
+        factor = _pod_scale_factor(items, resource, sum(amounts.values()), total_limit)
+        for name, amount in amounts.items():
+            if amount and factor != 1:
+                scaled = ceil(amount * factor) if factor > 1 else int(amount * factor)
+                targets[name][resource] = f"{scaled}m" if resource == CPU else str(scaled)
+    entries = tuple(VpaContainerRecommendation(container_name=name, target=target) for name, target in targets.items())
+    recommendation = replace(vpa.status.recommendation, container_recommendations=entries)
+    return replace(vpa, status=replace(vpa.status, recommendation=recommendation))
+
+
+def _proportional_limit(container: Container, resource: str, new_request: int) -> int:
+    """Return the limit that keeps its ratio to the request, or 0 if the container has none."""
+    limit = _to_resource_units(resource, container.resources.limits.get(resource, "0"))
+    request = _to_resource_units(resource, container.resources.requests.get(resource, "0")) or limit
+    return new_request * limit // request if limit else 0
+
+
+def _pod_scale_factor(
+    items: Sequence[LimitRangeItem], resource: str, total_request: int, total_limit: int
+) -> Fraction:
+    """Follow applyPodLimitRange, which leaves a pod without limits as it is."""
+    from fractions import Fraction  # slow to import
+
+    if not total_limit:
+        return Fraction(1)
+    minimum = max(_to_resource_units(resource, item.min.get(resource, "0")) for item in items)
+    if total_request < minimum:
+        return Fraction(minimum, total_request)
+    maxima = [_to_resource_units(resource, item.max[resource]) for item in items if resource in item.max]
+    return Fraction(min([total_limit, *filter(None, maxima)]), total_limit)
 
 
 def resized_spec(spec: PodSpec, vpa: VerticalPodAutoscaler, limit_ranges: Sequence[LimitRange]) -> PodSpec:

@@ -1,0 +1,122 @@
+"""How each deploy tool sends a manifest to the API server: as a client-side or as a server-side apply."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from kschedctl.products.fact import ProductFact
+
+
+class ApplySetting(ProductFact, frozen=True, kw_only=True):
+    """The field of a resource, such as an Application, that chooses the kind of apply for all its objects.
+
+    Attributes:
+        kind: The kind of the resource.
+        name_key: The label or annotation in which an object names the resource, up to any colon.
+        namespace_key: The label in which an object names the resource's namespace, if there is one.
+        path: The field, which holds one value or a list of them.
+        install_path: The field that decides instead while none of the objects exists, if there is one.
+        choices: For each value, by precedence, whether it means a server-side apply.
+        default: The same for a resource without such a value. None if the tool's version or history decides.
+        annotation: The annotation in which a single object can list those values too.
+    """
+
+    kind: str
+    name_key: str
+    namespace_key: str = ""
+    path: str
+    install_path: str = ""
+    choices: Mapping[str | bool, bool]
+    default: bool | None = None
+    annotation: str = ""
+
+
+class Applier(ProductFact, frozen=True, kw_only=True):
+    """A program that applies manifests.
+
+    Attributes:
+        name: Its name in reports.
+        manager: Its name in `metadata.managedFields`.
+        client_side_manager: Its name there after a client-side apply, if that is another one.
+        markers: The labels and annotations that show that it applies an object.
+        is_server_side: How it applies if nothing else shows that. None if both kinds of apply are common.
+        force_flag: The flag without which it does not overwrite another manager's fields. Empty if it always does.
+        drops_unknown_fields: Whether it removes the unknown fields of built-in kinds before it applies them.
+        validates_fields: Whether its client-side apply rejects unknown fields by default.
+        setting: Where users choose the kind of apply.
+    """
+
+    name: str
+    manager: str
+    client_side_manager: str = ""
+    markers: tuple[str, ...] = ()
+    is_server_side: bool | None = None
+    force_flag: str = ""
+    drops_unknown_fields: bool = False
+    validates_fields: bool = False
+    setting: ApplySetting | None = None
+
+
+_HELM_CONTROLLER: Final = "fluxcd/helm-controller v1.7.3: internal/action/install.go, upgrade.go"
+_ARGO_CD: Final = "argoproj/argo-cd v3.6.7: gitops-engine/pkg/sync/sync_context.go"
+
+HELM_CLI: Final = Applier(
+    name="Helm",
+    source="helm/helm v4.2.0: pkg/kube/client.go. An upgrade keeps the kind of apply of the previous revision.",
+    manager="helm",
+    markers=("meta.helm.sh/release-name",),
+    force_flag="--force-conflicts",
+)
+KUBECTL: Final = Applier(
+    name="kubectl",
+    source="kubernetes/kubectl v0.34.3: pkg/cmd/apply/apply.go",
+    manager="kubectl",
+    client_side_manager="kubectl-client-side-apply",
+    is_server_side=False,
+    force_flag="--force-conflicts",
+    validates_fields=True,
+)
+APPLIERS: Final = (
+    Applier(
+        name="Flux",
+        source=_HELM_CONTROLLER,
+        manager="helm-controller",
+        markers=("helm.toolkit.fluxcd.io/name",),
+        setting=ApplySetting(
+            source=_HELM_CONTROLLER,
+            kind="HelmRelease",
+            name_key="helm.toolkit.fluxcd.io/name",
+            namespace_key="helm.toolkit.fluxcd.io/namespace",
+            path="spec.upgrade.serverSideApply",
+            install_path="spec.install.serverSideApply",
+            choices={"enabled": True, "disabled": False, True: True, False: False},
+        ),
+    ),
+    Applier(
+        name="Flux",
+        source="fluxcd/kustomize-controller v1.10.3: internal/controller/kustomization_controller.go",
+        manager="kustomize-controller",
+        markers=("kustomize.toolkit.fluxcd.io/name",),
+        is_server_side=True,
+        drops_unknown_fields=True,
+    ),
+    Applier(
+        name="Argo CD",
+        source=_ARGO_CD,
+        manager="argocd-controller",
+        markers=("argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"),
+        setting=ApplySetting(
+            source=_ARGO_CD,
+            kind="Application",
+            name_key="argocd.argoproj.io/tracking-id",
+            path="spec.syncPolicy.syncOptions",
+            choices={"Replace=true": False, "ServerSideApply=false": False, "ServerSideApply=true": True},
+            default=False,
+            annotation="argocd.argoproj.io/sync-options",
+        ),
+    ),
+    HELM_CLI,
+    KUBECTL,
+)
+"""By precedence: a controller takes over from Helm, and people use kubectl on the objects of every tool."""
