@@ -16,7 +16,7 @@ from kschedctl.simulation.controllers.vpa_updater import active_vpa, targets_of_
 from kschedctl.simulation.disruption_budgets import is_healthy
 from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.simulation.replicas import create_missing_pods, scale
-from kschedctl.simulation.store import pod_key
+from kschedctl.simulation.store import Store, pod_key
 from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.replica_bounds import ReplicaBounds, bounds_by_target, scale_target_key
 from kschedctl.workloads.utilization import ReplicaDemand, allows_more_replicas, replicas_for_requests
@@ -64,7 +64,8 @@ class HorizontalAutoscaler(Controller):
         }
         for key, replica_bounds in bounds_by_workload.items():
             is_updated = (type(replica_bounds.source), object_key(replica_bounds.source)) in updated_autoscalers
-            if not scale_to_bound and (key in vpa_targets or (is_updated and has_edited_autoscaler(api_state, key))):
+            is_edited = (is_updated or api_state.session is None) and has_edited_autoscaler(api_state, key)
+            if (key in vpa_targets or is_edited) and not scale_to_bound:
                 self._awaited_workloads[key] = replica_bounds
             is_scaling_requested = scale_to_bound or key in changed_keys or is_updated
             if not is_scaling_requested and (
@@ -160,17 +161,15 @@ def demand_of_new_pods(api_state: ApiState, key: WorkloadKey) -> ReplicaDemand:
 
 def has_edited_autoscaler(api_state: ApiState, key: WorkloadKey) -> bool:
     """Return whether one of a workload's HPAs has changed so that it may add pods."""
-    return any(allows_more_replicas(old, new) for old, new in _autoscaler_versions(api_state, key))
+    return any(allows_more_replicas(old, new) for old, new in _autoscaler_versions(api_state, key, api_state.loaded))
 
 
 def _autoscaler_versions(
-    api_state: ApiState, key: WorkloadKey
+    api_state: ApiState, key: WorkloadKey, earlier: Store
 ) -> list[tuple[HorizontalPodAutoscaler, HorizontalPodAutoscaler]]:
-    """Return each HPA of a workload as the input has it, and as it is now. A new one stands for both."""
+    """Return each HPA of a workload as it was earlier, and as it is now. A new one stands for both."""
     autoscalers = api_state.index(HorizontalPodAutoscaler, scale_target_key).get(key, {}).values()
-    return [
-        (api_state.original.find(HorizontalPodAutoscaler, hpa.name, hpa.namespace) or hpa, hpa) for hpa in autoscalers
-    ]
+    return [(earlier.find(HorizontalPodAutoscaler, hpa.name, hpa.namespace) or hpa, hpa) for hpa in autoscalers]
 
 
 def _is_resized(api_state: ApiState, key: WorkloadKey) -> bool:
@@ -191,7 +190,8 @@ def _resources(workload: Workload) -> object:
 def replica_demand(api_state: ApiState, key: WorkloadKey, new: PodSpec) -> ReplicaDemand:
     """Compare with the input, whose status has the load, so that several changes in a row do not multiply."""
     running = [pod.spec for pod in api_state.original.descendant_pods(key) if is_healthy(pod)]
-    demands = [replicas_for_requests(hpa, running, new, old) for old, hpa in _autoscaler_versions(api_state, key)]
+    versions = _autoscaler_versions(api_state, key, api_state.original)
+    demands = [replicas_for_requests(hpa, running, new, old) for old, hpa in versions]
     return ReplicaDemand(
         ceil(round(max((demand.replicas for demand in demands), default=0) * api_state.load_factors.get(key, 1), 6)),
         tuple(resource for demand in demands for resource in demand.unknown_loads),

@@ -237,3 +237,24 @@ CASES["kinds-not-evaluated"] = {
     "drain controller": (UNKNOWN, simulate([WEB, m.manifest("upgrade.cattle.io/v1", "Plan", "agents")])),
     "Application": (NOTHING, simulate([WEB, APPLICATION])),
 }
+
+
+def _applied_by_helm(operation, replicas=0):
+    """Return the live Deployment, whose replicas `kubectl scale` has set."""
+    scale = {"manager": "kubectl", "subresource": "scale", "fieldsV1": {"f:spec": {"f:replicas": {}}}}
+    live = annotated(m.deployment("web", replicas, SPEC), HELM)
+    live["metadata"]["managedFields"] = [{"manager": "helm", "operation": operation}, scale]
+    return live
+
+
+CASES["apply-conflict"] = {
+    "scaled by hand": (BLOCKER, simulate([WEB], [_applied_by_helm("Apply")])),
+    "same replicas": (NOTHING, simulate([WEB], [_applied_by_helm("Apply", WEB["spec"]["replicas"])])),
+    "client-side apply": (NOTHING, simulate([WEB], [_applied_by_helm("Update")])),
+}
+REPEATED_SECRET = web(imagePullSecrets=[{"name": "registry"}] * 2)
+CASES["apply-may-fail"] = {
+    "new chart": (UNKNOWN, simulate([labeled(REPEATED_SECRET, CHART)])),
+    "no deploy tool": (NOTHING, simulate([REPEATED_SECRET])),
+    "distinct entries": (NOTHING, simulate([labeled(WEB, CHART)])),
+}

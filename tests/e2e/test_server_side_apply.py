@@ -1,0 +1,74 @@
+"""Compare gates with real upgrades by Helm 4 and by `kubectl apply --server-side`."""
+
+import json
+import os
+import shutil
+import subprocess
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from kschedctl.apiserver.server_side_apply import LIST_KEYS
+from tests.e2e.generated_releases import generate
+
+HELM = shutil.which("helm")
+FIRST_SEED = int(os.environ.get("E2E_FIRST_SEED", "0"))
+
+
+def deploy(cluster, release, objects):
+    """Install or upgrade a revision with the release's tool, and return the finished process."""
+    file = cluster.write(*objects)
+    command = [cluster.plane.binaries / "kubectl", "apply", "--server-side", "-f", file]
+    if release.tool != "kubectl":
+        chart = cluster.directory / release.name
+        (chart / "templates").mkdir(parents=True, exist_ok=True)
+        (chart / "Chart.yaml").write_text("{apiVersion: v2, name: app, version: 1.0.0}")
+        for index, obj in enumerate(json.loads(Path(file).read_text())["items"]):
+            (chart / "templates" / f"{index}.yaml").write_text(json.dumps(obj, indent=1))
+        command = [HELM, "upgrade", "--install", release.name, chart]
+        if release.tool == "client-side helm" and objects is release.base:  # upgrades inherit it, as from Helm 3
+            command.append("--server-side=false")
+    environment = {"HOME": str(cluster.plane.directory), "KUBECONFIG": str(cluster.plane.kubeconfig), "GOGC": "off"}
+    return subprocess.run(
+        [*command, "-n", cluster.namespace], env=environment, capture_output=True, text=True, check=False
+    )
+
+
+def test_gate_agrees_on_100_generated_releases(cluster):
+    if not HELM or not subprocess.check_output([HELM, "version", "--short"]).startswith(b"v4."):
+        pytest.skip("needs Helm 4")
+    releases = [generate(FIRST_SEED + number) for number in range(100)]
+    cluster.add_nodes("a1", "a2", "b1")
+    for release in releases:
+        install = deploy(cluster, release, release.base)
+        assert install.returncode == 0, install.stderr
+        for command in release.commands:
+            kubectl = [cluster.plane.binaries / "kubectl", "-n", cluster.namespace, "--cache-dir", cluster.directory]
+            subprocess.run([*kubectl, *command], check=True, capture_output=True)
+    snapshot = cluster.snapshot()
+
+    outcomes = Counter()
+    differences = []
+    for number, release in enumerate(releases):
+        base = ["--base", cluster.write(*release.base)] if number % 4 < 2 else []
+        report = snapshot.predict("gate", "-f", cluster.write(*release.head), *base, "--no-fixes").report
+        upgrade = deploy(cluster, release, release.head)
+        is_applied = upgrade.returncode == 0
+        outcomes[release.tool, "applied" if is_applied else "rejected", report["verdict"]] += 1
+        if report["verdict"] != ("yes" if is_applied else "no") or is_applied != release.is_healthy:
+            differences.append(f"{release.name} {release.tool} {release.edits}: {report['verdict']} {upgrade.stderr}")
+    print(*sorted(outcomes.items()), sep="\n")
+
+    assert not differences, "\n".join(differences)
+
+
+def test_list_keys_are_those_of_the_api_server(control_plane):
+    definitions = control_plane.request("GET", "/openapi/v2").json()["definitions"]
+    for type_name, keys in LIST_KEYS.items():
+        [name] = [name for name in definitions if name.endswith(f".v1.{type_name.rpartition('/')[2]}")]
+        fields = definitions[name]["properties"]
+        real = {field: tuple(schema.get("x-kubernetes-list-map-keys", ())) for field, schema in fields.items()}
+        real.pop("ephemeralContainers", None)  # no manifest may set them
+
+        assert keys == {field: names for field, names in real.items() if names}

@@ -1,0 +1,202 @@
+"""What Argo CD and Flux refuse, or leave running, although an application renders."""
+
+import subprocess
+
+import pytest
+
+from tests.support.gitops import (
+    CHART,
+    NEEDS_HELM,
+    NEEDS_KUSTOMIZE,
+    RenderedChange,
+    application,
+    config_map,
+    deployment,
+    file_contents,
+    helm_release,
+    kustomization,
+    render,
+    resource,
+    write_checkout,
+)
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+WEB = {"apps/web.yaml": [deployment()]}
+OLD = {"apps/old.yaml": [deployment("old")]}
+PRUNES = {"automated": {"prune": True}}
+FINALIZER = "resources-finalizer.argocd.argoproj.io"
+
+
+def root(*objects):
+    return {"root/all.yaml": [config_map("other", "shop"), *objects]}
+
+
+def protection(change):
+    return change.base["Deployment/old"]["metadata"]["annotations"].get("argocd.argoproj.io/sync-options")
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize(
+    ("policy", "expected"),
+    [
+        (PRUNES, None),
+        ({"automated": {}}, "Prune=false"),
+        ({}, "Prune=false"),
+        ({"automated": {"prune": True, "enabled": False}}, "Prune=false"),
+        (PRUNES | {"syncOptions": ["Prune=confirm"]}, "Prune=confirm"),
+    ],
+)
+def test_sync_policy_decides_about_a_removed_workload(policy, expected):
+    files = root(application(syncPolicy=policy)) | WEB
+
+    assert protection(RenderedChange(files | OLD, files)) == expected
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize(
+    ("finalizers", "parent_policy", "expected"),
+    [
+        ([], PRUNES, "Prune=false"),
+        ([FINALIZER], PRUNES, None),
+        ([f"{FINALIZER}/background"], PRUNES, None),
+        ([FINALIZER], {"automated": {}}, "Prune=false"),
+    ],
+)
+def test_removed_application_needs_pruning_and_a_finalizer(finalizers, parent_policy, expected):
+    child = application()
+    child["metadata"] |= {"name": "child", "finalizers": finalizers}
+    files = root(application({"path": "all"}, syncPolicy=parent_policy)) | {"all/web.yaml": [deployment()]}
+
+    assert protection(RenderedChange(files | OLD | {"all/child.yaml": [child]}, files)) == expected
+
+
+@pytest.mark.parametrize(("preserves", "expected"), [(False, None), (True, "Prune=false")])
+def test_application_set_adds_the_finalizer(preserves, expected):
+    def files(*elements):
+        spec = {
+            "generators": [{"list": {"elements": list(elements)}}],
+            "template": {"metadata": {"name": "{{name}}"}, "spec": application()["spec"]},
+            "syncPolicy": {"preserveResourcesOnDeletion": preserves},
+        }
+        return root(resource("argoproj.io/v1alpha1", "ApplicationSet", "all", **spec)) | OLD
+
+    assert protection(RenderedChange(files({"name": "shop"}), files())) == expected
+
+
+def project(*namespaces, name="retail", **spec):
+    destinations = [{"server": "*", "namespace": namespace} for namespace in namespaces]
+    return resource("argoproj.io/v1alpha1", "AppProject", name, "argocd", destinations=destinations, **spec)
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize(
+    ("new_project", "expected"),
+    [
+        (project("sh*"), "rendered"),
+        (project("bank"), "not-permitted"),
+        (project("*", "!shop"), "not-permitted"),
+        (project("!kube-system"), "rendered"),
+        (project("*", namespaceResourceBlacklist=[{"group": "apps", "kind": "*"}]), "not-permitted"),
+        (project("*", namespaceResourceWhitelist=[{"group": "", "kind": "*"}]), "not-permitted"),
+        (project("*", name="renamed"), "uncertain"),
+    ],
+)
+def test_project_limits_an_application(new_project, expected):
+    head = root(new_project, application()) | WEB
+
+    assert RenderedChange(root(project("*"), application()) | WEB, head).outcome == expected
+    assert RenderedChange(head, head | OLD).outcome == "rendered"
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        (root(application(destination={"name": "in-cluster"})), "rendered"),
+        (
+            root(application(destination={"name": "in-cluster"})) | {"apps/c.yaml": [config_map("c", "")]},
+            "namespace-missing",
+        ),
+        (root(application({"targetRevision": "mian"})), "uncertain"),
+        (root(application({"targetRevision": "HEAD"})), "rendered"),
+        ({"apps/data.json": "[1]"}, "uncertain"),
+        ({"apps/data.json": '{"annotations": {"list": []}}'}, "uncertain"),
+        ({"apps/data.json": '{"title": "Shop"}'}, "rendered"),
+    ],
+)
+def test_edit_of_an_application(files, expected):
+    base = root(application({"targetRevision": "main"})) | WEB
+
+    assert RenderedChange(base, base | files).outcome == expected
+
+
+@pytest.mark.slow
+def test_any_tag_is_pinned():
+    head = write_checkout("head", root(application({"targetRevision": "v1.2"})) | WEB | OLD)
+    git = ["git", "-C", head, "-c", "user.name=test", "-c", "user.email=test@example.com"]
+    for line in ("add apps/old.yaml", "commit -m first", "tag v1.2"):
+        subprocess.run([*git, *line.split()], check=True, capture_output=True)
+
+    render()
+
+    text = "".join(file_contents().values())
+    assert ("name: old" in text, "name: web" in text) == (True, False)
+
+
+@pytest.mark.slow
+@NEEDS_KUSTOMIZE
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [(None, "uncertain"), ("", "build-failed"), ("--load-restrictor LoadRestrictionsNone", "rendered")],
+)
+def test_file_above_a_kustomization_needs_a_build_option(options, expected):
+    settings = [] if options is None else [config_map("argocd-cm", "argocd", **{"kustomize.buildOptions": options})]
+    base = root(application(), *settings) | WEB | {"apps/kustomization.yaml": "resources: [web.yaml]"}
+    head = base | {"apps/kustomization.yaml": "resources: [../web.yaml]", "web.yaml": [deployment()]}
+
+    assert RenderedChange(base, head).outcome == expected
+    assert RenderedChange(head, head | {"web.yaml": [deployment(replicas=2)]}).outcome == "rendered"
+
+
+def flux(version):
+    return resource("fluxcd.controlplane.io/v1", "FluxInstance", "flux", distribution={"version": version})
+
+
+@pytest.mark.slow
+@NEEDS_KUSTOMIZE
+@pytest.mark.parametrize(("version", "expected"), [("2.7.x", "rendered"), ("2.x", "substitution-failed")])
+def test_flux_instance_shows_the_version(version, expected):
+    base = root(flux(version), kustomization(postBuild={"substitute": {"A": "b"}})) | WEB
+
+    assert RenderedChange(base, base | {"apps/web.yaml": [deployment(args=["cd ${HOME}"])]}).outcome == expected
+
+
+@pytest.mark.slow
+@NEEDS_KUSTOMIZE
+@pytest.mark.parametrize(
+    ("spec", "expected"), [({}, "reference-not-found"), ({"wait": True}, "rendered"), ({"prune": False}, "rendered")]
+)
+def test_health_check_of_a_renamed_workload(spec, expected):
+    files = root(kustomization(healthChecks=[{"kind": "Deployment", "name": "old", "namespace": "shop"}], **spec))
+
+    assert RenderedChange(files | OLD, files | WEB).outcome == expected
+
+
+@pytest.mark.slow
+@NEEDS_HELM
+@pytest.mark.parametrize(
+    ("version", "expected"), [("2.7.x", "rendered"), ("2.8.1", "invalid-spec"), ("2.x", "uncertain")]
+)
+def test_removed_version_of_a_helm_release(version, expected):
+    release = helm_release() | {"apiVersion": "helm.toolkit.fluxcd.io/v2beta2"}
+
+    assert RenderedChange(root(flux(version)), root(flux(version), release) | CHART).outcome == expected
+
+
+@pytest.mark.slow
+@NEEDS_HELM
+def test_chart_does_not_see_removed_api_versions():
+    guard = '{{ if .Capabilities.APIVersions.Has "policy/v1beta1" }}{{ fail "old" }}{{ end }}'
+    files = root(helm_release()) | CHART | {"chart/templates/guard.yaml": guard}
+
+    assert RenderedChange(root(), files).outcome == "rendered"
