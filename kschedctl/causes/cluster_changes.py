@@ -139,13 +139,17 @@ def _scaling_remarks(
     for autoscaler in attempt.cluster.objects.all(HorizontalPodAutoscaler).values():
         if scale_target_key(autoscaler) != attempt.workload:
             continue
-        demand = replicas_for_requests(autoscaler, [old.spec.template.spec] * _replicas(old), attempt.spec)
+        running = [old.spec.template.spec] * _replicas(old)
+        demand = replicas_for_requests(autoscaler, running, attempt.spec)
         if min(demand.replicas, autoscaler.spec.max_replicas) == count:
             resource = "cpu" if _request(new, "cpu") != _request(old, "cpu") else "memory"
             return [
                 Remark("Growth", f"the new {resource} request makes its HPA scale {span} pods"),
                 Remark("Growth", "the HPA aims at a percentage of the request, so the same load needs more pods"),
             ]
+        earlier = _baseline(attempt.cluster).autoscalers.get(autoscaler.full_name)
+        if replicas_for_requests(autoscaler, running, attempt.spec, earlier).replicas == count:
+            return [Remark("Growth", f"at today's load its edited HPA scales {span} pods")]
         if count in (autoscaler.spec.min_replicas, autoscaler.spec.max_replicas):
             bound = "maxReplicas" if count == autoscaler.spec.max_replicas else "minReplicas"
             return [Remark("Growth", f"it grows {span} pods, the {bound} of its HPA")]
@@ -199,11 +203,12 @@ def _is_updated(old: Deployment | StatefulSet, new: Deployment | StatefulSet) ->
 
 
 class _Baseline:
-    """The nodes that were up in the input, and its workloads."""
+    """The nodes that were up in the input, and its workloads and HPAs."""
 
     def __init__(self, objects: Sequence[TopLevel]) -> None:
         self.nodes = [obj for obj in objects if isinstance(obj, Node) and _is_up(obj)]
         self.zones = {node.metadata.first_label(_ZONE_KEYS) for node in self.nodes}
+        self.autoscalers = {obj.full_name: obj for obj in objects if isinstance(obj, HorizontalPodAutoscaler)}
         self.workloads = {
             WorkloadKey(type(obj).__name__, obj.namespace, obj.name): obj
             for obj in objects

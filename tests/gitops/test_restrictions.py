@@ -164,11 +164,12 @@ def flux(version):
 
 @pytest.mark.slow
 @NEEDS_KUSTOMIZE
-@pytest.mark.parametrize(("version", "expected"), [("2.7.x", "rendered"), ("2.x", "substitution-failed")])
+@pytest.mark.parametrize(("version", "expected"), [("2.7.x", "rendered"), ("2.x", "uncertain")])
 def test_flux_instance_shows_the_version(version, expected):
-    base = root(flux(version), kustomization(postBuild={"substitute": {"A": "b"}})) | WEB
+    base = root(flux(version), kustomization(postBuild={"substitute": {"A": "b"}}))
+    base |= {"apps/web.yaml": [deployment(args=["cd ${HOME}"])]}
 
-    assert RenderedChange(base, base | {"apps/web.yaml": [deployment(args=["cd ${HOME}"])]}).outcome == expected
+    assert RenderedChange(base, base | OLD).outcome == expected
 
 
 @pytest.mark.slow

@@ -27,13 +27,15 @@ from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import ALL, MANIFEST_PODS
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set import pinned_node
+from kschedctl.workloads.replica_bounds import Autoscaler, scale_target_key
 
 _MAX_NAMES: Final = 5
 
 
-def _resized_by_vpas(context: CheckContext) -> set[WorkloadKey]:
-    """A release answers for the pods that its VPAs evict, even if it lacks their workloads."""
+def _changed_by_autoscalers(context: CheckContext) -> set[WorkloadKey]:
+    """A release answers for the pods that its VPAs evict and its HPAs add, even if it lacks their workloads."""
     targets = {vpa_target(obj) for obj in context.release.objects if isinstance(obj, VerticalPodAutoscaler)}
+    targets.update(scale_target_key(obj) for obj in context.release.objects if isinstance(obj, Autoscaler))
     return targets.intersection(pod.workload for pod in context.result.tasks if not pod.was_pending)
 
 
@@ -41,7 +43,7 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
     violations: list[Violation] = []
     if isinstance(expectation, str):
         title = "all pods are scheduled" if expectation == ALL else "all pods from the manifests are scheduled"
-        selected = {*context.manifests, *_resized_by_vpas(context)} if expectation == MANIFEST_PODS else None
+        selected = {*context.manifests, *_changed_by_autoscalers(context)} if expectation == MANIFEST_PODS else None
         if expectation == MANIFEST_PODS and context.release.raw_input is None and context.release.base_objects is None:
             wording = Wording("the scenario has no manifests to check", advice="Pass them with -f")
             violations.append(Violation("the scenario has no manifests; pass them with -f", wording=wording))
