@@ -33,13 +33,19 @@ _HANDLERS: Final = ("exec", "grpc", "httpGet", "sleep", "tcpSocket")
 def patch_violations(
     obj: TopLevel, partial: PartialDocument, live: TopLevel | None, gates: AdmissionGates
 ) -> Iterator[RuleViolation]:
+    """Yield the errors that a patch causes, or else one that it may cause."""
+    yield from list(_new_errors(obj, partial, live, gates)) or _possible_clashes(partial, live)
+
+
+def _new_errors(
+    obj: TopLevel, partial: PartialDocument, live: TopLevel | None, gates: AdmissionGates
+) -> Iterator[RuleViolation]:
     """Yield the errors that the known fields have only after the patch."""
 
     def problems(typed: TopLevel, document: Mapping[str, Any]) -> list[FieldProblem]:
         return manifest_problems(with_manifest(typed, document), document, live, gates)
 
     if not (new_problems := problems(obj, partial.new)):
-        yield from _possible_clashes(partial, live)
         return
     earlier = Counter(map(_identity, problems(decode(partial.old, type(obj)), partial.old)))
     # A template can be whole without being written, and a handwritten one need not be valid.

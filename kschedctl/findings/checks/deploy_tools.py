@@ -86,7 +86,7 @@ PRUNE_UNCONFIRMED = register(
     "prune-unconfirmed",
     Stage.APPLY,
     Weight.UNKNOWN,
-    "An object that only the base revision has is marked `Prune=confirm`, so its sync wave waits for a person.",
+    "An object that only the base revision has needs a confirmation, as with `Prune=confirm`, before it is deleted.",
     "the sync waits for a confirmation to prune {}",
     "Confirm the pruning in Argo CD after the merge",
 )

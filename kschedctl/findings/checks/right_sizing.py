@@ -54,7 +54,8 @@ HPA_LOAD_UNKNOWN = register(
     "hpa-load-unknown",
     Stage.CREATE,
     Weight.UNKNOWN,
-    "A request falls or is first set under an HPA that targets a utilization, and the input lacks the current load.",
+    "An HPA may add pods after a lower or first request, a lower target or a higher maximum, and the input lacks "
+    "the current load.",
     "an HPA may add replicas to {}",
     "Take a new snapshot while the HPA reports metrics, or test its maximum with --replicas max",
 )
@@ -62,7 +63,8 @@ HPA_MAXIMUM_REACHED = register(
     "hpa-maximum-reached",
     Stage.CREATE,
     Weight.UNKNOWN,
-    "With a lower request, an HPA needs more replicas than it allows. A note without `--right-size` or `--grow`.",
+    "After an edit or a lower request, an HPA needs more replicas than it allows. A note without `--right-size` "
+    "or `--grow`.",
     "the HPA of {} cannot meet its target",
     "Raise maxReplicas or the utilization target of the HPA, or keep the request",
 )
