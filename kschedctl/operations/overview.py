@@ -105,7 +105,8 @@ def _overview(
     pool_losses = PoolLosses(cluster, simulator, question.fail_mode, observer)
     losses = {pool.name: pool_losses.report(pool) for pool in pools}
     growing = {workload.key for workload in search.workloads}
-    growth, by_pool = search.run(pools, check_new_pods, observer)
+    surviving = {name for name, loss in losses.items() if loss.survives}
+    growth, by_pool = search.run(pools, surviving, check_new_pods, observer)
     if cluster.session.has_autoscaler and not cluster.autoscales:
         reason = "to count the nodes that the autoscaler can add, use --autoscale"
         caveats += cluster.caveats(NodeAutoscaling(cluster.session, skipped=reason))

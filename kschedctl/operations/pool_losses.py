@@ -8,6 +8,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.autoscaling.results import NewNode
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.observer import Observer
@@ -66,6 +67,7 @@ class PoolLosses:
         self._observer = observer
         simulator.api_state.commit_claims()  # once, not in every fork
         simulator.sync()
+        self._daemon_pods: dict[tuple[str, str], list[AdmittedPod]] = {}
         self._spare_nodes = SpareNodes(simulator)
 
     def report(self, pool: MeasuredPool) -> PoolNodeLoss:
@@ -107,6 +109,7 @@ class PoolLosses:
         with self._simulator.fork() as fork:
             api_state = fork.api_state
             api_state.order = EventOrder(seed)
+            api_state.template_daemon_pods = self._daemon_pods
             if is_preview:
                 api_state.autoscaling = replace(api_state.autoscaling, enabled=True)
                 api_state.scale_up.unmodeled = []  # the verdict does not rest on a preview

@@ -274,7 +274,9 @@ def test_step_is_verified_only_if_the_whole_check_passes_with_it(tmp_path):
 def test_each_row_has_the_requests_of_its_own_workload(tmp_path):
     report = checked(tmp_path, *nodes(), *app("web", "a1", "b1", cpu=3000), *app("api", "a2", "b2", cpu=2500))
 
-    causes = {(row.cells[0].rpartition("/")[2], "requests 3 cpu" in row.cells[3]) for row in _risk_table(report).rows}
+    causes = {
+        (row.cells[0].rpartition("/")[2], "requests 3 cpu" in row.cells[3]) for row in _risk_table(report.risks).rows
+    }
     assert causes == {("web", True), ("api", False)}
 
 

@@ -4,9 +4,10 @@ import pytest
 
 from tests.support import cli
 from tests.support import manifests as m
-from tests.support.autoscaled_nodes import cluster_autoscaler, karpenter
+from tests.support.autoscaled_nodes import karpenter, node_group_name
 from tests.support.cases import Case, gate, labeled, patched
 from tests.support.check_clusters import app, hpa, nodes, running
+from tests.support.cluster_autoscaler import group, status
 
 pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
 
@@ -30,7 +31,7 @@ def store(name="store", **rules):
 
 
 def only_pool(*workloads):
-    (pool,) = Case("capacity --no-fixes", [*NODES, *workloads]).report()["pools"]
+    (pool,) = Case("capacity", [*NODES, *workloads]).report()["pools"]
     return pool
 
 
@@ -78,33 +79,30 @@ def test_node_loss_is_tried_although_nothing_grows(workloads, survives, lacks_ca
 
 
 @pytest.mark.parametrize(
-    ("workloads", "options", "percent"),
+    ("workloads", "percent"),
     [
-        ([*WEB, *low_priority()], "", 300),
-        ([*WEB, *low_priority()], "--no-preemption", 0),
-        ([*WEB, *low_priority(image="batch:1")], "", 0),
-        ([*WEB, *low_priority(priority=0)], "", 0),
-        ([*WEB, *low_priority(), m.quota({"pods": "6"})], "", 100),
-        ([*app("web", "a", "b", cpu=1000, pod={"priorityClassName": "low", "priority": -1}), *low_priority()], "", 0),
-        ([*WEB, *store(**m.one_per_node("store"))], "", 200),
-        ([*WEB, *store()], "", 100),
+        ([*WEB, *low_priority()], 300),
+        ([*WEB, *low_priority(image="batch:1")], 0),
+        ([*WEB, *low_priority(priority=0)], 0),
+        ([*WEB, *low_priority(), m.quota({"pods": "6"})], 100),
+        ([*app("web", "a", "b", cpu=1000, pod={"priorityClassName": "low", "priority": -1}), *low_priority()], 0),
+        ([*WEB, *store(**m.one_per_node("store"))], 200),
+        ([*WEB, *store()], 100),
         (
             [
                 *store("web", **m.one_per_node("web")),
                 patched(hpa(1, 9), spec={"scaleTargetRef": {"kind": "StatefulSet"}}),
             ],
-            "",
             0,
         ),
     ],
 )
-def test_overview_and_expectation_agree_on_what_is_load(workloads, options, percent):
+def test_overview_and_expectation_agree_on_what_is_load(workloads, percent):
     cluster = [*NODES, *workloads]
-    options += " --no-fixes"
 
-    assert Case(f"capacity {options}", cluster).report()["growth"]["percent"] == percent
-    assert gate({"growth": f"{percent}%"}, cluster, options=options).report()["verdict"] == "yes"
-    assert gate({"growth": f"{percent + 1}%"}, cluster, options=options).report()["verdict"] == "no"
+    assert Case("capacity", cluster).report()["growth"]["percent"] == percent
+    assert gate({"growth": f"{percent}%"}, cluster).report()["verdict"] == "yes"
+    assert gate({"growth": f"{percent + 1}%"}, cluster).report()["verdict"] == "no"
 
 
 @pytest.mark.parametrize(
@@ -146,10 +144,10 @@ def test_single_database_is_a_doubt_only_outside_a_cloud_pool(labels, verdict):
 @pytest.mark.parametrize(("fail_on", "verdict"), [("down", "yes"), ("blocks-maintenance", "unknown")])
 def test_commands_agree_on_a_node_that_the_autoscaler_replaces(fail_on, verdict):
     """A drained node stays in its group, so only then is the zone of the new node in doubt."""
-    cluster = [m.node(f"{zone}1", zone) for zone in "ab"]
+    cluster = [labeled(m.node(f"{zone}1", zone), CLOUD_POOL) for zone in "ab"]
     cluster += [
         m.storage_class(),
-        *cluster_autoscaler(cluster, 5),
+        status(group(node_group_name("main"), 2)),
         *running(m.stateful_set("db", 1, m.pod_spec(100), zonal=True), "a1"),
     ]
 
@@ -167,3 +165,24 @@ def test_karpenter_launches_no_node_into_a_lost_zone_in_any_order():
     cluster += [*karpenter(cluster, None), *app("web", "a1", "a2", "b1", "b2", cpu=3000)]
 
     assert Case("check --orders 7 --no-fixes", cluster).report()["risks"] == []
+
+
+def test_without_preemption_placeholders_keep_their_nodes():
+    report = Case("simulate --grow 50% --no-preemption", [*NODES, *WEB, *low_priority()]).report()
+
+    assert [entry["workload"]["name"] for entry in report["blocked"]] == ["web"]
+
+
+@pytest.mark.all_orders
+@pytest.mark.parametrize(("new_host", "is_lost"), [("a", False), ("b", True)])
+def test_margin_is_not_lost_if_timing_decides_before_and_after(new_host, is_lost):
+    """`large` survives the loss of node a only if no smaller pod gets to node b first."""
+    cluster = [m.node(name, cpu=cpu) for name, cpu in {"a": 4000, "b": 2000, "c": 1000, "d": 1000}.items()]
+    cluster += [*app("large", "a", cpu=2000), *app("small", "a", cpu=1000)]
+    term = {"matchExpressions": [{"key": m.HOSTNAME, "operator": "In", "values": [new_host]}]}
+    preference = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "preference": term}]}
+    release = [m.deployment("api", 1, m.pod_spec(1000, affinity={"nodeAffinity": preference}))]
+
+    (scenario,) = Case("gate", cluster, release).report()["scenarios"]
+
+    assert bool(scenario["impact"]["lostMargins"]) == is_lost

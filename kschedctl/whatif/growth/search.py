@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 from typing import Final, Generic, TypeVar
 
 from msgspec import Struct
@@ -149,11 +149,20 @@ class GrowthSearch(Generic[T]):
         self._new_nodes_by_pod_count: Counter[int] = Counter()
         self._observer = SILENT
         self._trial_count = 0
+        self._fatal_nodes: set[str] = set()
 
     def run(
-        self, pools: Sequence[MeasuredPool], check: Callable[[GrowthTrial], None], observer: Observer = SILENT
+        self,
+        pools: Sequence[MeasuredPool],
+        surviving: Container[str],
+        check: Callable[[GrowthTrial], None],
+        observer: Observer = SILENT,
     ) -> tuple[GrowthRange[T] | None, dict[str, PoolGrowth[T]]]:
-        """Return the growth of all workloads, and by pool. `check` gets the trials that may rest on assumptions."""
+        """Return the growth of all workloads, and by pool.
+
+        The `surviving` pools are known to survive a node loss today. `check` gets the trials that may rest on
+        assumptions.
+        """
         everything = _Scope(frozenset(workload.key for workload in self.workloads))
         settled = SimulationResult(self.simulator, replace(self._spec, ignore_pending=True), self._session)
         self._observer = observer
@@ -184,7 +193,8 @@ class GrowthSearch(Generic[T]):
         for name, scope in losses.items():
             if today[name].percent <= self._estimates[scope].percent:
                 self._estimates[scope] = replace(today[name], is_estimate=True)
-            after_loss = self._estimates[scope] if today[name].is_estimate else self._confirm(scope)
+            known_to_fit = 0 if name in surviving else -1
+            after_loss = self._estimates[scope] if today[name].is_estimate else self._confirm(scope, known_to_fit)
             after_loss = today[name] if after_loss.percent > today[name].percent else after_loss
             by_pool[name] = PoolGrowth(today[name], after_loss, self._full_pools.get(name))
         return overall, by_pool
@@ -278,11 +288,11 @@ class GrowthSearch(Generic[T]):
         for key in {key for pool in pools for key in pool.workloads} - in_open_pools:
             self._stopped_at.setdefault(key, percent)
 
-    def _confirm(self, scope: _Scope, known_to_fit: int = 0, *, is_required: bool = False) -> GrowthRange[T]:
+    def _confirm(self, scope: _Scope, known_to_fit: int, *, is_required: bool = False) -> GrowthRange[T]:
         """Narrow an estimate down to a growth that fits at once. Unless it `is_required`, only if that is cheap."""
         estimate = self._estimates[scope]
         obstacle = estimate.obstacle
-        fitting = -1 if scope.lost_nodes else known_to_fit
+        fitting = known_to_fit
         failing = obstacle.percent if obstacle else estimate.percent + 1
         candidate = max(estimate.percent, fitting + 1)
         step = _STEP
@@ -291,7 +301,7 @@ class GrowthSearch(Generic[T]):
             return estimate
         while failing - fitting > (1 if is_cheap else max(_STEP, fitting // 10)):
             lowest, highest = self._same_replicas(candidate, fitting, failing)
-            if new_obstacle := self._try_orders(scope, lowest):
+            if new_obstacle := self._try_orders(scope, lowest, stops_at_failure=is_cheap):
                 obstacle = replace(
                     new_obstacle,
                     depends_on_order=new_obstacle.depends_on_order
@@ -302,7 +312,8 @@ class GrowthSearch(Generic[T]):
                 fitting = highest
             candidate = max(failing - step, (fitting + failing) // 2, fitting + 1)
             step *= 2
-        if is_cheap and obstacle is not None and obstacle is estimate.obstacle:
+        # Only for the least growth that fails does it matter whether another order passes.
+        if is_cheap and obstacle is not None and not obstacle.depends_on_order:
             obstacle = self._try_orders(scope, failing) or replace(obstacle, depends_on_order=True)
         return GrowthRange(min(fitting, failing - 1), obstacle)
 
@@ -324,7 +335,7 @@ class GrowthSearch(Generic[T]):
         displaced = len(self.simulator.api_state.pods_on(scope.lost_nodes)) * (100 + percent) // 100
         return 1 + self._added_pods(percent) + displaced + len(self._session.loaded_pods) // _PODS_STARTED_PER_CYCLE
 
-    def _try_orders(self, scope: _Scope, percent: int) -> GrowthObstacle[T] | None:
+    def _try_orders(self, scope: _Scope, percent: int, *, stops_at_failure: bool = False) -> GrowthObstacle[T] | None:
         """Grow at once, in several orders if that is tight. Stop as soon as two of them disagree."""
         cycles = self._cycles(scope, percent)
         cost = cycles * (_COST_WITH_AUTOSCALER if self._session.autoscaling.enabled else 1)
@@ -349,6 +360,8 @@ class GrowthSearch(Generic[T]):
                 )
             obstacle = obstacle or own
             has_passed = has_passed or own is None
+            if obstacle and stops_at_failure:
+                break
             if is_clear or (obstacle and (has_passed or (obstacle.lost_node and seed >= _ORDERS_FOR_FAILED_LOSS))):
                 break
         return obstacle and replace(obstacle, depends_on_order=has_passed)
@@ -373,10 +386,14 @@ class GrowthSearch(Generic[T]):
         if keys := sorted(key for key in trial.affected_workloads if key in workloads):
             return known or GrowthObstacle(percent, keys, self._diagnose(trial, keys[0]))
         is_safe = SpareNodes(trial.simulator).covers_failure
-        for node in (node for node in lost_nodes if not (lost_nodes[1:] and is_safe([node], mode=self._fail_mode))):
+        # A loss that has failed at another growth is the most likely to fail again.
+        for node in sorted(lost_nodes, key=lambda node: node not in self._fatal_nodes):
+            if lost_nodes[1:] and is_safe([node], mode=self._fail_mode):
+                continue
             with trial.simulator.fork() as fork:
                 result = Disruption(RiskEvent.NODE_LOSS, (node,), fail_mode=self._fail_mode).simulate(fork)
                 if keys := harmed_workloads(result):
+                    self._fatal_nodes.add(node)
                     return known or GrowthObstacle(percent, keys, self._diagnose(result, keys[0]), node)
         return None
 

@@ -110,8 +110,8 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
     exposed = {ownership.top_owner(losses[0].pods[0].pod) for losses in before.values()}.union(before)
     workloads = sorted(after.keys() - exposed - added - pending)
     if bystanders := [key for key in workloads if key not in impact.retried]:
-        at_risk = _pending_in_other_orders(impact.before, after[bystanders[0]][0].domain)
-        workloads = [key for key in workloads if key not in at_risk.intersection(bystanders)]
+        unlucky = _decided_by_order(impact, after[bystanders[0]][0].domain).intersection(bystanders)
+        workloads = [key for key in workloads if key not in unlucky]
     if not workloads:
         return
     domain = after[workloads[0]][0].domain
@@ -122,14 +122,22 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
     yield LostMargin(kind, f"If {kind} {domain} fails, pods of {names} {state} ({cause})", workloads[0])
 
 
-def _pending_in_other_orders(before: SimulationResult, domain: str) -> set[WorkloadKey]:
-    """Return the workloads that survived a loss before the change only by luck, and so had no margin to lose."""
-    loss = Disruption.loss_of([domain], before.api_state, FailMode.GONE)
-    workloads: set[WorkloadKey] = set()
-    for seed in range(1, before.session.scheduler.options.orders or DEFAULT_ORDERS):
-        with before.simulator.fork() as fork:
+def _decided_by_order(impact: Impact, domain: str) -> set[WorkloadKey]:
+    """Return the workloads that can fail after a loss without the change, and can survive it with the change."""
+    may_fail_before = set[WorkloadKey]().union(*_pending_by_order(impact.before, domain))
+    if not may_fail_before:
+        return set()
+    return may_fail_before - set.intersection(*_pending_by_order(impact.after, domain))
+
+
+def _pending_by_order(result: SimulationResult, domain: str) -> list[set[WorkloadKey]]:
+    """Return the workloads that the loss of a node or zone leaves short of pods, in each other order of events."""
+    loss = Disruption.loss_of([domain], result.api_state, FailMode.GONE)
+    workloads = []
+    for seed in range(1, result.session.scheduler.options.orders or DEFAULT_ORDERS):
+        with result.simulator.fork() as fork:
             fork.api_state.order = EventOrder(seed)
-            workloads.update(pod.workload for pod in loss.simulate(fork).unscheduled)
+            workloads.append({pod.workload for pod in loss.simulate(fork).unscheduled})
     return workloads
 
 
