@@ -361,15 +361,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, FieldRule]]] = MappingProxyType(
 
 REPLACED_FIELDS: Final = MappingProxyType(
     {
-        m.ObjectMeta: (
-            "name",
-            "namespace",
-            "uid",
-            "labels",
-            "annotations",
-            "kschedctl_digests",
-            "kschedctl_ownership",
-        ),
+        m.ObjectMeta: ("name", "namespace", "uid", "labels", "annotations", "kschedctl_digests"),
         m.FieldOwnership: ("manager", "others"),
         m.OwnerReference: ("name", "uid"),
         m.LabelSelectorRequirement: ("values",),

@@ -239,7 +239,7 @@ CASES["kinds-not-evaluated"] = {
 }
 
 
-def _applied_by_helm(operation, replicas=0):
+def _applied_by_helm(operation, replicas=3):
     """Return the live Deployment, whose replicas `kubectl scale` has set."""
     scale = {"manager": "kubectl", "subresource": "scale", "fieldsV1": {"f:spec": {"f:replicas": {}}}}
     live = annotated(m.deployment("web", replicas, SPEC), HELM)
