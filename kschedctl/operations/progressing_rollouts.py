@@ -14,7 +14,7 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.records import SILENT_GRACE, Records
-from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.whatif.missing_pods import Shortfall
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import revision_of
@@ -79,5 +79,5 @@ def _transient_shortfall(key: WorkloadKey, pod_records: Sequence[PodRecord], ref
         f"The rollout of {key.full_name} is in progress, and all its new pods will fit",
         (f"{state} only until more of the old pods are gone.",),
     )
-    reason = BlockReason(stage, BlockCode.ROLLOUT_IN_PROGRESS, key, wording.reason, wording=wording)
+    reason = BlockReason(stage, "rollout-in-progress", key, wording.reason, wording=wording)
     return Shortfall(key, reason, len(pods) + refused_count, pods, is_certain=False, is_transient=True)

@@ -12,7 +12,6 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import Setting
@@ -21,12 +20,19 @@ from kschedctl.products.start_failures import is_attached_elsewhere, named_volum
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.volumes.multi_attach import AttachConflict, ClaimUsers, are_revisions
 from kschedctl.scheduler.volumes.unscheduled_claims import claim_awaiting_scheduler, pvc_names
-from kschedctl.simulation.records import SILENT_GRACE, STARTING_REASONS, Record, Records, is_supplied, loaded_records
+from kschedctl.simulation.records import (
+    SILENT_GRACE,
+    STARTING_REASONS,
+    Record,
+    Records,
+    is_supplied,
+    loaded_records,
+)
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.start_wording import attached_elsewhere_wording, start_wording, unbound_claim_wording
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.readiness import Revision, is_ready, revision_of, unready_pods_by_revision
+from kschedctl.workloads.readiness import is_ready, revision_of
 
 MULTI_ATTACH_RULE: Final = "multi-attach"
 
@@ -77,7 +83,7 @@ class StartRule:
     def revision_works(self, pod: Pod) -> bool:
         """Return False if no pod of the same revision is ready in the input, and one fails as any new one would."""
         revision = revision_of(pod)
-        siblings = unready_revisions(self._session.autoscaling.loaded).get(revision, ()) if revision else ()
+        siblings = self._session.unready_revisions.get(revision, ()) if revision else ()
         return not any(map(self._shows_broken_revision, siblings))
 
     def attach_conflict(self, pod: Pod) -> AttachConflict | None:
@@ -148,11 +154,6 @@ class StartRule:
             epoch_seconds(replica.metadata.creation_timestamp) or 0 for replica in filter(is_ready, replicas)
         )
         return max(ready_times, default=0) < created_at
-
-
-def unready_revisions(loaded: LoadedCluster) -> dict[Revision, list[Pod]]:
-    """Return the pods of the revisions that have no ready pod in the input. Most clusters have none."""
-    return loaded.cached(unready_revisions, lambda: unready_pods_by_revision(loaded.objects))
 
 
 def _is_lasting(conflict: AttachConflict) -> bool:

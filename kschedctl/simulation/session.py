@@ -43,6 +43,7 @@ from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
 from kschedctl.scheduler.framework.versions import FeatureGates
 from kschedctl.simulation.kubelet import Kubelet
 from kschedctl.simulation.quota import QuotaLedger
+from kschedctl.workloads.readiness import Revision, unready_pods_by_revision
 
 _COPIED_LABELS: Final = (REGION, ZONE)
 """Node labels that the API server copies to a pod when it is bound."""
@@ -258,6 +259,12 @@ class Session:
         """Return a running or pending pod of the loaded cluster, or None."""
         pod_id = self._pod_id_by_name.get((namespace, name))
         return None if pod_id is None else self.cluster.pods.records[pod_id]
+
+    @property
+    def unready_revisions(self) -> dict[Revision, list[Pod]]:
+        """The pods of the revisions that have no ready pod in the input. Most clusters have none."""
+        loaded = self.autoscaling.loaded
+        return loaded.cached(unready_pods_by_revision, lambda: unready_pods_by_revision(loaded.objects))
 
     def find_bound(self, pod: Pod) -> PodRecord | None:
         """Return a loaded or simulated pod that is on a node now, or None if it or its node is not in the cache."""

@@ -69,7 +69,6 @@ class BlockCode(StrEnum):
     OLD_POD_TERMINATING = "old-pod-terminating"
     NEVER_EVICTED = "never-evicted"
     ROLLOUT_STUCK = "rollout-stuck"
-    ROLLOUT_IN_PROGRESS = "rollout-in-progress"
     SCHEDULING_GATE = "scheduling-gate"
     GATED = "gated"
     OTHER_SCHEDULER = "other-scheduler"

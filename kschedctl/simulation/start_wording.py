@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from shlex import join
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording, describe_command, quotation
 from kschedctl.products.start_failures import start_failure_of
-from kschedctl.simulation.records import Record
+
+if TYPE_CHECKING:
+    from kschedctl.simulation.records import Record
 
 _NO_IMAGE: Final = ("the kubelet cannot pull {image}", "Check the image name, registry access and imagePullSecrets")
 _REASON_AND_ADVICE: Final = {

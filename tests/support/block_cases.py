@@ -31,6 +31,10 @@ def scaled_database(is_ready):
     return release(m.stateful_set("db", 2, s.SPEC), cluster=[database, s.pod("db-0", database, ready=is_ready)])
 
 
+def waiting_container(reason):
+    return Case("explain", [*NODES, s.LIVE, s.LIVE_RS, s.pod("web-1", s.LIVE_RS, waiting=reason)])
+
+
 def past_deadline(is_ready):
     deployment, replica_set = s.deployment(
         "web", conditions=[s.condition("Progressing", "False", "ProgressDeadlineExceeded")]
@@ -80,5 +84,6 @@ CASES = {
     "scheduler-error": (preferring_more_than, "1", "one"),
     "unschedulable": (lambda cpu: release(web(1, cpu)), 4000, 4001),
     "returns-to-node": (lambda pod: drain(*app("web", "a1", pod=pod)), {}, TOLERANT | {"nodeSelector": {m.ZONE: "a"}}),
+    "not-started": (waiting_container, None, "ImagePullBackOff"),
     "kubelet-rejected": (lambda cpu: release(web(1, cpu, nodeName="a1")), 4000, 4001),
 }

@@ -17,7 +17,6 @@ from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.objects.wording import Wording, describe_command
-from kschedctl.simulation.pod_start import unready_revisions
 from kschedctl.simulation.records import MAX_AGE, Records, created_after, loaded_records
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.untyped_data import mapping_at
@@ -89,7 +88,7 @@ def _unproven_pods(result: SimulationResult) -> dict[WorkloadKey, Pod]:
     """Return for each workload a running pod that is assumed to become ready, although none of its revision has."""
     api_state = result.api_state
     unproven: dict[WorkloadKey, Pod] = {}
-    for pods in unready_revisions(result.session.autoscaling.loaded).values():
+    for pods in result.session.unready_revisions.values():
         for pod in pods:
             if pod.status.phase == "Running" and api_state.is_available(pod):
                 unproven.setdefault(api_state.original.workload_of(pod), pod)
