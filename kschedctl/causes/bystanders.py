@@ -22,6 +22,7 @@ from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.store import Store
 from kschedctl.whatif.own_nodes import NodeDemands, is_system_node, node_demands
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
@@ -75,12 +76,18 @@ class Bystanders:
         """Return whether a taint is for maintenance, comes from the question, or came after pods that run there."""
         if is_maintenance_taint(taint):
             return True
-        if not isinstance(self._cluster.baseline, LoadedCluster):
+        if not isinstance(baseline := self._cluster.baseline, LoadedCluster):
             return False
-        loaded = loaded_records(self._cluster.baseline).store
+        loaded = loaded_records(baseline).store
         if taint not in (loaded.find(Node, node.name) or node).spec.taints:
             return True
         if is_system_taint(taint.key):  # pods from a cluster's installation often predate this taint
             return False
-        pods = (pod for pod in loaded.pods_on([node.name]) if not (is_static_pod(pod) or is_daemon_set_pod(pod)))
-        return any(not is_tolerated(pod.spec.tolerations, taint) for pod in pods)
+        return baseline.cached((Bystanders, taint), lambda: _came_after_pods(taint, loaded))
+
+
+def _came_after_pods(taint: Taint, loaded: Store) -> bool:
+    """Return whether an ordinary pod runs on a node with a taint that it does not tolerate."""
+    pods = loaded.pods_on([node.name for node in loaded.nodes if taint in node.spec.taints])
+    ordinary = (pod for pod in pods if not (is_static_pod(pod) or is_daemon_set_pod(pod)))
+    return any(not is_tolerated(pod.spec.tolerations, taint) for pod in ordinary)

@@ -157,7 +157,7 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
             message += ", even on a new node"
             overhead = next((fit.overheads[pod_class] for fit in self.known_fits if fit.overheads), "")
             message += f", because {overhead}" if overhead and message.startswith("Insufficient") else ""
-            clause = f'the autoscaler finds "{message}"'
+            clause = overhead or "the pod would not fit on a new one"
         reason = replace(no_scale_up_reason(self.group.name, NoScaleUpCode.INCOMPATIBLE, message), clause=clause)
         # NodeResourcesFit runs after the filters for taints and labels.
         is_too_small = not remedy and any(reason.startswith("Insufficient") for reason in filter_reasons)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kschedctl.causes.base import ComparisonCause, Remark
-from kschedctl.causes.facts import FailedAttempt
+from kschedctl.causes.facts import FailedAttempt, Origin
 from kschedctl.causes.naming import title
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.volumes.unscheduled_claims import pvc_names
 from kschedctl.workloads import WorkloadKey
 
@@ -19,7 +19,7 @@ class SharedClaim(ComparisonCause, frozen=True, kw_only=True):
     Attributes:
         claim: The name of the PVC.
         user: The other workload.
-        node: A node on which that workload uses the PVC.
+        place: The nodes that can reach the volume.
         obstacle: Why this pod cannot run there, as a clause.
     """
 
@@ -28,12 +28,12 @@ class SharedClaim(ComparisonCause, frozen=True, kw_only=True):
     rules_out: frozenset[str] = frozenset({FixKind.STORAGE_CLASS, FixKind.NEW_CLAIM, FixKind.DATA_LOSS})
     claim: str
     user: WorkloadKey
-    node: str
+    place: str
     obstacle: str
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return f"it shares PVC {self.claim} with {self.user.name}, which ties the volume to node {self.node}"
+        return f"it shares PVC {self.claim} with {self.user.name}, which ties the volume to {self.place}"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
@@ -60,13 +60,14 @@ def shared_claim(attempt: FailedAttempt) -> SharedClaim | None:
             obstacle = f"{demand}, which rules out {node}"
         else:
             obstacle = attempt.origins.observed.get(main.cause) or f"node {node} has no {main.cause.key}"
+        volume = attempt.origins.by_cause.get(claim, Origin())
         return SharedClaim(
             code=main.cause.code,
             owner=attempt.origin.owner,
             field=attempt.origin.field or ".".join(map(str, main.field_path)),
-            claim=claim,
+            claim=claim.name,
             user=user,
-            node=node,
+            place=f"nodes {volume.scope}" if volume.scope and not volume.is_on_one_host else f"node {node}",
             obstacle=obstacle,
         )
     return None
@@ -76,11 +77,11 @@ def claim_neighbor(attempt: FailedAttempt) -> Iterator[Remark]:
     """Name the other workload whose use of a PVC confines the pod to nodes that cannot take it now."""
     if use := next(_other_users(attempt), None):
         claim, user, node = use
-        yield Remark("SharedClaim", f"it shares PVC {claim} with {title(user)}, which uses it on {node}")
+        yield Remark("SharedClaim", f"it shares PVC {claim.name} with {title(user)}, which uses it on {node}")
 
 
-def _other_users(attempt: FailedAttempt) -> Iterator[tuple[str, WorkloadKey, str]]:
-    """Yield each PVC that confines the pod, with another workload that mounts it, and the node where it does."""
+def _other_users(attempt: FailedAttempt) -> Iterator[tuple[Cause, WorkloadKey, str]]:
+    """Yield the rejection for each PVC that confines the pod, another workload that mounts it, and its node."""
     for limit in attempt.narrowing.limits:
         if limit.cause.code != CauseCode.VOLUME_TOPOLOGY:
             continue
@@ -88,4 +89,4 @@ def _other_users(attempt: FailedAttempt) -> Iterator[tuple[str, WorkloadKey, str
             for record in attempt.pods_on([node]):
                 is_user = record.namespace == limit.cause.namespace and limit.cause.name in pvc_names(record.pod)
                 if is_user and (user := attempt.owner_of(record)) != attempt.workload:
-                    yield limit.cause.name, user, node
+                    yield limit.cause, user, node
