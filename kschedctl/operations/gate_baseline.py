@@ -54,6 +54,8 @@ _LASTING_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
 """The workloads that a snapshot has once they are applied. Jobs expire, and custom resources are not read."""
 _HELM_FAILURES: Final = ("object-exists", "apply-rejected", "helm-wait-times-out")
 """The unknowns with which every upgrade of a Helm release may fail, whatever it changes."""
+_CAUSED_BY_DRIFT: Final = ("apply-conflict",)
+"""The blockers that arose after the base revision was deployed. The next apply fails, whatever it changes."""
 
 
 @contextmanager
@@ -143,6 +145,8 @@ class Baseline(Struct, frozen=True, dict=True):
         def is_excused(caveat: Caveat) -> bool:
             if caveat.blocks and caveat.stage == "apply" and not changed.isdisjoint(_keys(caveat)):
                 return False  # the change itself is refused
+            if caveat.code in _CAUSED_BY_DRIFT and not self._scope.is_helm:
+                return False  # kubectl applies all manifests at once, and Helm only those of one release
             is_refusal = caveat.code in _HELM_FAILURES or (caveat.blocks and caveat.stage == "apply")
             if caveat.is_open and caveat.code in ("config-missing", "service-account-missing"):
                 is_refusal = _keys(caveat) <= unchanged  # the chart has it, but in the wrong phase

@@ -127,6 +127,24 @@ def test_field_of_another_manager_changes_only_by_force(manager, operation, expe
     assert gate([live], [web(replicas=2, env=[VARIABLE], image="app:2")]) == PASSES
 
 
+def test_base_revision_does_not_excuse_a_conflict():
+    live = web(managed("kubectl", "Apply", SCALED), replicas=2)
+
+    assert gate([live], [web(), web(name="new")], [web()]) == {"apply-conflict"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_base", [True, False])
+@pytest.mark.parametrize(("old_mode", "expected"), [("a", True), ("b", False)])
+def test_client_side_apply_fails_on_a_change_between_repeated_variables(old_mode, expected, has_base):
+    old = [VARIABLE, {"name": "MODE", "value": old_mode}]
+    new = [VARIABLE, {"name": "MODE", "value": "b"}, VARIABLE | {"value": "other"}]
+
+    findings = gate([web({"uid": "1"}, env=old)], [web(env=new)], [web(env=old)] if has_base else None)
+
+    assert ("apply-may-fail" in findings) is expected
+
+
 def test_stored_ownership_has_neither_names_nor_values():
     live = web(managed("helm", "Apply", SET_ENV), env=[VARIABLE])
 

@@ -65,7 +65,7 @@ def _add_worker(release, variables):
 
 
 _FLAWS = {
-    "repeated variable": lambda r: r.container["env"].append({"name": "LOG_LEVEL", "value": "debug"}),
+    "repeated variable": lambda r: r.container["env"].insert(1, {"name": "LOG_LEVEL", "value": "debug"}),
     "repeated port": lambda r: r.container["ports"].append({"name": "web", "containerPort": 80, "protocol": "TCP"}),
     "repeated pull secret": lambda r: r.pod["imagePullSecrets"].append({"name": "registry"}),
     "repeated host alias": lambda r: r.pod["hostAliases"].append({"ip": "10.1.1.1", "hostnames": ["cache"]}),
@@ -130,7 +130,11 @@ def generate(seed):
         _HARMLESS[edit](release)
     if release.is_healthy and rng.random() < 0.3:
         release.tool = "client-side helm"
-    if not release.is_healthy or release.tool == "client-side helm":
+    if seed % 50 == 49:
+        release.tool = "client-side helm"
+        release.edits.append("new variable between repeated ones")
+        release.container["env"] += [{"name": "MODE", "value": "a"}, {"name": "LOG_LEVEL", "value": "debug"}]
+    elif not release.is_healthy or release.tool == "client-side helm":
         fault = sorted(_FAULTS)[seed // 2 % len(_FAULTS)]
         release.edits.append(fault)
         _FAULTS[fault](release)

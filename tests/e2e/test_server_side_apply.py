@@ -35,6 +35,7 @@ def deploy(cluster, release, objects):
     )
 
 
+@pytest.mark.timeout(1800)
 def test_gate_agrees_on_100_generated_releases(cluster):
     if not HELM or not subprocess.check_output([HELM, "version", "--short"]).startswith(b"v4."):
         pytest.skip("needs Helm 4")
@@ -56,7 +57,9 @@ def test_gate_agrees_on_100_generated_releases(cluster):
         upgrade = deploy(cluster, release, release.head)
         is_applied = upgrade.returncode == 0
         outcomes[release.tool, "applied" if is_applied else "rejected", report["verdict"]] += 1
-        if report["verdict"] != ("yes" if is_applied else "no") or is_applied != release.is_healthy:
+        # A snapshot lacks the variables that decide whether a client-side patch fails.
+        rejection = "unknown" if release.tool == "client-side helm" else "no"
+        if report["verdict"] != ("yes" if is_applied else rejection) or is_applied != release.is_healthy:
             differences.append(f"{release.name} {release.tool} {release.edits}: {report['verdict']} {upgrade.stderr}")
     print(*sorted(outcomes.items()), sep="\n")
 

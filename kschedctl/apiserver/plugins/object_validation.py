@@ -56,9 +56,12 @@ class ObjectValidation(AdmissionPlugin):
         violations = [] if request.is_answered else list(self._invalid_fields(request))
         yield from violations
         if request.method and not any(violation.is_certain for violation in violations):
+            from kschedctl.apiserver.client_side_apply import patch_order_doubts
             from kschedctl.apiserver.server_side_apply import apply_violations
 
             yield from apply_violations(request, request.method, self.inputs.release)
+            if request.method.is_server_side is False and not request.may_recreate:
+                yield from patch_order_doubts(request.document or {}, request.old_object, self.inputs.release)
 
     def _invalid_fields(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
         obj = request.submitted or request.object
