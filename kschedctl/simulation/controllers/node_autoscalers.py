@@ -39,7 +39,6 @@ from kschedctl.simulation.controllers.node_boot import MAX_NEW_NODES, MAX_RETRIE
 from kschedctl.simulation.nodes import launch_nodes
 from kschedctl.simulation.store import Key
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.simulation.zone_outages import zones_down_in
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 ScaleUpPass = Callable[[ApiState, Sequence[TrackedPod]], ScaleUp]
@@ -112,6 +111,8 @@ class NodeAutoscalers(Controller):
         self._unschedulable_pods = unschedulable_pods(api_state)
         _override_limits(api_state)
         if self._unschedulable_pods:
+            from kschedctl.simulation.zone_outages import zones_down_in  # most commands add no nodes
+
             api_state.fail_domains((ZONE, zone) for zone in zones_down_in(api_state.autoscaling.loaded))
         unrelated = [pod for pod in self._unschedulable_pods if pod.key in api_state.autoscaling.unrelated_pods]
         if len(unrelated) == len(self._unschedulable_pods):
