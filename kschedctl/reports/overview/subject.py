@@ -50,7 +50,7 @@ def overview_subject(report: CapacityOverview) -> ScreenSubject:
 
     def state(entry: Blocked) -> str:
         if report.changes_fit and report.simulated_answer() == "no":
-            return f"{fullness}, and no growth fits for {short_name(entry.workload)}"
+            return f"{fullness}, and {short_name(entry.workload)} cannot grow"
         return f"After the changes, {predicted_state(entry)}"
 
     return ScreenSubject(
