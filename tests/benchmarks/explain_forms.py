@@ -70,7 +70,7 @@ def main() -> None:
             baseline = baseline or run
             cpu_ratio = run.processor / baseline.processor
             memory_ratio = run.megabytes / baseline.megabytes
-            print(f"{form:24}{run.processor:.2f} s ({cpu_ratio:.2f}x), {run.megabytes:.0f} MB ({memory_ratio:.2f}x)")
+            print(f"{form:24}{run.processor:.2f} s ({cpu_ratio:.2f}x), {run.megabytes:.0f} MB ({memory_ratio:.3f}x)")
             is_answered = words in " ".join(run.output.split())
             if cpu_ratio > MAX_CPU_RATIO or memory_ratio > MAX_MEMORY_RATIO or not is_answered:
                 failed.append(form)

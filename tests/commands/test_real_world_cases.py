@@ -112,7 +112,7 @@ _OTHERS = {
     ),
     "07-descheduler-zone-vs-host-loop": (
         ("explain", "pod/api-r1-4"),
-        ["can be scheduled on za-", "next best node, za-0: PodTopologySpread +200"],
+        ["runs on zb-0, and would move to za-", "next best node, za-0: PodTopologySpread +200"],
     ),
     "15-rollout-rwo-multiattach": (
         ("simulate", "pod.yaml", "--rollout", "rolling"),
