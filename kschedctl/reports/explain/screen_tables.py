@@ -44,7 +44,8 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
         yield members_table(report.group, is_brief=True)
     if report.scored and report.nodes:
         yield replace(scores_table(report, registry), notes=(), min_rows=2)
-    if report.reasons:
+    is_daemon_set = report.running is not None and report.running.workload.kind == "DaemonSet"
+    if report.reasons and not (is_daemon_set and report.scheduled):  # each of its pods has only one node
         yield MediaSpecificBlock(DEFAULT_MEDIA, partial(short_reasons_table, report))
     if report.verdict != "no":
         yield FactList.from_pairs(equivalent_pod_rows(report.pod))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -35,6 +36,8 @@ from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.scheduler.plugins.registry import IN_TREE
+
+_MAX_OTHER_RESULTS: Final = 3
 
 
 def _passes_alone(report: Explanation) -> bool:
@@ -219,8 +222,12 @@ def _other_pods_text(reports: Sequence[Explanation], answer: Answer) -> Iterator
     """Mention the pods that are neither a cause nor a doubt."""
     blocked = {entry.workload for entry in answer.blocked}
     unaffected = (report for report in reports if named(workload_of_pod(report.pod)) not in blocked)
-    if fitting := [pod_title(report.pod) for report in unaffected if _fits(report)]:
+    if fitting := [pod_title(report.pod) for report in unaffected if _fits(report) and report.running is None]:
         yield f"A node fits now for {format_names(fitting, 2)}."
+    # A pass lists other evictions as notes, which a failure leaves out.
+    existing = [report for report in reports if report.running or (report.eviction and answer.simulated == "no")]
+    for report in list(filter(leads_with_present, existing))[:_MAX_OTHER_RESULTS]:
+        yield f"{explain_subject(report).result}."
     waiting = [
         report.pod.full_name
         for report in reports
