@@ -64,16 +64,21 @@ def _analyzed_workloads(_: ClusterInput) -> dict[tuple[WorkloadKey, bool], Runni
 
 def running_pods(store: Store, key: WorkloadKey) -> RunningPods:
     """Count the pods of a workload by state, node and zone."""
-    pods = bound_pods(store, key)
-    nodes = filter(None, (store.find(Node, pod.spec.node_name) for pod in pods))
+    all_pods = store.descendant_pods(key)
+    terminating = [pod.name for pod in all_pods if pod.is_terminating]
+    pods = [pod for pod in all_pods if pod.spec.node_name and not pod.is_terminating]
+    unready = [pod.name for pod in pods if not is_ready(pod)]
+    node_names = [pod.spec.node_name for pod in pods]
+    nodes = filter(None, (store.find(Node, name) for name in set(node_names)))
+    zones = {node.name: node.metadata.labels[ZONE] for node in nodes if ZONE in node.metadata.labels}
     return RunningPods(
         workload=named(key),
-        ready=sum(map(is_ready, pods)),
+        ready=len(pods) - len(unready),
         desired=_desired_pods(store, key),
-        nodes=_counted([pod.spec.node_name for pod in pods]),
-        zones=_counted([node.metadata.labels[ZONE] for node in nodes if ZONE in node.metadata.labels]),
-        unready=[pod.name for pod in pods if not is_ready(pod)],
-        terminating=[pod.name for pod in store.descendant_pods(key) if pod.is_terminating],
+        nodes=_counted(node_names),
+        zones=_counted([zones[name] for name in node_names if name in zones]),
+        unready=unready,
+        terminating=terminating,
     )
 
 
@@ -90,11 +95,12 @@ def _desired_pods(store: Store, key: WorkloadKey) -> int | None:
 
 
 def _with_unevenness(running: RunningPods, cluster: Cluster, key: WorkloadKey, with_fixes: bool) -> RunningPods:
+    """Add how the pods are uneven. While some are missing or a rollout is under way, the placement is not final."""
+    if running.ready < (running.desired or 0) or key.kind in BATCH_KINDS:
+        return running
     store = cluster.records.store
     pods = bound_pods(store, key)
-    # While pods are missing or a rollout is under way, the placement is not final.
-    is_settled = len(pods) >= (running.desired or 0) and len(set(map(revision_of, pods))) == 1
-    if not is_settled or key.kind in BATCH_KINDS or not is_recreated(pods[0]):
+    if len(set(map(revision_of, pods))) != 1 or not is_recreated(pods[0]):
         return running
     if not store.nodes or (distribution := uneven_distribution(store, pods)) is None:
         return running

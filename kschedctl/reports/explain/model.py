@@ -17,6 +17,11 @@ from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.node_details import NodeStory
 from kschedctl.reports.explain.plugin_context import BackgroundReport
 from kschedctl.reports.explain.pod_group_report import GroupReport
+from kschedctl.reports.explain.preemption_model import PreemptionCandidate as PreemptionCandidate
+from kschedctl.reports.explain.preemption_model import PreemptionFailure as PreemptionFailure
+from kschedctl.reports.explain.preemption_model import PreemptionReport as PreemptionReport
+from kschedctl.reports.explain.preemption_model import SparedPod as SparedPod
+from kschedctl.reports.explain.preemption_model import Victim as Victim
 from kschedctl.reports.explain.present_model import PastEvictionReport, ReplicaFit, RunningPods
 from kschedctl.reports.explain.queue_state import QueueState
 from kschedctl.reports.free_capacity.model import NodeRoom
@@ -199,58 +204,6 @@ class Event(ReportObject, frozen=True, kw_only=True):
     def truncated(self) -> bool:
         """Whether the event holds less than the condition."""
         return self.note != self.message
-
-
-class Victim(ReportObject, frozen=True, kw_only=True):
-    """A pod that would be evicted."""
-
-    namespace: Annotated[str, doc("Namespace.")]
-    name: Annotated[str, doc("Name.")]
-    priority: Annotated[int, doc("Priority.")]
-    breaks_budget: Annotated[bool, doc("Whether its eviction violates a PodDisruptionBudget.")]
-    unmanaged: Annotated[bool, doc("Whether it has no controller to recreate it.")] = False
-    controller_kind: Annotated[str, doc("The kind of its controller. Empty if it has none.")] = ""
-
-
-class SparedPod(ReportObject, frozen=True, kw_only=True):
-    """A pod that a PodDisruptionBudget keeps from being the victim."""
-
-    pod: Annotated[str, doc("namespace/name.")]
-    node: Annotated[str, doc("Its node.")]
-    priority: Annotated[int, doc("Priority.")]
-    pdb: Annotated[str, doc("namespace/name of the PDB.")]
-
-
-class PreemptionCandidate(ReportObject, frozen=True, kw_only=True):
-    """A node on which the pod fits after preemption."""
-
-    node: Annotated[str, doc("Name of the node.")]
-    victims: Annotated[list[Victim], doc("The most important first.")]
-    pdb_violations: Annotated[int, doc("Number of victims whose eviction violates a PDB.")]
-    lost_by: Annotated[str | None, doc("The criterion on which it lost. Null if it can be chosen.")]
-
-
-class PreemptionFailure(ReportObject, frozen=True, kw_only=True):
-    """A node on which the pod does not fit even without lower-priority pods."""
-
-    node: Annotated[str, doc("Name of the node.")]
-    plugin: Annotated[str, doc("The plugin that still rejects it. Empty if there are no victims.")]
-    code: Annotated[Code, doc("Its code.")]
-    reasons: Annotated[list[str], doc("Its reasons.")]
-
-
-class PreemptionReport(ReportObject, frozen=True, kw_only=True):
-    """The preemption result for an unschedulable pod."""
-
-    eligible: Annotated[bool, doc("Whether the pod may preempt at all.")]
-    nominated: Annotated[str | None, doc("The nominated node.")]
-    chosen: Annotated[list[str], doc("The best candidates, any of which may be nominated.")]
-    candidates: Annotated[list[PreemptionCandidate], doc("Nodes on which preemption helps. Empty with -q.")]
-    failed: Annotated[
-        list[PreemptionFailure], doc("Nodes on which preemption was tried and does not help. Empty with -q.")
-    ]
-    message: Annotated[str, doc("kube-scheduler's message if no node is nominated.")]
-    spared: Annotated[list[SparedPod], doc("Up to two protected pods of lower priority than a victim.")] = []
 
 
 class ReasonDifference(ReportObject, frozen=True):
