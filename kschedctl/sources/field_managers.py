@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from hashlib import sha256
 from typing import Any, Final
 
 from kschedctl.objects.meta import FieldOwnership
@@ -35,6 +34,8 @@ def value_digest(path: KeyedPath, value: object) -> str:
 
 
 def _digest(data: object) -> str:
+    from hashlib import sha256  # slow to import, and a new object has no managers
+
     return sha256(json.dumps(data, sort_keys=True, default=str).encode()).hexdigest()
 
 
