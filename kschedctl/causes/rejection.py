@@ -228,8 +228,10 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             if nodes := [node for node in reason.nodes if node not in named]:
                 named.update(nodes)
                 values = placeholders(reason, NamedNodes(nodes))
-                is_system = is_system_taint(reason.cause.key) and not counts_nodes
-                if not (is_system or reason.cause.code in SHORTAGES or reason.cause in self.origins.causes_in_scope):
+                if is_system_taint(reason.cause.key):
+                    text = f"the taint {reason.cause.key} reserves {values['nodes']} for system pods"
+                    yield Remark("Selection", text, is_aside=not counts_nodes)
+                elif reason.cause.code not in SHORTAGES and reason.cause not in self.origins.causes_in_scope:
                     yield Remark("Selection", wording_of(reason)[0].format_map(values))
 
     def _further_shortages(self) -> Iterator[Remark]:

@@ -139,8 +139,8 @@ def test_daemon_set_names_its_priority_and_all_short_nodes():
 
     cause = cause_of("explain", [*WORKERS, agent, *pods, *app("db", "a1", "b1", cpu=3800)])
 
-    assert "a1 and b1" in cause["reason"]
-    assert "priority 0" in " ".join(cause["evidence"])
+    assert "priority of 0" in cause["reason"]
+    assert "a1 and b1" in cause["evidence"][0]
 
 
 def refusal(pool, code, **fields):

@@ -221,16 +221,16 @@ class _Search:
         return total_distance(lasting) + is_full - _TOLERATED_TAINT_BONUS * is_tolerated
 
     def _rank(self, candidate: _Candidate) -> tuple[int, ...]:
-        assert candidate.node is not None
-        name = candidate.node.name
-        size = candidate.mismatches[0].amount
-        has_sibling = name in self._facts.sibling_nodes
+        """Order nodes by their distance, and equally close ones by the signs that they are meant for the pod."""
+        node = candidate.node
+        assert node is not None
         return (
             self._distance(candidate),
-            name not in self._main_nodes,
-            not has_sibling,
+            node.name not in self._main_nodes,
+            node.name not in self._facts.sibling_nodes,
             not candidate.is_eligible,
-            -size,
+            -candidate.mismatches[0].amount,
+            not self._facts.demands.singles_out(node),
         )
 
     def _changes_on_closed_nodes(self, best: _Candidate) -> Iterator[Mismatch]:

@@ -46,13 +46,16 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
 
 
 def low_priority(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Say that a DaemonSet pod's priority is too low to free its node, which is how such pods usually get one."""
+    """Lead with the fact that a DaemonSet pod's priority is too low to free its node."""
     pod = attempt.decision.pod
     if not attempt.origins.daemon_set or attempt.main.cause.code not in SHORTAGES or attempt.main.too_large:
         return
     priorities = [record.priority for record in attempt.pods_on(attempt.nodes) if is_movable(record)]
-    if priorities and min(priorities) >= pod.priority:
-        yield Remark("LowPriority", f"the DaemonSet has priority {pod.priority}, too low to preempt any pod there")
+    # Any other priority was chosen on purpose.
+    if pod.priority == 0 and priorities and min(priorities) >= pod.priority:
+        lack = "pod slots" if attempt.main.cause.code == CauseCode.TOO_MANY_PODS else attempt.main.cause.key
+        reason = f"other pods hold the {lack} it needs, and its priority of {pod.priority} is too low to preempt them"
+        yield Remark("LowPriority", "", reason=reason)
 
 
 def with_other_short_nodes(cause: BlockCause, facts: PodFacts) -> BlockCause:
