@@ -146,7 +146,8 @@ class DrainSimulation(SimulationResult):
     def awaited_pods(self) -> list[TrackedPod]:
         """The pods that were pending anyway, and that a blocking PDB waits for."""
         names = {name for pdb in self.blocking_pdbs for name in pdb.pending_pods}
-        return [pod for pod in self.tasks if pod in self._already_pending_pods and pod.name in names]
+        awaited = (pod for pod in self.tasks if pod.name in names)
+        return [pod for pod in awaited if pod.was_pending or pod in self._already_pending_pods]
 
     @property
     def unscheduled(self) -> list[TrackedPod]:
