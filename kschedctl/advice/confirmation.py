@@ -111,9 +111,7 @@ class Confirmation:
         session = self._trials.question.session
         if session.autoscaling.enabled or not session.has_autoscaler or fix.steps[0] not in self.blocked.own_steps:
             return None
-        step = ChangeStep(
-            FixKind.AUTOSCALE, changes=(CountNewNodes(),), consequence="Pass --autoscale to count new nodes."
-        )
+        step = ChangeStep(FixKind.AUTOSCALE, changes=(CountNewNodes(),))
         retried = self._tried(replace(fix, steps=(*fix.steps, step)))
         return retried if retried is not None and retried.verification.unscheduled_replicas == 0 else None
 

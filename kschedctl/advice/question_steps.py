@@ -124,7 +124,6 @@ def autoscaler_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         steps = tuple(_pool_limit_step(limits, failures.steps) for limits in limits_by_pool.values())
         note = f"That adds the cost of {plural(len(raised[1].scale_up.nodes), 'node')}."
         if not session.autoscaling.enabled:
-            note += " Pass --autoscale to count new nodes."
             steps = (*steps[:-1], replace(steps[-1], changes=(*steps[-1].changes, CountNewNodes())))
         yield tuple(replace(step, consequence=note) for step in steps)
     if outcome.scale_up.nodes and not session.autoscaling.enabled:
@@ -372,6 +371,22 @@ def _add_nodes_step(failures: Failures, additions: Iterable[tuple[NodeType, str,
         risk=Risk.TRADE_OFF if moves_port else None,
         consequence=HOST_PORT_MOVES if moves_port else "",
         changes=tuple(
-            replace_change(node_type.add_nodes_change(zone, count), first=True) for node_type, zone, count in additions
+            replace_change(_like_node_in(zone, node_type, failures).add_nodes_change(zone, count), first=True)
+            for node_type, zone, count in additions
         ),
     )
+
+
+def _like_node_in(zone: str, node_type: NodeType, failures: Failures) -> NodeType:
+    """Base a type on an equal node of the zone. Without a pool, the instruction names the node to copy."""
+    nodes = failures.definitions.cluster.nodes
+    model = next((node for node in nodes if node.name == node_type.like), None)
+    if model is None or node_pool(model) or model.metadata.labels.get(ZONE, "") == zone:
+        return node_type
+    pods = [pod.pod for _, pod in failures.workloads.values()]
+    for node in nodes:
+        if node.metadata.labels.get(ZONE) == zone and node.status.allocatable == model.status.allocatable:
+            kinds = own_node_types([model, node], pods).shapes
+            if len(kinds) == 1 and zone in kinds[0].zones:
+                return replace(node_type, like=node.name)
+    return node_type

@@ -247,7 +247,9 @@ def _change_in(fix: Fix, target: PatchTarget) -> str:
 def _consequences(fix: Fix, target: PatchTarget, changes: Sequence[Change]) -> list[str]:
     """Return what to expect from a fix for one workload, as clauses. `changes` are its public changes."""
     result = fix.verification
-    clauses = [*(step.effect for step in fix.steps), *_displacements(fix)]
+    # A step that only counts an autoscaler's nodes asks nothing of the reader.
+    steps = (step for step in fix.steps if step.text or step.kind is not FixKind.AUTOSCALE)
+    clauses = [*(step.effect for step in steps), *_displacements(fix)]
     clauses.append(deletion_clause(changes))
     if result.restarts and target.file is None:
         clauses.append(f"the rollout restarts {plural(result.restarts, 'pod')}")

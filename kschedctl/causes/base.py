@@ -47,6 +47,7 @@ class Remark(Struct, frozen=True):
         is_aside: Whether it does not explain the headline, so that the default view leaves it out.
         stated_change: The end of the path of a field whose earlier and present values it gives.
         requirement: The requirement of the pod that it names, so that no other sentence has to.
+        headline_clause: What a headline adds to the filter's words, if this fact is the other half of the cause.
     """
 
     code: str
@@ -61,6 +62,7 @@ class Remark(Struct, frozen=True):
     is_aside: bool = False
     stated_change: str = ""
     requirement: str = ""
+    headline_clause: str = ""
 
 
 class BlockCause(Struct, frozen=True, kw_only=True):

@@ -51,6 +51,7 @@ _SELF_EXPLAINING: Final = (
 """The causes to whose clause the plugin's own text adds nothing."""
 _BESIDE_A_COMPARISON: Final = ("Selection", "Contradiction", "UnmatchedVolume", "IdleNodes", "OtherPool", "NodeLabels")
 _ABOUT_CLOSED_NODES: Final = ("CordonedNodes", "IdleNodes", "LostZone", "NodesDown", "SomeNodesDown")
+_MAX_REASON_LENGTH: Final = 100
 MAX_OBSTACLES: Final = 3
 
 
@@ -116,7 +117,11 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return self.lead.reason if self.lead else self.symptom_text()
+        if self.lead:
+            return self.lead.reason
+        clauses = [self.symptom_text(), *(remark.headline_clause for remark in self.surroundings)]
+        text = ", and ".join(filter(None, clauses))
+        return text if len(text) <= _MAX_REASON_LENGTH else clauses[0]
 
     def symptom_text(self) -> str:
         """Word the first obstacle."""

@@ -76,6 +76,7 @@ class CheckResult(Struct, frozen=True):
         command: Iterable[str] = (),
         evidence: Iterable[str] = (),
         commands: Iterable[str] = (),
+        follows_state: bool = False,
     ) -> Finding:
         """Return a finding of this check."""
         weight = weight or self.weight
@@ -98,6 +99,7 @@ class CheckResult(Struct, frozen=True):
             tuple(filter(None, evidence)),
             tuple(commands),
             asides=asides,
+            follows_state=follows_state,
         )
 
 
@@ -119,6 +121,7 @@ class Finding(Struct, frozen=True):
         diagnosis: Replaces `evidence` on the screen. `full_message` stays comparable with that of a base revision.
         asides: The sentences of the evidence that only repeat `message`. The default view leaves them out.
         alternative: Replaces the check's `alternative`.
+        follows_state: Whether a headline says what happens to the blocked workload before it gives `message`.
     """
 
     check: CheckResult
@@ -135,6 +138,7 @@ class Finding(Struct, frozen=True):
     diagnosis: tuple[str, ...] = ()
     asides: tuple[str, ...] = ()
     alternative: str = ""
+    follows_state: bool = False
 
     @property
     def full_message(self) -> str:

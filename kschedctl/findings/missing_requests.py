@@ -6,6 +6,7 @@ node has no room for even a small request, or if an autoscaler ignores many of t
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -19,7 +20,9 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.resource_index import CPU, MEMORY
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.session import Session
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.workloads.pod_template import template_path
 
 _MIN_PODS_FOR_NOTE: Final = 5
 _MIN_PODS_FOR_HEADLINE: Final = 10
@@ -44,21 +47,35 @@ def missing_request_findings(
     )
     evidence = [f"Such pods fit until a node reaches its pod limit{consequence}."]
     pile_size, pile_row = max((_pile_size(cluster, row, pods), row) for row, pods in pods_by_row.items())
-    pile = f"{subject}, and {pile_size:,} such pods share {cluster.nodes.names[pile_row]}"
+    pile_node = cluster.nodes.names[pile_row]
     if pile_size >= _MIN_PODS_FOR_HEADLINE:
-        step = "Set resources.requests to the cpu and memory that the pods use"
-        yield check.finding(pile, workloads, evidence=evidence, next_step=step)
+        yield check.finding(
+            f"{pile_size:,} pods pile up on {pile_node} because they request no cpu or memory",
+            workloads,
+            evidence=evidence,
+            place=session.admission_inputs.release.locate_field(
+                workloads[0], (*template_path(workloads[0].kind), "spec", "containers", 0, "resources")
+            ),
+            next_step=_request_step(workloads),
+            commands=[shlex.join(["kubectl", "top", "pods", "--containers", "-n", workloads[0].namespace])],
+        )
         return
     full_nodes = (text for row in pods_by_row for text in _full_node_texts(cluster, row))
     if full_node := next(full_nodes, None):
         message = f"{subject}, which is why a pod fits on {full_node}"
     elif pile_size >= _MIN_PODS_FOR_NOTE:
-        message = pile
+        message = f"{subject}, and {pile_size:,} such pods share {pile_node}"
     elif session.has_autoscaler and sum(map(len, pods_by_row.values())) >= _MIN_PODS_FOR_NOTE:
         message = f"{subject}, so the load of these pods adds no node"
     else:
         return
     yield replace(check, summary="").finding(message, workloads, evidence=evidence)
+
+
+def _request_step(workloads: Sequence[WorkloadKey]) -> str:
+    """Ask for requests. Only a measurement gives their values, so there is no change to test."""
+    names = format_names([workload.in_words for workload in workloads], 1)
+    return f"Add resources.requests for cpu and memory to the manifest of {names}. Take the values from running pods"
 
 
 def _is_movable_without_requests(pod: PodRecord) -> bool:

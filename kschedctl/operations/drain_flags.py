@@ -28,15 +28,26 @@ def with_passing_flags(
     needed = _needed_options(report, result)
     lacking = [option for option in needed if not getattr(result.drain_options, option)]
     with candidate_errors():
-        if lacking and ask_with(dict.fromkeys(lacking, True)).verdict != "no":
+        if lacking and _is_drained(trial := ask_with(dict.fromkeys(lacking, True)), lacking):
             words = ["kubectl", "drain", *report.nodes, *(_FLAG_BY_OPTION[option] for option in needed)]
             if pod_selector:
                 words.append(f"--pod-selector={pod_selector}")
             if result.drain_options.grace_period is not None:
                 words.append(f"--grace-period={result.drain_options.grace_period}")
             added_flags = [_FLAG_BY_OPTION[option] for option in lacking]
-            return replace(report, passes_with=PassingDrain(added_flags=added_flags, command=shlex.join(words)))
+            passing = PassingDrain(
+                added_flags=added_flags, command=shlex.join(words), leaves_pods_pending=trial.verdict == "no"
+            )
+            return replace(report, passes_with=passing)
     return report
+
+
+def _is_drained(trial: Drain, added_options: list[str]) -> bool:
+    """Return whether a drain passes. If it bypasses the PDBs of the only node, it just has to empty that node."""
+    if trial.verdict != "no":
+        return True
+    has_blocker = bool(trial.blocked) or any(caveat.blocks for caveat in trial.cluster.caveats)
+    return "disable_eviction" in added_options and not has_blocker
 
 
 def _needed_options(report: Drain, result: DrainSimulation) -> list[str]:

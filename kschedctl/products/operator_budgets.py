@@ -42,8 +42,8 @@ LIFTED_BUDGETS: Final = (
     LiftedBudget(
         "Longhorn",
         {"longhorn.io/component": "instance-manager"},
-        "deletes the PDB",
-        condition="the node's volumes detach and its Node Drain Policy allows it, "
+        "releases the node",
+        condition="its volumes detach and the Node Drain Policy allows it, "
         "which by default needs a healthy replica of each volume elsewhere",
         next_step="Check Longhorn's node-drain-policy Setting, and give each volume whose only replica is on the node "
         "a replica elsewhere. Longhorn recreates a deleted PDB",

@@ -125,7 +125,7 @@ def wording_of(finding: Caveat) -> Wording | None:
         tuple(finding.evidence),
         finding.next_step,
         tuple(finding.commands),
-        names_workload=True,
+        names_workload=not finding.follows_state,
         asides=tuple(finding.asides),
     )
 

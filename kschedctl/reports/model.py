@@ -76,6 +76,7 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     commands: Annotated[list[str], doc("Shell commands for `nextStep`. They were not simulated.")] = []
     asides: Annotated[list[str], doc("The sentences of `evidence` that the default view leaves out.")] = []
     alternative: Annotated[str, doc("What to do if the change is meant to stay. May be empty.")] = ""
+    follows_state: Annotated[bool, doc("Whether a headline names the blocked workload before `reason`.")] = False
     asks_for_edit: Annotated[bool, doc("Whether `nextStep` edits `source`, and `commands` only show the rule.")] = (
         False
     )

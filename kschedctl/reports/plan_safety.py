@@ -56,7 +56,7 @@ def safety_sentences(safety: PlanSafety) -> Iterator[str]:
     """Say what a plan survives, and what fails with or without it."""
     names = workload_names(safety.already_failing)
     if safety.as_today and safety.already_failing:
-        yield f"Afterward, all pods come back from a node loss, except those of {names}, as today."
+        yield f"With this plan, a node failure leaves only {names} short of pods, as it does today."
     elif safety.as_today:
         yield "Afterward, all pods still come back from the loss of any one node."
     elif safety.already_failing:

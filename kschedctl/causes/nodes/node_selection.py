@@ -315,6 +315,7 @@ def _cordoned(nodes: Sequence[str], idle: Sequence[str]) -> Remark:
         f"only a cordon keeps it off {_empty_nodes_text(idle) if idle else NamedNodes(nodes)}",
         f"Uncordon {nodes_phrase(idle)}, unless maintenance is still going on" if idle else "",
         commands=(kubectl_command("uncordon", *idle),) if idle else (),
+        headline_clause=f"{NamedNodes(nodes).are} cordoned",
     )
 
 

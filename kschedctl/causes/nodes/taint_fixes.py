@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
+from kschedctl.causes.facts import is_movable
 from kschedctl.causes.nodes.managed_labels import is_maintenance_taint, is_managed_label
 from kschedctl.causes.nodes.node_affinity_fixes import selects_pool, selects_value
 from kschedctl.causes.nodes.node_state import FAULT_REPAIRS
@@ -31,6 +32,8 @@ from kschedctl.whatif.own_nodes import OwnNodes, is_system_node, own_nodes
 from kschedctl.whatif.own_pools import is_own_node_pool
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
+_DRAINED_COST_FACTOR = 1.75
+_DRAINING_COST_FACTOR = 2
 _MAX_NODES: Final = 3
 _MAX_TAINTS: Final = 8
 _SYSTEM_COST_FACTOR: Final = 2
@@ -62,7 +65,22 @@ def uncordon_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
         if (pool := node_pool(node)) in retired:
             note = f"That is only a stopgap if pool {pool} is being retired."
             step = msgspec.structs.replace(step, cost_factor=2, consequence=note)
+        else:
+            step = msgspec.structs.replace(step, cost_factor=_uncordon_cost_factor(context, node_row))
         yield (step,)
+
+
+def _uncordon_cost_factor(context: FixContext, node_row: int) -> float:
+    """Rank an uncordon lower if it undoes a drain.
+
+    While pods are still leaving the node, even a new node comes first. An empty node may have been forgotten after
+    its maintenance, so only the fixes that are cheaper than a new node do.
+    """
+    pods = context.cluster.pods
+    movable = [pod_id for pod_id in context.cluster.usage.pods[node_row] if is_movable(pods.records[pod_id])]
+    if not movable:
+        return _DRAINED_COST_FACTOR
+    return _DRAINING_COST_FACTOR if pods.terminating[movable].any() else 1
 
 
 def taint_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:

@@ -44,6 +44,12 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
         step = f"Free {need} on {values['first']} by shrinking or moving the workload that fills it"
         return f"{step}. A higher PriorityClass would preempt pods there, which may fit nowhere else"
 
+    def alternative(self) -> str:
+        """See `BlockCause.alternative`. Only the user can weigh the DaemonSet against the pods that it would evict."""
+        if any(remark.code == "LowPriority" for remark in self.surroundings):
+            return "Give it a higher PriorityClass, if the pods it preempts may stay pending"
+        return super().alternative()
+
 
 def low_priority(attempt: FailedAttempt) -> Iterator[Remark]:
     """Lead with the fact that a DaemonSet pod's priority is too low to free its node."""

@@ -5,14 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import numpy as np
+from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import ComparisonCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
 from kschedctl.causes.naming import alternatives, domain_noun, listed, titles
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import Namespace
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import host_ports
@@ -25,6 +29,7 @@ from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.plugins.explanations.formatting import selector_text, term_text
 from kschedctl.scheduler.plugins.explanations.spread import domain_name
 from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME
+from kschedctl.whatif.own_nodes import marks_out_of_service
 from kschedctl.workloads import WorkloadKey, replica_count
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
@@ -217,7 +222,22 @@ def too_few_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
         reason = f"its anti-affinity allows one pod per node, but its {replicas} replicas have only {nodes}"
         count = len(attempt.eligible_nodes)
         hint = f"Add {plural(replicas - count, 'node')} like {attempt.nodes[0]}, or set replicas to {count}"
-        yield Remark("TooFewNodes", "", hint, reason=reason, covers_symptom=True)
+        candidates = tuple(_fewer_replicas(attempt, count))
+        yield Remark("TooFewNodes", "", hint, candidates=candidates, reason=reason, covers_symptom=True)
+
+
+def _fewer_replicas(attempt: FailedAttempt, count: int) -> Iterator[ChangeStep]:
+    """Scale a Deployment to its nodes, unless that leaves one replica or a node is only out of service.
+
+    A StatefulSet is left out, because its replicas may hold data or form a quorum.
+    """
+    has_closed_node = any(marks_out_of_service(reason.cause) for reason in attempt.reasons)
+    if attempt.workload.kind != "Deployment" or count < 2 or has_closed_node:
+        return
+    operation = add_op(count, "spec", "replicas")
+    price = "Do so only if that many can carry the load."
+    step = patch_step(FixKind.SCALE_DOWN, f"Lower replicas to {count}", named(attempt.workload), operation, price)
+    yield replace(step, risk=Risk.TRADE_OFF)
 
 
 def host_port_origin(_cause: Cause, pod: AdmittedPod, _objects: ObjectStore) -> Iterator[Origin]:

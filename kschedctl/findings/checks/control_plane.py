@@ -59,4 +59,5 @@ def stalled_components(created: CreatedPods) -> Iterator[Finding]:
                 blocks=workloads if stall.is_proven else (),
                 next_step=stall.next_step,
                 commands=stall.commands,
+                follows_state=True,
             )

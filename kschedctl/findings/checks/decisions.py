@@ -22,6 +22,7 @@ NO_REQUESTS = register(
     Weight.NOTE,
     "Pods fit, pile up on a node or get no new node because they request no cpu or memory.",
     "the pods of {} request no cpu or memory",
+    asks_for_edit=True,
 )
 ALL_NODES_SCORED = register(
     "all-nodes-scored", Stage.SCHEDULE, Weight.NOTE, "kube-scheduler would score only a sample of the feasible nodes."

@@ -130,26 +130,23 @@ def _lifted_budgets(api_state: ApiState, pods: Sequence[Pod]) -> Iterator[Findin
     from kschedctl.simulation.operator_budgets import has_standby, lifting_rule
 
     rules: dict[str, tuple[LiftedBudget, list[WorkloadKey]]] = {}
+    kept: dict[tuple[str, str], tuple[LiftedBudget, list[WorkloadKey]]] = {}
     for pdb in api_state.all(PodDisruptionBudget):
         if (rule := lifting_rule(pdb)) is None or pdb.spec.selector is None or not has_standby(api_state, pdb):
             continue
         labels = pdb.spec.selector.match_labels.items()
         protected = [pod for pod in pods if pod.namespace == pdb.namespace and pod.metadata.labels.items() >= labels]
         if node := next((pod.spec.node_name for pod in protected if _is_left_behind(api_state, pdb, pod)), None):
-            yield replace(PDB_NOT_LIFTED, next_step=rule.next_step).finding(
-                f"{rule.operator} keeps PDB {pdb.full_name}, which allows no eviction",
-                [workload_key(pdb)],
-                evidence=[
-                    f"Node {node} is already cordoned and otherwise drained.",
-                    f"{rule.operator} {rule.action} only if {rule.condition}." if rule.condition else "",
-                ],
-                commands=rule.commands,
-            )
+            kept.setdefault((rule.operator, node), (rule, []))[1].append(workload_key(pdb))
         elif protected:
             rules.setdefault(rule.operator, (rule, []))[1].append(workload_key(pdb))
+    for (_, node), (rule, pdbs) in kept.items():
+        yield _kept_budgets(api_state, rule, pdbs, node)
+    bypass = _bypass_step(next(iter(api_state.nodes)).name) if rules and len(api_state.nodes) == 1 else ""
     for rule, pdbs in rules.values():
-        yield replace(PDB_LIFTED, next_step=rule.next_step).finding(
-            f"{titles_of(pdbs)} {agreeing(pdbs, 'allows', 'allow')} no eviction until {rule.operator} {rule.action}",
+        yield replace(PDB_LIFTED, next_step=rule.next_step, alternative=bypass).finding(
+            f"{_budget_names(pdbs)} {agreeing(pdbs, 'allows', 'allow')} no eviction "
+            f"until {rule.operator} {rule.action}",
             pdbs,
             evidence=[
                 "This result assumes that it does so after the cordon.",
@@ -158,6 +155,37 @@ def _lifted_budgets(api_state: ApiState, pods: Sequence[Pod]) -> Iterator[Findin
             commands=rule.commands,
             weight=unknown_if(bool(rule.condition)),
         )
+
+
+def _budget_names(pdbs: Sequence[WorkloadKey]) -> str:
+    return f"{agreeing(pdbs, 'PDB', 'PDBs')} {listed(pdb.full_name for pdb in pdbs)}"
+
+
+def _bypass_step(node: str) -> str:
+    """Word the way to drain a cluster's only node, from which an operator can move nothing."""
+    return f"Accept an outage and drain with --disable-eviction. The pods return after you uncordon {node}"
+
+
+def _kept_budgets(api_state: ApiState, rule: LiftedBudget, pdbs: Sequence[WorkloadKey], node: str) -> Finding:
+    """Return one finding for all the PDBs that an operator keeps on a node."""
+    budgets = f"{len(pdbs)} PDBs that allow" if pdbs[1:] else f"{_budget_names(pdbs)}, which allows"
+    message = f"{rule.operator} keeps {budgets} no eviction"
+    evidence = [
+        f"They are {listed(pdb.full_name for pdb in pdbs)}." if pdbs[1:] else "",
+        f"{rule.operator} {rule.action} only if {rule.condition}." if rule.condition else "",
+    ]
+    if len(api_state.nodes) > 1:
+        evidence.append(f"Node {node} is cordoned, and its other pods have already left.")
+        return PDB_NOT_LIFTED.finding(
+            message, pdbs, evidence=evidence, next_step=rule.next_step, commands=rule.commands
+        )
+    return PDB_NOT_LIFTED.finding(
+        f"{message} from the cluster's only node",
+        pdbs,
+        evidence=evidence,
+        next_step=_bypass_step(node),
+        commands=[shlex.join(["kubectl", "drain", node, "--ignore-daemonsets", "--disable-eviction"])],
+    )
 
 
 def _is_left_behind(api_state: ApiState, pdb: PodDisruptionBudget, pod: Pod) -> bool:

@@ -156,7 +156,7 @@ def multi_attach(
     """Return the finding for a conflict. It has `workloads` if their controllers were simulated."""
     is_certain = conflict.is_certain and not may_resolve
     is_in_rollout = are_revisions(conflict.pod, conflict.holder)
-    return MULTI_ATTACH.finding(
+    finding = MULTI_ATTACH.finding(
         f"PVC {conflict.pod.namespace}/{conflict.claim} is ReadWriteOnce, but pods on two nodes need it",
         [WorkloadKey("PersistentVolumeClaim", conflict.pod.namespace, conflict.claim)],
         evidence=[
@@ -169,6 +169,14 @@ def multi_attach(
         next_step=RECREATE_STEP if is_in_rollout and not (is_certain and workloads) else "",
         settings=[Setting(path="/spec/strategy")] if is_in_rollout else (),
     )
+    if not (is_in_rollout and is_certain and workloads):
+        return finding
+    from kschedctl.simulation.start_wording import attached_elsewhere_wording  # only a failure needs it
+
+    words = attached_elsewhere_wording(
+        conflict.claim, conflict.node, conflict.holder.full_name, conflict.holder_node, is_rollout=True
+    )
+    return replace(finding, message=words.reason, evidence=words.evidence, follows_state=True)
 
 
 @runs_on(Disruptions)

@@ -101,7 +101,7 @@ def _saving_text(report: Consolidation, cost_after: float | None) -> str:
 
 def _minimum_sentence(report: Consolidation, minimum: BareMinimum) -> str:
     removal = plural(report.total - minimum.nodes, "node") + _saving_text(report, minimum.cost)
-    return f"The bare minimum removes {removal}, but then {exposure_text(minimum)}."
+    return f"You could remove {removal}, but then {exposure_text(minimum)}."
 
 
 def _lost_zone(report: Consolidation) -> Iterator[str]:

@@ -72,6 +72,7 @@ def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
         cause = StatedCause(
             statement,
             needs_lead=True,
+            step_comes_first=blocker.stage == "evict",
             step_outlasts_fix=blocker.stage == "apply",
             asides=blocker.asides,
             alternative=blocker.alternative,

@@ -103,7 +103,8 @@ def _steps(
         advice = alternatives if is_undone and alternatives else [own]
         return [tested[0], *advice, *tested[1:], *subject.steps]
     adds_doubtful_nodes = fixes[0].kinds == ["new-node"] and fixes[0].risk != "safe"
-    return [*tested, *(alternatives if adds_doubtful_nodes else ()), *subject.steps]
+    only_cuts_requests = all(fix.kinds == ["request"] for fix in fixes)
+    return [*tested, *(alternatives if adds_doubtful_nodes or only_cuts_requests else ()), *subject.steps]
 
 
 def _without_repeats(steps: Sequence[NextStep]) -> list[NextStep]:
@@ -133,8 +134,10 @@ def _starting_at(cause: StatedCause, fix: FixReport) -> FixReport:
 
 def _only_works_around(fix: FixReport, cause: StatedCause) -> bool:
     """Return whether a fix leaves the cause in place: the setting at fault, or the workload that others wait for."""
-    if "autoscale" in fix.kinds or not cause.entries:
+    if "autoscale" in fix.kinds:
         return False
+    if not cause.entries:
+        return cause.step_comes_first and fix.kinds == ["new-node"]
     entry = cause.entries[0]
     changed = {change.object for change in fix.changes}
     if entry.root is not None:

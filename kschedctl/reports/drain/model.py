@@ -106,10 +106,11 @@ class WaitsForRemoval(ReportObject, frozen=True, kw_only=True):
 
 
 class PassingDrain(ReportObject, frozen=True, kw_only=True):
-    """The same drain with further flags, with which it was simulated and succeeds."""
+    """The same drain with further flags, with which it was simulated and empties the nodes."""
 
     added_flags: Annotated[list[str], doc("The flags that the question lacks, such as --force.")]
     command: Annotated[str, doc("The whole kubectl command.")]
+    leaves_pods_pending: Annotated[bool, doc("Whether pods then wait until the only node is uncordoned.")] = False
 
 
 class Drain(DiagnosedReport, frozen=True, kw_only=True):
@@ -170,7 +171,7 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
         list[ScaleDownReport], doc("What keeps the autoscaler, if any, from removing each of the first 20 nodes.")
     ] = []
     pdb_fixes: Annotated[list[FixReport], doc("The fixes for each blocking PDB alone.")] = []
-    passes_with: Annotated[PassingDrain | None, doc("Null unless the drain fails only for lack of flags.")] = None
+    passes_with: Annotated[PassingDrain | None, doc("Null unless further flags let the drain finish.")] = None
 
     @property
     def fixes_for_question(self) -> list[FixReport]:

@@ -45,7 +45,7 @@ def with_scale_down(
         return replace(subject, evidence=[*subject.evidence, *reasons])
     step = None if _is_busy(first_node) else scale_down_step(blocker, first_node, cluster)
     if managed[1:]:
-        reasons[0] = f"That applies to {_kept_text(groups[0])}."
+        reasons[0] = f"That keeps {_kept_count_text(groups[0])}."
     return replace(
         subject,
         result=f"{result if is_possible else outlook}: {reason_text(blocker)}",
@@ -75,6 +75,11 @@ def _kept_nodes(managed: Sequence[ScaleDownReport]) -> list[list[tuple[ScaleDown
 def _kept_text(group: Sequence[tuple[ScaleDownReport, ScaleDownReason]]) -> str:
     first, *others = dict.fromkeys(report.node for report, _ in group)
     return f"{first} (and {plural(len(others), 'similar node')})" if others else first
+
+
+def _kept_count_text(group: Sequence[tuple[ScaleDownReport, ScaleDownReason]]) -> str:
+    nodes = list(dict.fromkeys(report.node for report, _ in group))
+    return f"{len(nodes)} nodes, such as {nodes[0]}" if nodes[1:] else nodes[0]
 
 
 def _keeps_text(group: Sequence[tuple[ScaleDownReport, ScaleDownReason]]) -> str:

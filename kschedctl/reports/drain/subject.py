@@ -29,7 +29,7 @@ from kschedctl.scheduler.framework.rejection_cause import CauseCode
 _FLAG_CONDITIONS: Final = {
     "--delete-emptydir-data": "the emptyDir data may be lost",
     "--force": "the pods without a controller may be lost",
-    "--disable-eviction": "the pods may be down until you uncordon the cluster's only node",
+    "--disable-eviction": "you accept an outage",
 }
 
 
@@ -51,6 +51,9 @@ def drain_answer(report: Drain) -> Answer:
             *report.fixes_for_pdbs,
             *(fix for group in report.pending for fix in group.fixes_for_workload),
         ]
+    if report.passes_with and report.passes_with.leaves_pods_pending:
+        # Whoever drains the only node expects its pods to wait, and needs no second node.
+        fixes = [fix for fix in fixes if FixKind.NEW_NODE not in fix.kinds]
     distinct_fixes = [same[0] for same in grouped(fixes, lambda fix: fix.text)]
     answer = replace(Answer.of(report, distinct_fixes), blocked=entries)
     return _without_untested_advice(answer) if report.passes_with else answer
@@ -115,7 +118,8 @@ def _stall_warnings(report: Drain, entries: Sequence[Blocked]) -> Iterator[str]:
     if pdbs := [pdb.budget for pdb in report.deadlocks if stated_pods.isdisjoint(pdb.pods)]:
         noun, verb = ("PDBs", "allow") if pdbs[1:] else ("PDB", "allows")
         yield f"{noun} {join_names(pdbs, 2)} then {verb} no more evictions, so the drain never finishes."
-    if report.pending and not (report.upgrade or report.changes) and len(report.nodes) == report.cluster.nodes:
+    leaves_no_node = not (report.upgrade or report.changes) and len(report.nodes) == report.cluster.nodes
+    if report.pending and leaves_no_node and not report.passes_with:
         yield "No other node is left, so the pending pods return only after kubectl uncordon."
     if report.waits_for_removal and report.blocked:
         yield "Do not delete a node that still runs blocked pods."
@@ -139,7 +143,11 @@ def _steps(report: Drain) -> Iterator[NextStep]:
         if conditions := [_FLAG_CONDITIONS[flag] for flag in passing.added_flags if flag in _FLAG_CONDITIONS]:
             instruction = f"If {' and '.join(conditions)}, drain with {flags}"
         command = with_context(passing.command, report.cluster)
-        yield NextStep([StepAction(instruction, commands=[command])], "tested")
+        price = []
+        if "--disable-eviction" in passing.added_flags:
+            price.append(f"The pods return after you uncordon {report.nodes[0]}.")
+        proof = "tested for this cause" if passing.leaves_pods_pending else "tested"
+        yield NextStep([StepAction(instruction, price, [command])], proof)
     if report.waits_for_removal and not report.blocked:
         yield NextStep.untested("Delete the drained nodes once they are empty, or uncordon them if they stay")
         is_offered = any(FixKind.SPREAD_RELAX in fix.kinds for fix in report.fixes_for_question)

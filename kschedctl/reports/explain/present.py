@@ -188,12 +188,14 @@ def _with_running_workload(subject: ScreenSubject, report: Explanation, running:
         evidence.append("Each of its nodes could take a new pod in place of the present one.")
     else:
         subject = replace(subject, short_result=f"{state}, and {next_pod}")
+        if list(running.nodes) == [report.selected_node] and uneven is None:
+            next_pod = _next_pod_text(report, running, "the same node")
         evidence = [*evidence[:2], as_sentence(next_pod), *evidence[2:], *subject.evidence]
     return replace(subject, result=state, evidence=evidence, is_qualified=running.ready < (running.desired or 0))
 
 
-def _next_pod_text(report: Explanation, running: RunningPods) -> str:
-    """Say what would happen to one more pod."""
+def _next_pod_text(report: Explanation, running: RunningPods, node_phrase: str = "") -> str:
+    """Say what would happen to one more pod. A `node_phrase` replaces the name of its node."""
     pod = "one more" if running.nodes and running.workload.kind not in BATCH_KINDS else "a new pod"
     scale_up = report.cluster.scale_up
     if scale_up is not None and scale_up.verdict == "fits-with-new-nodes" and scale_up.new_nodes:
@@ -205,7 +207,7 @@ def _next_pod_text(report: Explanation, running: RunningPods) -> str:
         if entry.stage == "start":
             return f"{pod} could not use its ReadWriteOnce volume from another node"
         return f"{pod} would {'be rejected' if entry.stage == 'create' else 'not fit'}: {entry.cause.reason}"
-    return f"{pod} would go to {report.selected_node}"
+    return f"{pod} would go to {node_phrase or report.selected_node}"
 
 
 def _place_sentences(running: RunningPods) -> Iterator[str]:

@@ -42,7 +42,9 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
         from kschedctl.reports.explain.pod_group_document import members_table
 
         yield members_table(report.group, is_brief=True)
-    if report.scored and report.nodes:
+    # Scores would suggest that the scheduler places the pod.
+    is_never_scheduled = any(caveat.blocks and caveat.stage == "schedule" for caveat in report.cluster.caveats)
+    if report.scored and report.nodes and not is_never_scheduled:
         yield replace(scores_table(report, registry), notes=(), min_rows=2)
     is_daemon_set = report.running is not None and report.running.workload.kind == "DaemonSet"
     if report.reasons and not (is_daemon_set and report.scheduled):  # each of its pods has only one node

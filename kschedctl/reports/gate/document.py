@@ -84,7 +84,8 @@ def _screen_blocks(report: Gate, context: DocumentContext) -> Iterator[Block]:
         return
     is_certain = not any(caveat.is_open for caveat in report.all_caveats())
     if not scenarios[1:]:
-        yield _met_expectations(scenarios[0], is_certain=is_certain)
+        has_advice = any(caveat.summary and caveat.next_step for caveat in report.all_caveats())
+        yield _met_expectations(scenarios[0], lists_defaults=is_certain and not has_advice)
     scope_rows = dict.fromkeys(row for scenario in scenarios for row in sentences.scope_rows(scenario))
     if not is_certain and any(map(sentences.margin_rows, scenarios)):
         # A doubt and a lost margin fill the screen, as the cause of a failure does.
@@ -94,9 +95,9 @@ def _screen_blocks(report: Gate, context: DocumentContext) -> Iterator[Block]:
     yield from next(filter(None, map(_impact_tables, scenarios)), ())
 
 
-def _met_expectations(scenario: ScenarioResult, *, is_certain: bool) -> Checklist:
-    """List what was checked. The default expectations never change, so a doubt gets their rows."""
-    expectations = scenario.expectations if is_certain or not scenario.is_default else ()
+def _met_expectations(scenario: ScenarioResult, *, lists_defaults: bool) -> Checklist:
+    """List what was checked. The default expectations never change, so a doubt or a next step gets their rows."""
+    expectations = scenario.expectations if lists_defaults or not scenario.is_default else ()
     items = [CheckItem(True, item.title, []) for item in expectations if not item.excused]
     headline = Headline(sentences.tone(scenario), "" if scenario.is_default else scenario.name)
     return Checklist(headline, scenario.description, sentences.outcome_text(scenario), items)

@@ -77,7 +77,7 @@ def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository
         warnings=list(dict.fromkeys(warnings)),
         autoscale_hint=_autoscale_hint(scenarios),
         is_qualified=bool(margins),
-        steps=list(_surge_steps(first)),
+        steps=[*_surge_steps(first), *_other_ways_to_drain(first)],
         failures=list(_failures(stated, in_repository=in_repository)),
     )
 
@@ -126,6 +126,13 @@ def _surge_steps(scenario: ScenarioResult) -> Iterator[NextStep]:
         if expectation.smallest_surge is not None:
             is_setting = expectation.next_steps == [sentences.surge_step(expectation.smallest_surge, "")]
             yield NextStep([StepAction(expectation.next_steps[-1])], "tested" if is_setting else "")
+
+
+def _other_ways_to_drain(scenario: ScenarioResult) -> Iterator[NextStep]:
+    """Yield how to get past what may hold up the evictions of a scenario that fails."""
+    for caveat in () if scenario.passed else scenario.caveats:
+        if caveat.is_open and caveat.stage == "evict" and caveat.alternative:
+            yield NextStep.untested(caveat.alternative)
 
 
 def _warnings(scenario: ScenarioResult) -> Iterator[str]:

@@ -34,11 +34,21 @@ _ASSUMPTIONS: Final = {
 def step_of_fix(fix: FixReport, cluster: ClusterSummary | None) -> NextStep:
     """Return the instructions of a fix with the commands and edits that were tested."""
     actions = [_action(step, cluster) for step in fix.steps]
-    return NextStep(actions or [StepAction(fix.text)], proof_label(fix), list(proof_limits(fix)))
+    limits = list(proof_limits(fix))
+    if fix.kinds == [FixKind.UNCORDON]:
+        # An alternative is shown without its price, but no test shows whether maintenance is over.
+        limits[:0] = [sentence for action in actions for sentence in action.price]
+    return NextStep(actions or [StepAction(fix.text)], proof_label(fix), limits)
 
 
 def proof_label(fix: FixReport) -> str:
-    """Say in a few words how far a fix is tested."""
+    """Say in a few words how far a fix is tested, and with which option if the question lacks that."""
+    counts_new_nodes = any("autoscale" in change.entry for change in fix.changes)
+    is_own_step = any(step.kind == FixKind.AUTOSCALE for step in fix.steps)
+    return f"{_test_extent(fix)} with --autoscale" if counts_new_nodes and not is_own_step else _test_extent(fix)
+
+
+def _test_extent(fix: FixReport) -> str:
     if fix.proof == "assumed" or fix.may_be_refused or _assumes_repair(fix):
         return "partly tested"
     if fix.proof == "partial" and fix.removes_cause and not fix.remaining:

@@ -91,7 +91,8 @@ def uneven_wording(
         expected = f"a skew of at most {expectation.max_skew}"
     fullest, most = counts[0]
     emptiest, fewest = counts[-1]
-    placement = f"It would have {plural(most, 'pod')} in {fullest} and {fewest} in {emptiest}."
+    preposition = "on" if label == HOSTNAME else "in"
+    placement = f"It would have {plural(most, 'pod')} {preposition} {fullest} and {fewest} {preposition} {emptiest}."
     reason, advice = _spread_cause(
         expectation, pods, noun, len(counts), emptiest, had_old_pods=has_rolled and workload.kind == "Deployment"
     )
