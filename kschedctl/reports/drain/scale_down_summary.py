@@ -44,12 +44,13 @@ def with_scale_down(
     if _is_busy(first_node) and is_possible:  # an autoscaler is not expected to remove such a node
         return replace(subject, evidence=[*subject.evidence, *reasons])
     step = None if _is_busy(first_node) else scale_down_step(blocker, first_node, cluster)
-    if managed[1:]:
-        reasons[0] = f"That keeps {_kept_count_text(groups[0])}."
+    # The headline has the first reason, so only its nodes are left to say.
+    applies_to_all = len({report.node for report, _ in groups[0]}) == len(managed)
+    reasons[:1] = [] if applies_to_all else [f"That applies to {_kept_text(groups[0])}."]
     return replace(
         subject,
         result=f"{result if is_possible else outlook}: {reason_text(blocker)}",
-        evidence=[*(reasons if managed[1:] else reasons[1:]), *subject.evidence],
+        evidence=[*reasons, *subject.evidence],
         is_qualified=subject.is_qualified or _is_held(first_node),
         steps=[*filter(None, [step]), *subject.steps],
     )
@@ -75,11 +76,6 @@ def _kept_nodes(managed: Sequence[ScaleDownReport]) -> list[list[tuple[ScaleDown
 def _kept_text(group: Sequence[tuple[ScaleDownReport, ScaleDownReason]]) -> str:
     first, *others = dict.fromkeys(report.node for report, _ in group)
     return f"{first} (and {plural(len(others), 'similar node')})" if others else first
-
-
-def _kept_count_text(group: Sequence[tuple[ScaleDownReport, ScaleDownReason]]) -> str:
-    nodes = list(dict.fromkeys(report.node for report, _ in group))
-    return f"{len(nodes)} nodes, such as {nodes[0]}" if nodes[1:] else nodes[0]
 
 
 def _keeps_text(group: Sequence[tuple[ScaleDownReport, ScaleDownReason]]) -> str:
