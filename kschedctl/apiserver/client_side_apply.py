@@ -1,6 +1,6 @@
 """The one kind of repeated entry that a client-side apply cannot send.
 
-Its patch puts the variables of one name next to each other. If a variable that stands between them is in the patch too,
+Its patch puts the variables of one name next to each other. If a variable between them is in the patch too,
 the API server rejects the patch, because its order differs from that of the manifest.
 """
 

@@ -95,7 +95,8 @@ def _doubts(fields: list[_ManifestField], method: ApplyMethod, *, skips_unknown_
 
 
 def _fields_of(document: Mapping[str, Any]) -> list[_ManifestField]:
-    root = _ManifestField((), (), dict(document))
+    # Decryption removes the metadata of SOPS before any apply.
+    root = _ManifestField((), (), {name: value for name, value in document.items() if name != "sops"})
     type_name = f"{document.get('apiVersion')}/{document.get('kind')}"
     return list(_descendants(root, type_name))
 

@@ -201,3 +201,12 @@ def test_chart_does_not_see_removed_api_versions():
     files = root(helm_release()) | CHART | {"chart/templates/guard.yaml": guard}
 
     assert RenderedChange(root(), files).outcome == "rendered"
+
+
+@pytest.mark.slow
+def test_project_needs_to_permit_only_a_declared_namespace():
+    creating = application(syncPolicy={"syncOptions": ["CreateNamespace=true"]})
+    declared = {"apps/namespace.yaml": [resource("v1", "Namespace", "shop", "")]}
+
+    assert RenderedChange(root(), root(project("*"), creating) | WEB).outcome == "rendered"
+    assert RenderedChange(root(), root(project("*"), application()) | declared).outcome == "not-permitted"

@@ -51,11 +51,14 @@ def _find_project(checkout: Checkout, name: str) -> Object | None:
 def _forbidden(project: Object, application: RenderedApplication) -> Iterator[str]:
     """Name the namespaces and kinds of an Application that the spec of its project excludes."""
     destination = get(application.resource, "spec.destination", {})
+    creates_namespace = "CreateNamespace=true" in get(application.resource, "spec.syncPolicy.syncOptions", [])
     namespaces = {str(get(destination, "namespace", ""))}
     for obj in objects_in(application.documents):
         if _is_namespaced(obj):
             namespaces.add(key_of(obj)[2])
-        if not _permits_kind(project, obj):
+        # Argo CD creates the destination only if it is missing, which the repository does not show.
+        is_destination = key_of(obj) == ("", "Namespace", "", get(destination, "namespace"))
+        if not (_permits_kind(project, obj) or (is_destination and creates_namespace)):
             yield f"the kind {obj['kind']}"
     for namespace in sorted(namespaces - {""}):
         if not _permits_namespace(project, destination, namespace):
