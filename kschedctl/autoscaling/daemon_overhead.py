@@ -31,7 +31,9 @@ def overhead_text(resource: str, allocatable: int, requests_by_daemon_set: Mappi
     """Return the total and the largest DaemonSets. Amounts are in the scheduler's units."""
     largest = sorted(requests_by_daemon_set.items(), key=lambda item: (-item[1], item[0]))
     names = [f"{name} {format_resource_amount(resource, amount)}" for name, amount in largest if amount]
-    total = format_resource_amount(resource, sum(requests_by_daemon_set.values()))
+    taken = sum(requests_by_daemon_set.values())
+    # "1 of the 5920m" would read as one millicore.
+    total = f"{taken}m" if resource == "cpu" and allocatable % 1000 else format_resource_amount(resource, taken)
     return (
         f"DaemonSet pods take {total} of the {format_resource_amount(resource, allocatable)} allocatable {resource} "
         f"({format_names(names, 2)})"

@@ -112,6 +112,7 @@ class AutoscalerOutage(Struct, frozen=True):
     text: str
     deployment: NamedObject | None
     is_stuck_starting: bool = False
+    has_no_groups: bool = False
 
 
 class DeadZoneLaunch(Struct, frozen=True):
@@ -155,6 +156,7 @@ class NoScaleUpReason(Struct, frozen=True):
         clause: The reason as a whole clause, if `message` is only a fragment.
         dead_zone_launch: The node that is meant for the pod, if its zone is down.
         backoff: The failure of the group's last scale-up, unless the pod is known not to suit the group.
+        is_recorded: Whether the simulation would add a node, but the real autoscaler has refused to.
     """
 
     autoscaler: AutoscalerName
@@ -174,6 +176,7 @@ class NoScaleUpReason(Struct, frozen=True):
     clause: str = ""
     dead_zone_launch: DeadZoneLaunch | None = None
     backoff: GroupBackoff | None = None
+    is_recorded: bool = False
 
     def __str__(self) -> str:
         return f"{pool_title(self.autoscaler, self.pool)}: {self.message}"

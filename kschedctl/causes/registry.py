@@ -13,11 +13,12 @@ from kschedctl.causes.nodes import cordons, missing_nodes, node_agents, node_sel
 from kschedctl.causes.pods import awaited_pods, daemon_sets, jobs, other_pods, preemptors
 from kschedctl.causes.pools import autoscalers, failed_launches, scale_up
 from kschedctl.causes.resources import default_requests, shortages
-from kschedctl.causes.volumes import claims, planned_nodes, provisioning, shared_claims
+from kschedctl.causes.volumes import claims, planned_nodes, provisioning, refused_claims, shared_claims
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
 DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
+    refused_claims.refused_claim,
     provisioning.failed_provisioning,
     provisioning.release_order,
     rollouts.old_revision,
@@ -33,11 +34,13 @@ DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
 
 REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
     daemon_sets.with_other_short_nodes,
+    daemon_sets.with_other_port_conflicts,
     awaited_pods.with_awaited_pods,
     rollouts.with_old_pods,
     rollouts.with_old_template,
     planned_nodes.with_planned_attach_limit,
     failed_launches.with_backoff,
+    failed_launches.with_failed_launch,
     scale_up.with_scale_up,
     autoscalers.with_outage,
     preemptors.with_recorded_preemptor,

@@ -1,4 +1,4 @@
-"""Decide whether a recorded failure of a NodePool says anything about the nodes that it launches after a change."""
+"""What ends a recorded failure of a pool: a change after which it launches other nodes, or a step for the user."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from kschedctl.autoscaling.karpenter.requirements import build_terms
 from kschedctl.autoscaling.results import NewNode
 from kschedctl.objects.karpenter import Ec2NodeClass, NodePool
 from kschedctl.objects.well_known import ZONE
+from kschedctl.products.autoscaler_events import NO_GROUP_CONSIDERED
+from kschedctl.products.launch_errors import launch_error_of
 from kschedctl.simulation.records import Record
 from kschedctl.simulation.store import Store
 
@@ -40,3 +42,20 @@ def is_about_other_nodes(record: Record, nodes: Sequence[NewNode], loaded: Store
         return lacked_subnet or any(key in labels and labels[key] not in values for key, values in terms)
 
     return all(was_excluded(node.node.metadata.labels) for node in nodes)
+
+
+def scale_up_step(record: Record, pool_name: str) -> str:
+    """Return what ends a recorded failure to grow a pool, or an empty string if the record is unfamiliar."""
+    if error := launch_error_of(record.text):
+        return error.step.format(pool=f"pool {pool_name}")
+    if NO_GROUP_CONSIDERED.targets(record.message):
+        return (
+            f"Check that ConfigMap cluster-autoscaler-status now lists node group {pool_name}. "
+            f"At the time of that Event, the autoscaler knew no group"
+        )
+    if record.reason == "NotTriggerScaleUp":
+        return (
+            "Check that the real node group has the simulated limits, labels, taints and resources. Cluster "
+            "Autoscaler knows an empty group only from its cloud tags or template"
+        )
+    return ""

@@ -62,6 +62,18 @@ GROUPS_AT_MAXIMUM: Final = ScaleUpEvent(
     r"([0-9]{1,9}) max node group size reached",
     source="kubernetes/autoscaler 1d61950922: cluster-autoscaler/core/scaleup/orchestrator/skippedreasons.go",
 )
+NO_GROUP_CONSIDERED: Final = ScaleUpEvent(
+    "NotTriggerScaleUp",
+    r"^pod didn't trigger scale-up[^:]*:\s*$",
+    source="kubernetes/autoscaler 0c8653997e: cluster-autoscaler/processors/status/eventing_scale_up_processor.go",
+)
+"""The message ends with a reason for each node group, so an empty list means that there was none."""
+REFUSED_BEFORE_LAUNCH: Final = ScaleUpEvent(
+    "FailedScheduling",
+    "no instance type has enough resources|instance types exceed limits",
+    source="kubernetes-sigs/karpenter 226646810: pkg/controllers/provisioning/scheduling/nodeclaim.go",
+)
+"""These refusals do not depend on what the cloud has available."""
 
 
 class NodeStateTaints(ProductFact, frozen=True):

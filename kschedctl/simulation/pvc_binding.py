@@ -34,6 +34,7 @@ from kschedctl.scheduler.volumes.claims import (
 )
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
+from kschedctl.simulation.provisioner_refusals import refused_claim_field, simulated_volume_name
 from kschedctl.simulation.store import Store
 
 BIND_COMPLETED_ANNOTATION: Final = "pv.kubernetes.io/bind-completed"
@@ -59,6 +60,8 @@ def sync_unbound_claim(
         spec = replace(volume.spec, claim_ref=_claim_ref(claim))
         return bind_claim(claim, volume), replace(volume, spec=spec, status=PersistentVolumeStatus(phase="Bound"))
     if not provision or claim.spec.volume_name or storage_class.provisioner in ("", NO_PROVISIONER):
+        return claim, None
+    if refused_claim_field(claim, store):
         return claim, None
     topology_terms = [
         [(expression.key, expression.values) for expression in term.match_label_expressions]
@@ -152,7 +155,7 @@ def _provision_volume(
     storage_class: StorageClass,
     topology: Iterable[Iterable[tuple[str, tuple[str, ...]]]],
 ) -> PersistentVolume:
-    volume_name = f"pvc-{claim.namespace}-{claim.name}"
+    volume_name = simulated_volume_name(claim)
     requirements = ((NodeSelectorRequirement(key=k, operator="In", values=v) for k, v in term) for term in topology)
     terms = tuple(NodeSelectorTerm(match_expressions=tuple(expressions)) for expressions in requirements)
     affinity = VolumeNodeAffinity(required=NodeSelector(node_selector_terms=terms)) if terms else None

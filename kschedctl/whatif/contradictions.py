@@ -17,18 +17,19 @@ from msgspec.structs import replace
 
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.karpenter import NodeClaim, NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS, may_concern_new_nodes
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.volumes.claims import claim_class_name
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.simulation.control_plane import is_untried, scheduler_stall
+from kschedctl.simulation.launch_failures import group_failure, node_pool_failures
+from kschedctl.simulation.provisioner_refusals import refused_claim_field, simulated_volume_name
 from kschedctl.simulation.records import (
     RETRY_GRACE,
     SILENT_GRACE,
@@ -49,18 +50,15 @@ from kschedctl.workloads.workload import key_of, pod_template
 Scope = WorkloadKey
 """An object, or the pseudo-kind `Image`, `Pool` or `Binding`. A class with a namespace covers only that namespace."""
 
-_ANY_POOL: Final = Scope("Pool", "", "")
 _IMAGE_FAILURE: Final = re.compile(r"Image|Registry|Signature")
 _NODE_FAILURES: Final = ("FailedCreatePodSandBox", "NetworkNotReady")
 _SILENT_FAILURES: Final = ("ContainerCreating", "PodInitializing", "Pending")
 _DECLINED_SCALE_UPS: Final = ("NotTriggerScaleUp", "FailedScaleUp", "FailedScheduling")
-_NOT_YET_TRIED: Final = ("", "AwaitingReconciliation")
-_POOL_BACKOFF: Final = 1_800
-"""Cluster Autoscaler's longest backoff in seconds. Karpenter retries an instance type sooner."""
 _SCHEDULER_RETRY: Final = 360
 """kube-scheduler retries every unschedulable pod within this many seconds."""
 _SERIES_REFRESH: Final = 1_800
 """client-go counts the repetitions of an Event in memory, and writes them only this often."""
+_MISSING_CLASS: Final = re.compile(r'storageclass\.storage\.k8s\.io "[^"]*" not found')
 _NODE_COUNT: Final = re.compile(r"0/(\d{1,9}) nodes are available")
 _BINDING_WEBHOOK: Final = re.compile(r'running Bind plugin .*?(?:failed calling|admission) webhook "([^"]+)"')
 
@@ -155,10 +153,27 @@ class Contradictions:
         yield Scope("PriorityClass", namespace, pod.spec.priority_class_name)
         yield from (Scope("Image", namespace, container.image) for container in pod.spec.all_containers)
         for name in pvc_names(pod):
-            loaded_pvc = self.records.store.find(PersistentVolumeClaim, name, namespace)
-            pvc = loaded_pvc or session.cluster.objects.find(PersistentVolumeClaim, name, namespace)
-            if pvc is not None and not (loaded_pvc and loaded_pvc.spec.volume_name):
-                yield from (key_of(pvc), Scope("StorageClass", "", claim_class_name(pvc)))
+            yield from self._provisioning_scopes(name, namespace, session)
+
+    def _provisioning_scopes(self, name: str, namespace: str, session: Session) -> Iterator[Scope]:
+        """Yield a PVC and its class, unless it needs no new volume or a change gives it another provisioner."""
+        objects = session.cluster.objects
+        loaded_pvc = self.records.store.find(PersistentVolumeClaim, name, namespace)
+        pvc = objects.find(PersistentVolumeClaim, name, namespace) or loaded_pvc
+        if pvc is None or (loaded_pvc and loaded_pvc.spec.volume_name):
+            return
+        matched_claims = ClusterStorage.of(session.cluster).assumed.claim_by_volume.values()
+        has_existing_volume = pvc.spec.volume_name not in ("", simulated_volume_name(pvc))
+        if has_existing_volume or any(claim.key == (namespace, name) for claim in matched_claims):
+            return
+        class_name = claim_class_name(pvc)
+        old_class = self.records.store.find(StorageClass, class_name)
+        new_class = objects.find(StorageClass, class_name)
+        if old_class and new_class and old_class.provisioner != new_class.provisioner:
+            return
+        if loaded_pvc is None or claim_class_name(loaded_pvc) == class_name:
+            yield key_of(pvc)
+        yield Scope("StorageClass", "", class_name)
 
     @cached_property
     def _present(self) -> Session:
@@ -251,8 +266,6 @@ class Contradictions:
             case "StorageClass":
                 pvcs = store.all(PersistentVolumeClaim)
                 return (pvc for pvc in pvcs if pvc.spec.volume_name and claim_class_name(pvc) == name)
-            case "Pool":
-                return (node for node in store.all(Node) if name in ("", node.metadata.labels.get(NODE_POOL)))
             case _:
                 return filter(is_ready, store.descendant_pods(scope))
 
@@ -301,6 +314,8 @@ class Contradictions:
         record = self.records.pvc_failure(pvc)
         if record is None or record.reason == "FailedBinding":  # the simulation finds no volume either
             return
+        if refused_claim_field(pvc, self.records.store) or _MISSING_CLASS.search(record.message):
+            return  # the simulation fails for as long as that cause lasts
         yield Contradiction(Stage.START, key_of(pvc), record)
         scope = Scope("StorageClass", "", claim_class_name(pvc))
         if scope.name and not self._has_recovered(scope, pvc.metadata.creation_timestamp):
@@ -310,7 +325,7 @@ class Contradictions:
         """Yield one recorded failure to add a node for each of some NodePools or node groups, or of all."""
         records_by_pool = self._futile_launches | self._declined_scale_ups | self._launch_failures
         for pool in records_by_pool if pools is None else dict.fromkeys(pools):
-            record = records_by_pool.get(pool) or self._group_failure(pool)
+            record = records_by_pool.get(pool) or group_failure(self.records, pool)
             if record is not None:
                 yield Contradiction(Stage.SCHEDULE, Scope("Pool", "", pool), record)
 
@@ -348,58 +363,7 @@ class Contradictions:
 
     @cached_property
     def _launch_failures(self) -> dict[str, Record]:
-        records = self.records
-        records_by_pool = {}
-        for record in (*self._unhealthy_conditions(), *self._warnings("NodePool", "NodeClaim")):
-            kind, _, name = record.subject
-            # Karpenter deletes a NodeClaim that fails to launch. Its name is that of the NodePool with a suffix.
-            claim = records.store.find(NodeClaim, name)
-            pool = name if kind == "NodePool" else name.rpartition("-")[0]
-            pool = claim.metadata.labels.get(NODE_POOL, pool) if kind == "NodeClaim" and claim else pool
-            if records.store.find(NodePool, pool) and not self._has_recovered(Scope("Pool", "", pool), record.time):
-                records_by_pool[pool] = replace(record, subject=WorkloadKey(kind, "", name))
-        return records_by_pool
-
-    def _unhealthy_conditions(self) -> Iterator[Record]:
-        """Yield the conditions that report failed launches. A NodePool that is not ready gets no node anyway."""
-        store = self.records.store
-        for pool in (pool for pool in store.all(NodePool) if pool.is_ready):
-            for condition in (condition for condition in pool.status.conditions if condition.status == "False"):
-                yield Record(
-                    key_of(pool),
-                    f"{condition.type}=False",
-                    ": ".join(filter(None, [condition.reason, condition.message])),
-                )
-        for claim in store.all(NodeClaim):
-            for condition in claim.status.conditions:
-                if (
-                    condition.type == "Launched"
-                    and condition.status != "True"
-                    and condition.reason not in _NOT_YET_TRIED
-                ):
-                    yield Record(
-                        key_of(claim), condition.reason, condition.message, time=claim.metadata.creation_timestamp
-                    )
-
-    def _warnings(self, *kinds: str) -> Iterator[Record]:
-        """Yield the Warnings about some kinds, within a backoff, unless they are known not to concern new nodes."""
-        for record in self.records.events():
-            if record.subject.kind in kinds and record.is_warning and may_concern_new_nodes(record.reason):
-                yield from () if self.records.is_older(_POOL_BACKOFF, record.time) else [record]
-
-    def _group_failure(self, group: str) -> Record | None:
-        """Return Cluster Autoscaler's Warning about all node groups, or about one that its message names."""
-        records = self.records
-        for record in () if records.store.find(NodePool, group) else self._warnings("ConfigMap"):
-            words = set(re.split(r"[\s:/,;]+", record.message))
-            # GCE's groups are known as zone/name. A Warning about all groups is repeated while it holds.
-            is_concerned = words.issuperset(group.split("/")) or not (
-                "group" in words or (record.message and records.is_older(_SCHEDULER_RETRY, record.time))
-            )
-            is_own = record.component in ("", *AUTOSCALER_COMPONENTS)
-            if is_concerned and is_own and not self._has_recovered(_ANY_POOL, record.time):
-                return record
-        return None
+        return node_pool_failures(self.records)
 
 
 def _has_run(pod: Pod, record: Record) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Container, Iterable
 
 from msgspec.structs import replace
@@ -10,7 +11,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.constraints import Affinity, NodeAffinity, Toleration
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.selectors import matches_required_node_affinity, required_node_affinity
 from kschedctl.objects.tolerations import is_tolerated
@@ -116,3 +117,11 @@ def pinned_node(pod: Pod | AdmittedPod) -> str:
         if requirement.key == _NODE_NAME and requirement.operator == "In"
     ]
     return pins[0].values[0] if len(pins) == 1 and pins[0].values else pod.spec.node_name
+
+
+def untolerated_taints(spec: PodSpec, nodes: Iterable[Node]) -> list[Taint]:
+    """Return the taints that keep a DaemonSet's pod off some nodes, the most widespread first."""
+    taints = [taint for node in nodes for taint in node.spec.taints if taint.is_hard]
+    taint_by_text = {str(taint): taint for taint in taints if not is_tolerated(spec.tolerations, taint)}
+    counts = Counter(map(str, taints))
+    return sorted(taint_by_text.values(), key=lambda taint: -counts[str(taint)])

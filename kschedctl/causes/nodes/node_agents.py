@@ -28,13 +28,20 @@ from kschedctl.objects.phrases import lower_first, nodes_phrase
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.objects.similar_names import closest_name
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.well_known import NOT_READY_TAINT
 from kschedctl.products.node_agents import NODE_LABELERS
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.network_plugins import is_network_plugin, nodes_without_network_plugin
 from kschedctl.whatif.own_nodes import NodeDemands, node_demands
 from kschedctl.workloads import workload_key
-from kschedctl.workloads.daemon_set import daemon_pod_spec, matches_node, pinned_node, should_run_on
+from kschedctl.workloads.daemon_set import (
+    daemon_pod_spec,
+    matches_node,
+    pinned_node,
+    should_run_on,
+    untolerated_taints,
+)
 
 _STARTUP_TAINT_SUFFIX: Final = "/agent-not-ready"
 _COMMON_WORDS: Final = frozenset({"com", "csi", "driver", "io", "k8s", "kubernetes", "node", "storage", "topology"})
@@ -116,6 +123,10 @@ def missing_agent(facts: PodFacts) -> AgentFault | None:
     nodes = [node for node in facts.nodes if not node.spec.unschedulable]
     if not (nodes and facts.has_one_obstacle):
         return None
+    if facts.main.cause.key == NOT_READY_TAINT:  # most faults of a node have nothing to do with an agent
+        waiting_nodes = nodes_without_network_plugin(facts.loaded)
+        if not (nodes := [node for node in nodes if node.name in waiting_nodes]):
+            return None
     fault = _agent_fault(facts.session.cluster, facts.demands, facts.main, nodes)
     # An agent is right to skip the existing nodes if the pod's own nodes are yet to come from an empty pool.
     awaits_pool = facts.pools.own or facts.pools.near or facts.pools.unknown
@@ -149,12 +160,13 @@ def _agent_fault(
         if not faults or not all(faults) or (fault := faults[0]) is None:
             continue
         is_certain = is_meant or fault.is_certain
+        ruled_out = {FixKind.NODE_REPAIR if reason.cause.key == NOT_READY_TAINT else FixKind.DEVICE_PLUGIN}
         return AgentFault(
             code="NodeAgent" if is_certain else reason.cause.code,
             owner=named(fault.agent),
             field=fault.field,
             is_decisive=is_certain,
-            rules_out=frozenset({FixKind.DEVICE_PLUGIN, *((*NODE_CHANGES, FixKind.TOLERATION) if is_certain else ())}),
+            rules_out=frozenset({*ruled_out, *((*NODE_CHANGES, FixKind.TOLERATION) if is_certain else ())}),
             need=need.text,
             provider=agents[0].full_name,
             fault=fault,
@@ -169,6 +181,8 @@ def _needs(cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Seq
         yield _Need(f"its nodes offer no {key}", _device_plugins(cluster, key))
     elif code == CauseCode.UNTOLERATED_TAINT and key.endswith(_STARTUP_TAINT_SUFFIX):
         yield _Need(f"nodes keep the startup taint {key}", _agents(cluster, _maker(key)))
+    elif code == CauseCode.UNTOLERATED_TAINT and key == NOT_READY_TAINT:
+        yield _Need("its nodes have no network plugin", network_agents(cluster))
     elif code == CauseCode.CSI_DRIVER_MISSING:
         yield _Need(f"its nodes lack CSI driver {key}", csi_agents(cluster, key))
     elif code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY):
@@ -190,11 +204,7 @@ def _fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Node], *, fo
         return _selector_fault(cluster, agent, nodes, follow=follow)
     if served := {node.name for node in selected if should_run_on(spec, node)}:
         return _pod_fault(cluster, agent, served, is_provider=follow)
-    taint = next(
-        taint
-        for taint in selected[0].spec.taints
-        if taint.effect != "PreferNoSchedule" and not is_tolerated(spec.tolerations, taint)
-    )
+    taint = untolerated_taints(spec, selected)[0]
     values = [
         toleration.value
         for toleration in spec.tolerations
@@ -204,9 +214,12 @@ def _fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Node], *, fo
     text = f"DaemonSet {agent.full_name} does not tolerate the taint {taint} on {tainted}"
     text += f", only the value {values[0]}" if values else ""
     toleration = {"key": taint.key, "operator": "Exists", "effect": taint.effect}
+    if taint.key == NOT_READY_TAINT and is_network_plugin(agent):  # nodes with further taints need it too
+        del toleration["key"]
     return _Fault(
         (text,),
-        f"Let DaemonSet {agent.full_name} tolerate {taint.key} with operator: Exists and effect: {taint.effect}",
+        f"Let DaemonSet {agent.full_name} tolerate {toleration.get('key', 'every taint')} "
+        f"with operator: Exists and effect: {taint.effect}",
         agent,
         "spec.template.spec.tolerations",
         repair=_set_field(agent, toleration, "tolerations", "-"),
@@ -327,13 +340,8 @@ def csi_provisioners(cluster: ClusterState, driver: str) -> list[Deployment | St
 
 
 def network_agents(cluster: ClusterState) -> list[DaemonSet]:
-    """Return the CNI plugins. Each runs on the host's network, and mounts a directory to install itself."""
-    return [
-        agent
-        for agent in cluster.objects.all(DaemonSet).values()
-        if (spec := agent.spec.template.spec).host_network
-        and (_mentions(agent, "cni") or any("cni" in volume.name for volume in spec.volumes))
-    ]
+    """Return the CNI plugins."""
+    return list(filter(is_network_plugin, cluster.objects.all(DaemonSet).values()))
 
 
 def _mentions(workload: Deployment | StatefulSet | DaemonSet, *words: str) -> bool:

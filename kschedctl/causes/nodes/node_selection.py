@@ -44,12 +44,12 @@ from kschedctl.products.accelerators import names_accelerator
 from kschedctl.scheduler.cache.mutation.platform_admission import platform_with_default_label
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.simulation.network_plugins import NETWORK_FAULT
 from kschedctl.whatif.node_planning.shared_faults import shared_faults
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES
 from kschedctl.workloads.replacement_pods import controller_template_spec
 
 _PINNED_HINT: Final = "Unless the pod needs that node's data or hardware, select a label that several nodes have"
-_NETWORK_FAULT: Final = "NetworkPluginNotReady"
 """The reason that the kubelet passes on from the container runtime in its Ready condition."""
 _SELECTOR_OFF: Final = "That turns the default selector off for all its new pods"
 _MAX_QUOTE_LENGTH: Final = 200
@@ -222,9 +222,9 @@ def shared_fault(attempt: FailedAttempt) -> Iterator[Remark]:
             "Repair that fault, which would make a new node NotReady too",
             commands=(kubectl_command("describe", "node", nodes[0]),),
         )
-        if _NETWORK_FAULT in faults[nodes[0]]:
+        if NETWORK_FAULT in faults[nodes[0]]:
             quote = shorten(faults[nodes[0]].rpartition(": ")[2], _MAX_QUOTE_LENGTH, placeholder="...")
-            report = f'"{message}"' if _NETWORK_FAULT in quote else f'{_NETWORK_FAULT}, "{quote}"'
+            report = f'"{message}"' if NETWORK_FAULT in quote else f'{NETWORK_FAULT}, "{quote}"'
             remark = Remark(
                 "SharedFault",
                 f"{subject.are} NotReady with {report}",

@@ -7,12 +7,15 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, Remark
-from kschedctl.causes.facts import FailedAttempt, PodFacts, is_movable
+from kschedctl.causes.facts import FailedAttempt, PodFacts, is_movable, pods_by_owner
+from kschedctl.causes.naming import NamedNodes, titles
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.rejection import FilterRejection
+from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.pod_requests import host_ports
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.workloads.daemon_set import pinned_node
+from kschedctl.workloads.daemon_set import daemon_pod_spec, pinned_node, should_run_on
 
 
 class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
@@ -85,3 +88,29 @@ def with_other_short_nodes(cause: BlockCause, facts: PodFacts) -> BlockCause:
     names = list(free_by_node)
     shortage = replace(main, closest_free=max(free_by_node.values()))
     return replace(cause, narrowing=cause.narrowing._replace(nodes=names, obstacles=[(shortage, names)]))
+
+
+def with_other_port_conflicts(cause: BlockCause, facts: PodFacts) -> BlockCause:
+    """Name all of the DaemonSet's nodes on which the host port is taken, and the workloads that hold it."""
+    if not isinstance(cause, DaemonSetRejection) or cause.code != CauseCode.HOST_PORT:
+        return cause
+    cluster = facts.session.cluster
+    daemon_set = cluster.objects.find(DaemonSet, cause.daemon_set.name, facts.pod.namespace)
+    if daemon_set is None:
+        return cause
+    spec = daemon_pod_spec(daemon_set)
+    key = cause.main.cause.key
+    holders = []
+    for records in facts.bound_pods:
+        if any(f"{port}/{protocol}" == key for _, protocol, port in host_ports(records[0].pod.spec)):
+            holders += [record for record in records if should_run_on(spec, facts.node_of(record))]
+    holders = [record for record in holders if facts.node_of(record).name not in facts.sibling_nodes]
+    if not holders:
+        return cause
+    nodes = NamedNodes(sorted({facts.node_of(record).name for record in holders}))
+    reason = f"its host port {key} is taken by {titles(sorted(pods_by_owner(holders, cluster)))} on {nodes}"
+    # A remark outlasts the merging of the pods' reasons, which an origin does not.
+    hint = cause.origin.hint
+    return cause.with_remarks(
+        Remark("PortHolder", "", hint, reason=reason, covers_symptom=True), *cause.origin.remarks
+    )

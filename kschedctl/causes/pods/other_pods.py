@@ -240,10 +240,14 @@ def _fewer_replicas(attempt: FailedAttempt, count: int) -> Iterator[ChangeStep]:
     yield replace(step, risk=Risk.TRADE_OFF)
 
 
-def host_port_origin(_cause: Cause, pod: AdmittedPod, _objects: ObjectStore) -> Iterator[Origin]:
+def host_port_origin(cause: Cause, pod: AdmittedPod, _objects: ObjectStore) -> Iterator[Origin]:
     """Yield the setting that makes a host port of a port that does not look like one."""
     if pod.spec.host_network:
-        yield Origin(remarks=(Remark("HostNetwork", "with hostNetwork: true, each containerPort is a host port"),))
+        yield Origin(
+            hint=f"Make the program listen on another port than {cause.key} and change its containerPort, or turn off "
+            "hostNetwork. If the port's holder does the same job, run only one on each node",
+            remarks=(Remark("HostNetwork", "with hostNetwork: true, each containerPort is a host port"),),
+        )
 
 
 def port_daemon_set(attempt: FailedAttempt) -> Iterator[Remark]:
@@ -256,7 +260,8 @@ def port_daemon_set(attempt: FailedAttempt) -> Iterator[Remark]:
             yield Remark(
                 "PortHolder",
                 "the DaemonSet would take that port on new nodes too",
-                "Remove hostPort and expose the pod through a Service. If it needs a host port, use another one",
+                attempt.origin.hint
+                or "Remove hostPort and expose the pod through a Service. If it needs a host port, use another one",
             )
             return
 

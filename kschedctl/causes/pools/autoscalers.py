@@ -97,6 +97,15 @@ def with_outage(cause: BlockCause, facts: PodFacts) -> BlockCause:
         hint = f"Get {reason.autoscaler} running again"
         if outage.is_stuck_starting:
             hint = f"Read the logs of {reason.autoscaler}, and check its version and its permissions"
+        state = "is not working"
+        if outage.has_no_groups:
+            state = "has found no node group"
+            hint = "Turn on autoscaling for the pod's node pool at the cloud provider"
+            if deployment:
+                hint = (
+                    "Give the node groups the cloud tags that --node-group-auto-discovery names, "
+                    "and check the autoscaler's region"
+                )
         commands = []
         if deployment:
             verb = "logs" if outage.is_stuck_starting else "describe"
@@ -106,7 +115,7 @@ def with_outage(cause: BlockCause, facts: PodFacts) -> BlockCause:
             "",
             hint,
             commands=tuple(commands),
-            reason=f"it needs a new node, but {reason.autoscaler} is not working",
+            reason=f"it needs a new node, but {reason.autoscaler} {state}",
             autoscaler=reason.autoscaler,
             deployment=deployment,
         )

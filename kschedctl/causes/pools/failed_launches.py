@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from textwrap import shorten
 from typing import Final
 
-from kschedctl.autoscaling.results import DeadZoneLaunch, NoScaleUpCode
+from kschedctl.autoscaling.results import DeadZoneLaunch, NoScaleUpCode, NoScaleUpReason, pool_title
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.pools.scale_up import NODE_CHANGES
@@ -17,7 +17,11 @@ from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import ZONE
+from kschedctl.products.autoscaler_events import REFUSED_BEFORE_LAUNCH
+from kschedctl.products.launch_errors import launch_error_of
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.launch_failures import group_failure, node_pool_failures
+from kschedctl.simulation.records import Record, loaded_records
 
 _MAX_QUOTE: Final = 200
 
@@ -107,7 +111,8 @@ def with_backoff(cause: BlockCause, facts: PodFacts) -> BlockCause:
         return cause
     group, backoff = max(paused, key=lambda pair: pair[1].has_template)
     events = (record.message for record in facts.records if record.reason == "FailedScaleUp")
-    error = backoff.error or next(events, "")
+    warning = group_failure(loaded_records(facts.session.autoscaling.loaded), group)
+    error = backoff.error or next(events, warning.message if warning else "")
     if backoff.has_template and all(reason.code is not NoScaleUpCode.LIMIT for reason in facts.pool_reasons):
         return GroupInBackoff(owner=NamedObject(kind="NodeGroup", name=group), group=group, error=error, symptom=cause)
     return cause.with_remarks(_failed_scale_up(f"node group {group}", error)) if error else cause
@@ -117,3 +122,63 @@ def _failed_scale_up(group_title: str, error: str) -> Remark:
     text = f"Cluster Autoscaler's last scale-up of {group_title} failed"
     quote = shorten(error, _MAX_QUOTE, placeholder=" [...]").removesuffix(".")
     return Remark("ScaleUpFailed", f'{text} with "{quote}"' if quote else text)
+
+
+class PoolLaunchFails(BlockCause, frozen=True, kw_only=True):
+    """The autoscaler has failed to launch a node in the pod's own pool. `symptom` is what the existing nodes lack."""
+
+    code: str = "NodePool"
+    is_decisive: bool = True
+    hint_first: bool = True
+    rules_out: frozenset[str] = NODE_CHANGES | {FixKind.DEVICE_PLUGIN}
+    reason: NoScaleUpReason
+    failure: Record
+    symptom: BlockCause
+
+    @property
+    def _pool(self) -> str:
+        return pool_title(self.reason.autoscaler, self.reason.pool)
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        if error := launch_error_of(self.failure.text):
+            return f"{self._pool} gets no new node, because {error.meaning}"
+        return f"{self.reason.autoscaler} fails to launch a node in {self._pool}"
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        subject = self.failure.subject
+        error = launch_error_of(self.failure.message)
+        # The autoscaler wraps the cloud's error in several of its own.
+        text = error.quoted_in(self.failure.message) if error else self.failure.text
+        quote = shorten(text, _MAX_QUOTE, placeholder=" [...]").removesuffix(".")
+        yield Remark("ScaleUpFailed", f'{self.reason.autoscaler} recorded on {subject.kind} {subject.name}: "{quote}"')
+        yield Remark(self.symptom.code, f"the pod needs a new node, because {self.symptom.text()}", is_aside=True)
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        if error := launch_error_of(self.failure.text):
+            return error.step.format(pool=self._pool)
+        return (
+            f"Resolve that error in {self._pool} or in the cloud account. "
+            f"If capacity has run out, allow more instance types or zones"
+        )
+
+
+def with_failed_launch(cause: BlockCause, facts: PodFacts) -> BlockCause:
+    """Lead with the failed launch behind a refusal that the settings of the pod's own pool do not explain."""
+    if cause.is_decisive or not facts.pool_reasons:
+        return cause
+    if any(REFUSED_BEFORE_LAUNCH.targets(record.message) for record in facts.records):
+        return cause
+    records = loaded_records(facts.session.autoscaling.loaded)
+    for reason in facts.pools.own:
+        pool = facts.session.cluster.objects.find(NodePool, reason.pool)
+        loaded_pool = facts.loaded.find(NodePool, reason.pool)
+        is_unchanged = pool and loaded_pool and pool.spec.template == loaded_pool.spec.template
+        if not (reason.is_recorded or (reason.lacks_types and is_unchanged)):
+            continue
+        if failure := node_pool_failures(records).get(reason.pool) or group_failure(records, reason.pool):
+            owner = named(pool) if pool else NamedObject(kind="NodeGroup", name=reason.pool)
+            return PoolLaunchFails(owner=owner, reason=reason, failure=failure, symptom=cause)
+    return cause

@@ -21,11 +21,13 @@ from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.json_patch import add_op, split_pointer
+from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.phrases import format_names, lower_first
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.units import amount_phrase, format_quantity, format_resource_amount
+from kschedctl.products.autoscaler_events import NO_GROUP_CONSIDERED
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.own_nodes import node_demands
@@ -35,6 +37,7 @@ NODE_CHANGES: Final = frozenset(
     {FixKind.LABEL_NODE, FixKind.NEW_NODE, FixKind.TAINT, FixKind.SELECTOR_DROP, FixKind.SELECTOR_RELAX}
 )
 """The kinds of fix that put a pod on other nodes than those that are meant for it."""
+_NEARLY: Final = 0.95
 _SELECTIONS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
 
 
@@ -46,6 +49,7 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
     rules_out: frozenset[str] = NODE_CHANGES
     reason: NoScaleUpReason
     symptom: BlockCause
+    is_pool_empty: bool = False
 
     def text(self) -> str:
         """See `BlockCause.text`."""
@@ -81,8 +85,12 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
                     "PoolLimit",
                     f"its limits.{limit.resource} of {maximum} is too low as well, with {limit.used} in use",
                 )
-        # One sentence says why the pod needs a new node.
         facts = self.symptom.facts()
+        if self.is_pool_empty and self.symptom.code in _SELECTIONS:  # the labels of other pools do not matter
+            yield Remark("EmptyPool", f"{pool_title(reason.autoscaler, reason.pool)} has no nodes yet")
+            yield from (replace(fact, is_aside=True) for fact in facts)
+            return
+        # One sentence says why the pod needs a new node.
         need = next((fact for fact in facts[1:2] if fact.code == self.symptom.code), facts[0])
         yield from (replace(fact, is_aside=fact is not need) for fact in facts)
 
@@ -250,6 +258,8 @@ def _reducible_request(facts: PodFacts, reason: NoScaleUpReason) -> Setting | No
     fields = request_fields(facts.pod.pod, resource, objects)
     if others or resource != CPU or len(fields) != 1 or 2 * free < facts.pod.pod_class.requests[CPU]:
         return None
+    if (facts.main.cause.key == CPU) and (facts.main.closest_free or 0) >= _NEARLY * free:
+        return None  # the general fix has nearly the same value, and needs no new node
     is_written = FieldSources(facts.pod.pod, objects).source_of(fields[0]) == fields[0]
     request = in_workload(fields[0], named(facts.workload)) if is_written else None
     return request if request and request.path else None
@@ -305,6 +315,9 @@ def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
     """Add what the autoscalers decide, and a recorded refusal that the simulation cannot explain."""
     cause = _with_group_label(_with_own_pool(cause, facts.pools), facts)
     cause = _too_small_for_new_nodes(cause, facts) or cause
+    if type(cause) is PoolDoesNotGrow and cause.owner and cause.reason in facts.pools.own:
+        used_pools = {node.metadata.labels.get(NODE_POOL) for node in facts.session.cluster.nodes.objects}
+        cause = replace(cause, is_pool_empty=cause.reason.pool not in used_pools)
     refusal = next((record for record in facts.records if record.reason == "NotTriggerScaleUp"), None)
     if cause.is_decisive or refusal is None:
         return cause
@@ -312,6 +325,8 @@ def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
     if any(other.code == "NoScaleUp" and other.reason for other in cause.remarks):
         return cause.with_remarks(replace(remark, is_detail=True))
     quote = f"Cluster Autoscaler reports {refusal.text}" if refusal.message else ""
+    if NO_GROUP_CONSIDERED.targets(refusal.message):
+        quote = "Cluster Autoscaler considered no node group for the pod"
     if not (groups := [reason.pool for reason in facts.pools.unknown]):
         return cause.with_remarks(replace(remark, text=quote or remark.text))
     hint = (

@@ -131,8 +131,8 @@ def _advice(store: Store, pdb: PdbState, blocking: BlockingPdb) -> list[str]:
         return [f"Find out why some pods of {title} are missing, and restore them first", describe]
     if pdb.expected_pods == 1:
         return [
-            "When its owner accepts the downtime, cordon the node and delete the pod, which bypasses the PDB. "
-            "If it is a primary, switch over to a replica elsewhere first"
+            f"If its owner accepts downtime in each drain, change {title} to maxUnavailable: 1. For this drain only, "
+            "delete the pod while its node is cordoned. If it is a primary, switch over first"
         ]
     return [f"Ask the owner of {title} whether it can allow one disruption"]
 

@@ -168,11 +168,12 @@ def _step(claim: PersistentVolumeClaim, closest: NearMiss) -> str:
     create = f"a PV that matches PVC {claim.name}"
     if closest.kind == "released":
         return f"Clear spec.claimRef of PV {name} if PVC {claim.name} may get its old data. Otherwise, create {create}"
-    if closest.kind == "taken":
+    if closest.kind == "taken" and closest.volume.status.phase == "Bound":
         return (
-            f"Create {create}. If PV {name} was meant for it, set its reclaim policy to Retain to keep the data, and "
-            "bind it again with spec.claimRef"
+            f"Create {create}, and reserve it with spec.claimRef. Leave PV {name} bound: it holds the other PVC's data"
         )
+    if closest.kind == "taken":
+        return f"Create {create}. If PV {name} was meant for it, correct the PV's spec.claimRef"
     if closest.field == "volumeMode" and closest.volume.spec.volume_mode == "Block":
         return (
             f"If the disk of PV {name} has a file system or may be formatted, set the PV's reclaim policy to Retain "

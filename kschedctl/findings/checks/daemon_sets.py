@@ -1,31 +1,55 @@
-"""A check for the nodes on which a DaemonSet creates no pod, so that no pod fails there."""
+"""Checks for the nodes on which a DaemonSet creates no pod, so that no pod fails there, or which wait for it."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster, SinglePod
 from kschedctl.findings.wording import title_of
 from kschedctl.objects.apps import DaemonSet
-from kschedctl.objects.phrases import as_sentence, count_of_total, format_names
+from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.phrases import as_sentence, count_of_total, format_names, nodes_phrase
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.report_object import Setting
+from kschedctl.objects.taint_roles import is_removal_taint, is_status_taint, is_system_taint
 from kschedctl.objects.well_known import TRANSIENT_TAINTS
 from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.utilization import is_tainted_control_plane
 from kschedctl.workloads import workload_key
-from kschedctl.workloads.daemon_set import daemon_pod_spec, matches_node, should_continue_running, should_run_on
+from kschedctl.workloads.daemon_set import (
+    daemon_pod_spec,
+    matches_node,
+    should_continue_running,
+    should_run_on,
+    untolerated_taints,
+)
 
 DAEMONSET_SKIPS_NODES = register(
     "daemonset-skips-nodes",
     Stage.CREATE,
     Weight.NOTE,
     "A DaemonSet skips nodes. For a release, only if it covers none, or a lasting taint keeps it off a worker node.",
+)
+DAEMONSET_RUNS_NOWHERE = register(
+    "daemonset-runs-nowhere",
+    Stage.CREATE,
+    Weight.BLOCKER,
+    "A DaemonSet of the release selects nodes, but taints keep it off all of them.",
+    "{} would run on no node",
+    "Add a toleration for the taint of its nodes",
+)
+NODE_READINESS_ASSUMED = register(
+    "node-readiness-assumed",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "NotReady nodes count as Ready once a change gives them a network plugin. A note if no other pod needs them.",
+    "the nodes must first become Ready",
+    "Apply the change, and check that the nodes become Ready",
 )
 _MAX_NAMES: Final = 3
 
@@ -47,7 +71,71 @@ def coverage_of_release(settled: SettledCluster) -> Iterator[Finding]:
     for manifest in settled.result.spec.manifests:
         if isinstance(manifest, DaemonSet):
             daemon_set = settled.result.api_state.find(DaemonSet, manifest.name, manifest.namespace)
-            yield from skipped_nodes(daemon_set, settled.result.session, is_asked=False) if daemon_set else ()
+            if daemon_set and (blocker := _kept_off_all_nodes(daemon_set, settled.result.session)):
+                yield blocker
+            elif daemon_set:
+                yield from skipped_nodes(daemon_set, settled.result.session, is_asked=False)
+
+
+def _kept_off_all_nodes(daemon_set: DaemonSet, session: Session) -> Finding | None:
+    """Report a DaemonSet that gets no pod, although the nodes that it is meant for exist."""
+    spec = daemon_pod_spec(daemon_set)
+    nodes = [node for node in session.cluster.nodes_by_addition() if matches_node(spec, node)]
+    if any(_is_covered(node, daemon_set, spec, session) for node in nodes):
+        return None
+    nodes = [node for node in nodes if not is_fargate_node(node)]
+    taints = [taint for taint in untolerated_taints(spec, nodes) if not is_removal_taint(taint.key)]
+    if not taints or (session.has_autoscaler and all(is_system_taint(taint.key) for taint in taints)):
+        return None  # its nodes may be yet to come
+    taint = min(taints, key=lambda taint: is_system_taint(taint.key))
+    tainted_names = sorted(node.name for node in nodes if str(taint) in map(str, node.spec.taints))
+    key = workload_key(daemon_set)
+    return DAEMONSET_RUNS_NOWHERE.finding(
+        f"{title_of(key)} would run on no node, because it does not tolerate {taint.key}",
+        [key],
+        evidence=[f"The taint {taint} is on {nodes_phrase(tainted_names)}."],
+        next_step=_toleration_step(daemon_set, taint),
+        blocks=[key],
+        settings=[Setting(path="/spec/tolerations")],
+    )
+
+
+def _toleration_step(daemon_set: DaemonSet, taint: Taint) -> str:
+    from kschedctl.simulation.network_plugins import is_network_plugin  # only a failure needs it
+
+    if is_network_plugin(daemon_set):
+        return (
+            f"Add the toleration {{operator: Exists, effect: {taint.effect}}}, since every node needs a network plugin"
+        )
+    toleration = f"the toleration {{key: {taint.key}, operator: Exists, effect: {taint.effect}}}"
+    if is_status_taint(taint.key):
+        return f"If the nodes need this DaemonSet to become ready, add {toleration}. Otherwise, repair them first"
+    return f"If it is meant for those nodes, add {toleration}"
+
+
+@runs_on(SettledCluster)
+def assumed_readiness(settled: SettledCluster) -> Iterator[Finding]:
+    """Name the nodes that the simulation has made Ready. Only the real plugin can show that it works."""
+    from kschedctl.simulation.network_plugins import newly_networked_nodes  # only a simulation needs it
+
+    api_state = settled.result.api_state
+    for plugin, names in newly_networked_nodes(api_state.original, api_state):
+        key = workload_key(plugin)
+        is_relied_on = any(task.node in names and task.workload != key for task in settled.result.tasks)
+        yield NODE_READINESS_ASSUMED.finding(
+            f"{title_of(key)} must first make the nodes Ready",
+            [key],
+            evidence=[f"The change adds the missing network plugin on {nodes_phrase(names)}."],
+            weight=unknown_if(is_relied_on or settled.is_preparation),
+            commands=["kubectl get nodes --watch"],
+        )
+
+
+def _is_covered(node: Node, daemon_set: DaemonSet, spec: PodSpec, session: Session) -> bool:
+    """Return whether a node gets a pod with the DaemonSet's `spec`, or keeps one that predates its taints."""
+    return should_run_on(spec, node) or (
+        should_continue_running(spec, node) and _has_pod_on(node.name, daemon_set, session)
+    )
 
 
 def skipped_nodes(daemon_set: DaemonSet, session: Session, *, is_asked: bool) -> Iterator[Finding]:
@@ -59,12 +147,8 @@ def skipped_nodes(daemon_set: DaemonSet, session: Session, *, is_asked: bool) ->
     for node in nodes:
         if not matches_node(spec, node):
             names_by_reason.setdefault(f"its {_selection(spec)} excludes", []).append(node.name)
-        elif not should_run_on(spec, node) and not (
-            should_continue_running(spec, node) and _has_pod_on(node.name, daemon_set, session)
-        ):
-            taints = [
-                taint for taint in node.spec.taints if taint.is_hard and not is_tolerated(spec.tolerations, taint)
-            ]
+        elif not _is_covered(node, daemon_set, spec, session):
+            taints = untolerated_taints(spec, [node])
             reason = f"it does not tolerate taint {' and '.join(map(str, taints))} of"
             names_by_reason.setdefault(reason, []).append(node.name)
             if not (is_tainted_control_plane(node) or is_fargate_node(node)):

@@ -114,10 +114,6 @@ _CHECK_BY_STAGE: Final = {
     Stage.SCHEDULE: RECORDED_SCHEDULING_FAILURE,
     Stage.START: RECORDED_START_FAILURE,
 }
-_CHECK_TEMPLATE: Final = (
-    "Check that the real node group has the simulated limits, labels, taints and resources. Cluster Autoscaler knows "
-    "an empty group only from its cloud tags or template"
-)
 _MAX_QUOTE: Final = 300
 _QUOTE_END: Final = '": '
 
@@ -238,7 +234,7 @@ def _pool_findings(
     """Check the pools of some new nodes, or all pools."""
     if nodes is not None and not nodes:
         return
-    from kschedctl.findings.lifted_scale_ups import is_about_other_nodes
+    from kschedctl.findings.lifted_scale_ups import is_about_other_nodes, scale_up_step
 
     contradictions = _contradictions(session)
     for contradiction in contradictions.of_pools(None if nodes is None else [node.pool for node in nodes]):
@@ -246,7 +242,8 @@ def _pool_findings(
         own_nodes = [node for node in nodes or () if node.pool == name]
         pool = after.cluster.objects.find(NodePool, name)
         if not is_about_other_nodes(contradiction.record, own_nodes, contradictions.records.store, pool):
-            yield _finding(RECORDED_SCALE_UP_FAILURE, contradiction, unknown_if(counted))
+            step = scale_up_step(contradiction.record, name)
+            yield _finding(RECORDED_SCALE_UP_FAILURE, contradiction, unknown_if(counted), step)
 
 
 def _pod_findings(
@@ -422,7 +419,9 @@ def _unscheduled_clause(contradiction: Contradiction) -> str:
     return "the cluster leaves pods pending that fit in the simulation"
 
 
-def _finding(check: CheckResult, contradiction: Contradiction, weight: Weight | None = None) -> Finding:
+def _finding(
+    check: CheckResult, contradiction: Contradiction, weight: Weight | None = None, step: str = ""
+) -> Finding:
     record = contradiction.record
     scope = contradiction.scope
     clause = {
@@ -438,9 +437,9 @@ def _finding(check: CheckResult, contradiction: Contradiction, weight: Weight | 
         Stage.SCHEDULE: _unscheduled_clause(contradiction),
         Stage.START: f"{pods_of([scope], 'a pod')} already fails to start",
     }[contradiction.stage]
-    recorded = as_sentence(f"{title_of(record.subject)} reports {bounded(record.text, _MAX_QUOTE)}")
+    recorded = as_sentence(f"{title_of(record.subject)} reports {bounded(record.text, _MAX_QUOTE).rstrip(':')}")
     failure = start_failure_of(record.reason, record.message)
-    step = failure.next_step if failure else _CHECK_TEMPLATE if record.reason == "NotTriggerScaleUp" else ""
+    step = failure.next_step if failure else step
     commands = [kubectl_on("describe", record.subject)] if check is RECORDED_START_FAILURE and not step else []
     return check.finding(
         clause,

@@ -15,9 +15,11 @@ from kschedctl.findings.wording import listed
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.report_object import Setting
-from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim
 from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.volumes.attachments import AttachmentError, attachable_volumes
+from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.csi_migration import COUNTED_PLUGINS
 from kschedctl.scheduler.volumes.multi_attach import (
@@ -30,6 +32,7 @@ from kschedctl.scheduler.volumes.multi_attach import (
 from kschedctl.scheduler.volumes.unscheduled_claims import claim_awaiting_scheduler
 from kschedctl.simulation.attachments import waiting_for_volumes
 from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.provisioner_refusals import refused_claim_field, simulated_volume_name
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
@@ -65,6 +68,62 @@ PVC_NEVER_BOUND = register(
     "{} would never be bound",
     "Replace nodeName with a nodeSelector on kubernetes.io/hostname",
 )
+PVC_NOT_PROVISIONED = register(
+    "pvc-not-provisioned",
+    Stage.SCHEDULE,
+    Weight.BLOCKER,
+    "No PV matches a WaitForFirstConsumer PVC, and its provisioner refuses its selector or access mode.",
+    "{} would get no volume",
+    "Provide a PV that matches the PVC, or give the PVC another StorageClass",
+)
+
+
+@runs_on(CreatedPods)
+def refused_claims(created: CreatedPods) -> Iterator[Finding]:
+    """Report each workload's first PVC for which the scheduler selects a node, and then waits for a volume in vain."""
+    cluster = created.session.cluster
+    reported_owners = set[object]()
+    for record in created.pods:
+        owner = (record.namespace, record.pod.metadata.controller or record.pod.name)
+        if not record.pod.spec.volumes or owner in reported_owners:
+            continue
+        source_pod = record.pod.source
+        if created.simulator and cluster.pods.node[record.id] < 0:
+            continue  # it has a cause already
+        for use in claim_uses(record.pod):
+            claim = cluster.objects.find(PersistentVolumeClaim, use.key.name, record.namespace)
+            if claim and refused_claim_field(claim, cluster.objects):
+                workloads = (
+                    [created.simulator.api_state.workload_of(source_pod)] if created.simulator and source_pod else []
+                )
+                if finding := _not_provisioned(claim, cluster, workloads):
+                    reported_owners.add(owner)
+                    yield finding
+                    break
+
+
+def _not_provisioned(
+    claim: PersistentVolumeClaim, cluster: ClusterState, workloads: Sequence[WorkloadKey]
+) -> Finding | None:
+    """Return the finding for a PVC that its provisioner would refuse, unless an existing PV binds it."""
+    from kschedctl.causes.volumes.refused_claims import has_matching_volume, provisioner_refusal  # few PVCs need it
+
+    is_assumed = (claim.namespace, claim.name) in ClusterStorage.of(cluster).assumed.node_by_claim
+    is_simulated = claim.spec.volume_name == simulated_volume_name(claim) and claim.status.phase != "Bound"
+    if not (is_assumed or is_simulated) and (claim.spec.volume_name or has_matching_volume(claim, cluster.objects)):
+        return None
+    cause = provisioner_refusal(claim, cluster.objects)
+    if cause is None or cause.storage_class.volume_binding_mode != "WaitForFirstConsumer":
+        return None
+    return PVC_NOT_PROVISIONED.finding(
+        cause.text(),
+        [WorkloadKey("PersistentVolumeClaim", claim.namespace, claim.name)],
+        evidence=cause.evidence(),
+        next_step=cause.hint(),
+        blocks=workloads,
+        settings=cause.settings(),
+        follows_state=bool(workloads),
+    )
 
 
 @runs_on(CreatedPods)

@@ -25,6 +25,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.storage import CsiNode, PersistentVolume, PersistentVolumeClaim
+from kschedctl.products.autoscaler_events import NO_GROUP_CONSIDERED
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.store import Store
 from kschedctl.workloads import workload_key
@@ -72,7 +73,24 @@ def autoscaler_outage(api_state: ApiState, autoscaler: AutoscalerName) -> Autosc
     if silence := _silence(api_state, autoscaler, initializing=True):
         text = f"it has not finished starting (its status has been Initializing for {silence})"
         return AutoscalerOutage(text, first, is_stuck_starting=True)
+    if autoscaler is AutoscalerName.CLUSTER_AUTOSCALER and _has_no_groups(api_state, deployments):
+        return AutoscalerOutage("its status lists no node group", first, has_no_groups=True)
     return None
+
+
+def _has_no_groups(api_state: ApiState, deployments: list[Deployment]) -> bool:
+    """Return whether Cluster Autoscaler runs without any node group, and the question gives it none."""
+    status = autoscaler_objects(api_state.autoscaling).status
+    if status is None or status.node_groups or status.initializing or not status.time:
+        return False
+    commands = filter(None, (deployment.kschedctl_autoscaler for deployment in deployments))
+    if api_state.autoscaling.node_groups or any(command.node_groups for command in commands):
+        return False
+    if api_state.all(NodePool) or _is_redeployed(api_state, AutoscalerName.CLUSTER_AUTOSCALER):
+        return False  # Karpenter has taken over, or the discovery flags may have changed
+    # One that the cloud provider runs may create groups on demand, so it must have said that it found none.
+    refusals = _records(api_state).events(NO_GROUP_CONSIDERED.reason)
+    return bool(deployments) or any(NO_GROUP_CONSIDERED.targets(refusal.message) for refusal in refusals)
 
 
 def health_assumptions(api_state: ApiState, autoscaler: AutoscalerName) -> Iterator[str]:

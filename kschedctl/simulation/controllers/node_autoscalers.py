@@ -226,7 +226,7 @@ def _recorded_reason(
         if instance_type_refusal(text, pool) is EXCEEDS_LIMITS:
             return None  # the limits allow a node now, so the record only makes the result uncertain
         message = f"{autoscaler} recorded {shorten(text, _MAX_QUOTE, placeholder=' [...]')}"
-        return NoScaleUpReason(autoscaler, pool, code, message, remedy=REFUSAL_STEPS[autoscaler])
+        return NoScaleUpReason(autoscaler, pool, code, message, remedy=REFUSAL_STEPS[autoscaler], is_recorded=True)
     return None
 
 

@@ -20,6 +20,7 @@ CONTROLLERS: Final[list[type[Controller] | str]] = [
     "stateful_set:WaitingReplicaController",
     "persistent_volume:PersistentVolumeController",
     "vpa_updater:VpaUpdater",
+    "node_readiness:NodeReadinessController",
     "gate_owners:GateOwners",
     "fargate:FargateScheduler",
 ]

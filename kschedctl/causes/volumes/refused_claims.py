@@ -1,0 +1,139 @@
+"""A PVC that its provisioner refuses, and the existing PV that was probably meant for it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep, patch_step
+from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.volumes.claims import claim_class_name, volume_class_name
+from kschedctl.scheduler.volumes.near_misses import unfit_fields
+from kschedctl.simulation.provisioner_refusals import refused_claim_field
+
+
+class ProvisionerRefuses(BlockCause, frozen=True, kw_only=True):
+    """No existing PV matches a PVC, and the provisioner creates none for it.
+
+    Attributes:
+        claim: The PVC.
+        storage_class: The class of the PVC.
+        near_volume: An unbound PV that differs from the PVC in one respect.
+    """
+
+    code: str = "Provisioning"
+    is_decisive: bool = True
+    claim: PersistentVolumeClaim
+    storage_class: StorageClass
+    near_volume: PersistentVolume | None
+
+    @property
+    def _volume_of_other_class(self) -> PersistentVolume | None:
+        volume = self.near_volume
+        return volume if volume and volume_class_name(volume) != self.storage_class.name else None
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        subject = f"PVC {self.claim.name}"
+        if not self.claim.spec.selector:
+            return f"{subject} asks for ReadWriteMany, which StorageClass {self.storage_class.name} does not offer"
+        if volume := self._volume_of_other_class:
+            other_class = volume_class_name(volume) or "none"
+            return (
+                f"{subject} has StorageClass {self.storage_class.name}, "
+                f"but PV {volume.name}, which it selects, has {other_class}"
+            )
+        return f"no free PV matches {subject}, and its selector rules out a new one"
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        if volume := self.near_volume:
+            difference = next((text for text, _ in unfit_fields(volume, self.claim)), "differs in its class alone")
+            yield Remark("UnmatchedVolume", f"PV {volume.name} is unbound, but {difference}")
+        refused = (
+            "volume for a PVC with a selector" if self.claim.spec.selector else "file system that nodes can share"
+        )
+        yield Remark("RefusedClaim", f"the provisioner {self.storage_class.provisioner} creates no {refused}")
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        subject = f"PVC {self.claim.name}"
+        recreation = "An existing PVC must be recreated for that"
+        if volume := self._volume_of_other_class:
+            return (
+                f'To use PV {volume.name}, set storageClassName: "{volume_class_name(volume)}" '
+                f"in {subject}. {recreation}"
+            )
+        if self.claim.spec.selector:
+            return (
+                f"Provide a PV that matches {subject}. If an empty volume will do, remove the selector. {recreation}"
+            )
+        return (
+            f"Give {subject} a StorageClass for shared files, such as NFS, "
+            f"or ReadWriteOnce if one node is enough. {recreation}"
+        )
+
+    def candidates(self) -> Iterator[ChangeStep]:
+        """See `BlockCause.candidates`. The class of a PV can be changed, unlike that of a PVC."""
+        volume = self._volume_of_other_class
+        if volume and self.claim.spec.selector and not volume_class_name(volume):
+            text = f"Set storageClassName: {self.storage_class.name} in PV {volume.name}"
+            operation = add_op(self.storage_class.name, "spec", "storageClassName")
+            yield patch_step(
+                FixKind.CLAIM, text, named(volume), operation, "Any unbound PVC of that class can then bind it."
+            )
+
+
+def refused_claim(facts: PodFacts) -> ProvisionerRefuses | None:
+    """Detect that the unbound PVC for which a pod waits will get no volume."""
+    cause = facts.main.cause
+    objects = facts.session.cluster.objects
+    if cause.code != CauseCode.PVC_UNUSABLE:
+        return None
+    claim = objects.find(PersistentVolumeClaim, cause.name, facts.pod.namespace)
+    if claim is None or claim.spec.volume_name or claim.metadata.deletion_timestamp:
+        return None
+    return None if has_matching_volume(claim, objects) else provisioner_refusal(claim, objects)
+
+
+def provisioner_refusal(claim: PersistentVolumeClaim, objects: ObjectStore) -> ProvisionerRefuses | None:
+    """Return the cause for a PVC that needs a new volume, if its provisioner refuses it."""
+    field = refused_claim_field(claim, objects)
+    storage_class = objects.find(StorageClass, claim_class_name(claim))
+    if field is None or storage_class is None:
+        return None
+    near_volumes = [volume for volume in _free_volumes(claim, objects) if _difference_count(volume, claim) == 1]
+    # A PV that differs in its class comes first, since it has all that the PVC spells out.
+    near_volumes.sort(key=lambda volume: (volume_class_name(volume) == storage_class.name, volume.name))
+    return ProvisionerRefuses(
+        owner=named(claim),
+        field=f"spec.{field}",
+        # The input does not show which other class could share a file system.
+        has_all_fixes=field == "accessModes",
+        claim=claim,
+        storage_class=storage_class,
+        near_volume=next(iter(near_volumes), None),
+    )
+
+
+def has_matching_volume(claim: PersistentVolumeClaim, objects: ObjectStore) -> bool:
+    """Return whether an existing PV can bind a PVC, whichever nodes reach it."""
+    return any(_difference_count(volume, claim) == 0 for volume in _free_volumes(claim, objects))
+
+
+def _free_volumes(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterator[PersistentVolume]:
+    for volume in objects.all(PersistentVolume).values():
+        holder = volume.spec.claim_ref
+        is_reserved = holder is not None and (holder.namespace, holder.name) == (claim.namespace, claim.name)
+        if holder is None or (is_reserved and volume.status.phase not in ("Bound", "Released")):
+            yield volume
+
+
+def _difference_count(volume: PersistentVolume, claim: PersistentVolumeClaim) -> int:
+    has_other_class = volume.spec.claim_ref is None and volume_class_name(volume) != claim_class_name(claim)
+    return len(list(unfit_fields(volume, claim))) + has_other_class
