@@ -42,7 +42,6 @@ def tainted(name, taint):
     ("node", "fields", "is_reported"),
     [
         (m.node("b1", tainted=True), {}, True),
-        (m.node("b1", tainted=True), {"nodeSelector": {"pool": "batch"}}, True),
         (m.node("b1"), {"nodeSelector": {"pool": "none"}}, True),
         (m.node("b1", tainted=True), {"tolerations": [m.POOL_TAINT]}, False),
         (m.node("b1", tainted=True), {"nodeSelector": {"pool": "general"}}, False),
@@ -53,6 +52,13 @@ def tainted(name, taint):
 def test_release_reports_nodes_that_a_daemon_set_may_miss(run_on, question, node, fields, is_reported):
     code, report = report_of(run_on, question, [*BASE, node], [PROBE, m.workload("DaemonSet", "agent", SPEC | fields)])
     assert (code, objects_of(report, "daemonset-skips-nodes")) == (0, [["agent"]] * is_reported)
+
+
+@pytest.mark.parametrize("question", ["gate", "simulate"])
+def test_release_fails_if_taints_keep_a_daemon_set_off_all_its_nodes(run_on, question):
+    agent = m.workload("DaemonSet", "agent", SPEC | {"nodeSelector": {"pool": "batch"}})
+    code, report = report_of(run_on, question, [*BASE, m.node("b1", tainted=True)], [PROBE, agent])
+    assert (code, objects_of(report, "daemonset-runs-nowhere")) == (1, [["agent"]])
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,7 @@ from tests.support import chains
 from tests.support import cluster_autoscaler as ca
 from tests.support import kueue as q
 from tests.support import manifests as m
+from tests.support import missing_providers as p
 from tests.support import recorded_states as s
 from tests.support.autoscaled_nodes import cluster_autoscaler, karpenter
 from tests.support.cases import Case, container, job, labeled, patched, web
@@ -237,10 +238,14 @@ _CLASSES = {
     "NoCapacityPublished": storage_capacity(),
     "OldRevision": old_revision(),
     "PoolDoesNotGrow": ask("gate --autoscale", [web(3, 3000)], nodes=autoscaled(karpenter, 0)),
+    "PoolLaunchFails": Case("explain", p.failed_launch()),
     "Preempted": ask(
         "simulate",
         [web(1, 3000, priorityClassName="business-critical")],
         [m.priority_class("business-critical", 1000), *app("root", "a1", "b1", cpu=3000)],
+    ),
+    "ProvisionerRefuses": ask(
+        "gate", [p.selected_volume(), p.new_claim(**p.SELECTOR), p.CLAIM_USER], [p.disk_class("Immediate")]
     ),
     "ProvisioningFailed": failed_provisioning(),
     "QueueHolds": ask("explain", [q.job("train-ranker", 6)], [q.flavor(), q.cluster_queue(), q.local_queue()]),

@@ -151,7 +151,8 @@ def _agent_fault(
 ) -> AgentFault | None:
     """Return the fault of the agent behind `reason`, which rejects a pod on `nodes`, where it otherwise belongs."""
     reserved = [node for node in nodes if demands.tolerates_by_name(node)]
-    nodes = reserved or nodes
+    if reserved and reason.cause.key != NOT_READY_TAINT:  # every node needs a network plugin
+        nodes = reserved
     is_meant = bool(reserved) or reason.cause.code in (CauseCode.UNTOLERATED_TAINT, CauseCode.CSI_DRIVER_MISSING)
     for need in _needs(cluster, demands.spec, reason, nodes):
         # Products ship a DaemonSet for each platform, so one that selects the nodes goes first.

@@ -3,6 +3,7 @@
 from contextlib import contextmanager
 
 from tests.support import manifests as m
+from tests.support import missing_providers as p
 from tests.support import recorded_states as s
 from tests.support.cases import Case, annotated, container, labeled, patched, web, with_last
 from tests.support.check_cases.common import (
@@ -193,6 +194,25 @@ CASES["daemonset-skips-nodes"] = {
     "selector": (NOTHING, simulate([PINNED_AGENT])),
     "selector, when asked": (NOTE, explain([PINNED_AGENT])),
     "selector matches nothing": (NOTE, simulate([PINNED_AGENT], nodes=[B1])),
+}
+CASES["daemonset-runs-nowhere"] = {
+    "its only node is tainted": (BLOCKER, simulate([AGENT], nodes=tainted("dedicated")[-1:])),
+    "nodes wait for it": (BLOCKER, simulate([p.network_plugin()], nodes=[p.unready_node("a1")])),
+    "tolerated": (NOTHING, simulate([p.TOLERANT_PLUGIN], nodes=[p.unready_node("a1")])),
+    "another node": (NOTHING, simulate([AGENT], nodes=tainted("dedicated"))),
+    "node is being removed": (NOTHING, simulate([AGENT], nodes=tainted("ToBeDeletedByClusterAutoscaler")[-1:])),
+    "selector matches nothing": (NOTHING, simulate([PINNED_AGENT], nodes=[B1])),
+}
+CASES["node-readiness-assumed"] = {
+    "a pod needs the node": (UNKNOWN, simulate([p.TOLERANT_PLUGIN, WEB], nodes=[p.unready_node("a1")])),
+    "plugin alone": (NOTE, simulate([p.TOLERANT_PLUGIN], nodes=[p.unready_node("a1")])),
+    "unexplained fault of one node": (NOTHING, simulate([p.TOLERANT_PLUGIN], nodes=[p.unready_node("a1", ""), B1])),
+    "ready nodes": (NOTHING, simulate([p.TOLERANT_PLUGIN, WEB])),
+}
+CASES["pvc-not-provisioned"] = {
+    "shared disk": (BLOCKER, simulate([p.new_claim(accessModes=["ReadWriteMany"]), p.CLAIM_USER], [p.disk_class()])),
+    "selector": (BLOCKER, simulate([p.new_claim(**p.SELECTOR), p.CLAIM_USER], [p.disk_class()])),
+    "plain PVC": (NOTHING, simulate([p.new_claim(), p.CLAIM_USER], [p.disk_class()])),
 }
 
 KARPENTER_NODES = [labeled(A1, {"karpenter.sh/nodepool": "general"}), B1]
