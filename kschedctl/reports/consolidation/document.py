@@ -41,19 +41,20 @@ def names(reports: Iterable[Consolidation]) -> Iterator[str]:
 
 
 def document(report: Consolidation, context: DocumentContext) -> ReportDocument:
-    """Lay out the safe plan of a report if that removes any node, or else the report itself."""
-    if report.safe_plan and report.safe_plan.verdict != "no":
-        report = report.safe_plan
+    """Lay out the safe plan of a report, or else the report itself."""
+    plan = report.safe_plan or report
     report_document = ReportDocument(
-        header_line=header_line(report, context.now),
-        nodes=report.rooms,
-        changes=report.changes,
-        build_charts=lambda: _build_charts(report),
-        key_figures=consolidation_key_figures(report),
-        blocks=list(_blocks(report)),
-        screen_blocks=list(_screen_blocks(report)),
+        header_line=header_line(plan, context.now),
+        nodes=plan.rooms,
+        changes=plan.changes,
+        build_charts=lambda: _build_charts(plan),
+        key_figures=consolidation_key_figures(plan),
+        blocks=list(_blocks(plan)),
+        screen_blocks=list(_screen_blocks(plan)),
     )
-    return with_diagnostic(report_document, shrink_subject(report), shrink_answer(report), context)
+    # If only the bare minimum removes nodes, the exit code is still 0, so the headline must not be a no.
+    judged = report if plan.verdict == "no" else plan
+    return with_diagnostic(report_document, shrink_subject(judged), shrink_answer(judged), context)
 
 
 def _build_charts(report: Consolidation) -> list[Chart]:

@@ -89,7 +89,7 @@ def _with_removals(subject: ScreenSubject, report: Consolidation) -> ScreenSubje
     # A pool at its minimum size has nothing to do with a plan that removes other nodes.
     above_minimum = [node for node in report.scale_down if all(why.code != "minimum-size" for why in node.blockers)]
     is_against_advice = bool(unsafe) and autoscaler_removes_nodes(above_minimum)
-    subject = replace(subject, steps=[_removal_step(report)])
+    subject = replace(subject, steps=[] if unsafe else [_removal_step(report)])
     return with_scale_down(subject, above_minimum, report.cluster, is_possible=not is_against_advice)
 
 
@@ -100,7 +100,10 @@ def _saving_text(report: Consolidation, cost_after: float | None) -> str:
 
 
 def _minimum_sentence(report: Consolidation, minimum: BareMinimum) -> str:
-    removal = plural(report.total - minimum.nodes, "node") + _saving_text(report, minimum.cost)
+    nodes = plural(report.total - minimum.nodes, "node")
+    if report.safe_plan:  # the report is that of the minimum
+        nodes = join_names([node.name for node in report.nodes], 3)
+    removal = nodes + _saving_text(report, minimum.cost)
     return f"You could remove {removal}, but then {exposure_text(minimum)}."
 
 
@@ -172,9 +175,7 @@ def _removal_step(report: Consolidation) -> NextStep:
         instruction = f"{wait} for the autoscaler, or {lower_first(instruction)}"
     evictions = f" in {report.moves} evictions" if report.moves > report.moved else ""
     price = f"That moves {plural(report.moved, 'pod')}{evictions}." if report.moved else "No pod has to move."
-    if report.safe_plan:
-        instruction = f"If you accept that risk, {lower_first(instruction)}"
-    elif report.safety.minimum:
+    if report.safety.minimum:
         command = safe_plan_command(["plan", "--shrink"], ["-o", "name"], report.cluster)
         return NextStep([StepAction(instruction, [price, "This command lists the nodes."], [command])])
     return NextStep([StepAction(instruction, [price])])
