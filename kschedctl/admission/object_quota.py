@@ -12,6 +12,8 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
 from kschedctl.objects.storage import PersistentVolumeClaim
 
+REVISION_COUNT: Final = "count/controllerrevisions.apps"
+REPLICA_SET_COUNT: Final = "count/replicasets.apps"
 _SINGLE_OBJECT: Final = parse_quantity("1")
 _CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"
 
@@ -65,6 +67,14 @@ class ObjectUsage:
 
     def _usage_outside_input(self, quota: ResourceQuota, name: str) -> Quantity:
         return max(ZERO, parse_quantity(quota.status.used.get(name, "0")) - self._initial_usage.get(name, ZERO))
+
+
+def recorded_room(quota: ResourceQuota, name: str) -> int | None:
+    """Return how many more objects a limit allows according to the quota's status, or None without that limit."""
+    if name not in quota.spec.hard or quota.spec.scopes or quota.spec.scope_selector:
+        return None
+    room = parse_quantity(quota.spec.hard[name]) - parse_quantity(quota.status.used.get(name, "0"))
+    return max(room.value(), 0)
 
 
 def _add_usage_delta(totals: dict[str, Quantity], new_object: TopLevel | None, old_object: TopLevel | None) -> None:

@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from kschedctl.admission.sysctls import safe_sysctls
 from kschedctl.admission.validation.field import Field
 from kschedctl.objects.go_semantics import quote
 
@@ -22,13 +23,6 @@ _RESTRICTED_VOLUME_FIELDS: Final = frozenset({
     "name", "configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "image", "persistentVolumeClaim",
     "projected", "secret",
 })  # fmt: skip
-_IPV4_SYSCTLS_SINCE: Final = {
-    0: "ip_local_port_range tcp_syncookies ping_group_range ip_unprivileged_port_start",
-    27: "ip_local_reserved_ports",
-    29: "tcp_keepalive_time tcp_fin_timeout tcp_keepalive_intvl tcp_keepalive_probes",
-    32: "tcp_rmem tcp_wmem",
-    37: "tcp_slow_start_after_idle tcp_notsent_lowat",
-}
 _SELINUX_TYPES_SINCE: Final = {0: "container_t container_init_t container_kvm_t", 31: "container_engine_t"}
 _RULES_SINCE: Final = {
     8: "no-escalation",
@@ -169,7 +163,7 @@ class _Policy:
         yield from self._selinux()
         if not self._replaces("seccomp-field"):
             yield from self._seccomp()
-        allowed = {"kernel.shm_rmid_forced", *(f"net.ipv4.{name}" for name in self._names_since(_IPV4_SYSCTLS_SINCE))}
+        allowed = safe_sysctls(self._minor)
         sysctls = [sysctl["name"].text for sysctl in self._spec.at("securityContext.sysctls").items]
         if forbidden := [name for name in sysctls if name not in allowed]:
             yield BrokenControl("forbidden sysctls", ", ".join(forbidden), ["/spec/securityContext/sysctls"])

@@ -8,6 +8,7 @@ from math import ceil
 from typing import Final
 
 from kschedctl.admission.limit_range import BrokenBound, apply_limit_ranges, limit_range_violations
+from kschedctl.admission.object_quota import REPLICA_SET_COUNT
 from kschedctl.advice.harms import weakening_clause
 from kschedctl.advice.question import Failures
 from kschedctl.advice.suspect_steps import undo_steps
@@ -99,6 +100,8 @@ def _quota_step(failures: Failures, quota: ResourceQuota, needed: Mapping[str, s
         parse_quantity(value).nano > 2 * parse_quantity(old.get(name, 0)).nano for name, value in hard.items()
     )
     note = "that more than doubles it, so ask the quota's owner first" if is_doubled else ""
+    if REPLICA_SET_COUNT in hard:  # a Deployment prunes its history only once its rollout is complete
+        note = "ask the quota's owner first, and lower spec.revisionHistoryLimit too, or later releases fill it again"
     if quota.spec.scopes or quota.spec.scope_selector:
         note = "first ask the quota's owner whether its scope is meant to include these pods"
     return ChangeStep(

@@ -1,4 +1,4 @@
-"""The fields of a live pod template that Pod Security admission reads, in a form that a snapshot can keep.
+"""The fields of a live pod template that Pod Security admission and kubelets check, in a form that a snapshot can keep.
 
 It holds no names, paths or profiles, so redaction leaves it as it is.
 """
@@ -17,6 +17,7 @@ _CONTEXT: Final[_Shape] = {
     **dict.fromkeys(("privileged", "allowPrivilegeEscalation", "procMount", "runAsNonRoot", "runAsUser")),
     **{name: {"type": None} for name in ("seccompProfile", "appArmorProfile", "seLinuxOptions")},
     "capabilities": {"add": None, "drop": None},
+    "supplementalGroupsPolicy": None,
     "sysctls": {"name": None},
     "windowsOptions": {"hostProcess": None},
 }

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.findings.waits import waiting_finding
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
@@ -17,11 +18,13 @@ from kschedctl.reports.explain.build import ReportHeader, bound_explanation
 from kschedctl.reports.explain.model import Explanation, NotStarted, WaitingContainer
 from kschedctl.reports.explain.shortfalls import record_report, shortfall_report
 from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.volumes.multi_attach import are_revisions
 from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE, StartRule
 from kschedctl.simulation.records import Records
 from kschedctl.simulation.replacement import running_pod
+from kschedctl.simulation.slow_starts import slow_pod_wording
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.whatif.missing_pods import Shortfall, ready_and_desired
 from kschedctl.whatif.shortfall_wording import down_node_wording
@@ -90,7 +93,13 @@ def bound_pod_reports(cluster: Cluster, pod_records: Sequence[PodRecord]) -> lis
         shortfall = bound_pod_shortfall(records, start_rule, pod)
         request = PodEvaluationRequest(cluster, pod_record, cluster.place)
         summary = request.pod_summary(priority=pod_record.priority, running_on=pod.spec.node_name)
-        report = bound_explanation(_not_started(pod, shortfall, start_rule, records), header, summary)
+        state = _not_started(pod, shortfall, start_rule, records)
+        if shortfall is None and (slow := slow_pod_wording(records, pod)):
+            caveat = caveat_of(waiting_finding(records.store.workload_of(pod), slow), cluster.allowed_caveats)
+            doubting = ReportHeader(cluster.scheduler_summary(None), with_caveats(cluster.summary, caveat))
+            report = bound_explanation(replace(state, starting=False, wording=slow), doubting, summary)
+        else:
+            report = bound_explanation(state, header, summary)
         if (record := records.start_failure(pod)) is not None:
             report = replace(report, records=[record_report(record)])
         if shortfall is not None:

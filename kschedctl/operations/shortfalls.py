@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.steps.context import as_unbound_pod
-from kschedctl.findings.checks.recorded_failures import WORKLOAD_WAITING
+from kschedctl.findings.waits import waiting_finding
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.kueue import KueueWorkload, is_queued
@@ -35,6 +35,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.whatif.missing_pods import ready_and_desired
 from kschedctl.whatif.shortfalls import Shortfall, find_shortfalls, next_pod
+from kschedctl.whatif.unexplained_waits import unexplained_waits
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.workload import pod_template
@@ -208,7 +209,8 @@ class StuckWorkloads:
         queued_keys = {workload.key for workload in queued}
         progressing = {shortfall.workload for shortfall in self._progressing}
         lasting = (shortfall for shortfall in self._shortfalls if shortfall.workload not in progressing)
-        for shortfall in (*lasting, *self._progressing):
+        waits = unexplained_waits(self._records, self._shortfalls, self.namespace, self._workload)
+        for shortfall in (*lasting, *self._progressing, *waits):
             is_in_queue = shortfall.workload in queued_keys or shortfall.reason.blocker in queued_keys
             if shortfall.reason.code == "job-suspended" and is_in_queue:
                 continue
@@ -352,13 +354,7 @@ class StuckWorkloads:
         workload = shortfall.workload
         if not (shortfall.is_certain or shortfall.is_transient):
             words = shortfall.reason.wording or Wording(shortfall.reason.text)
-            finding = WORKLOAD_WAITING.finding(
-                f"{workload.in_words} lacks pods because {words.reason}",
-                [workload],
-                evidence=[*words.evidence, "That may be intended or temporary."],
-                next_step=words.advice,
-                commands=words.commands,
-            )
+            finding = waiting_finding(workload, words)
             summary = with_caveats(summary, caveat_of(finding, cluster.allowed_caveats))
         pods = [pod for shortfall in shortfalls for pod in shortfall.pods if not pod.is_terminating]
         pod = pod_summary(
@@ -412,6 +408,8 @@ class StuckWorkloads:
         ready, desired = self.pod_counts(key)
         owners = (pod.metadata.controller for pod in self._records.store.descendant_pods(key))
         has_one_revision = key.kind == "Deployment" and len({owner.name for owner in owners if owner}) == 1
+        if (workload := self._records.store.ownership.workload(key)) and self._records.replica_set_refusal(workload):
+            has_one_revision = False
         return WorkloadProgress(
             workload=named(key), ready=ready, desired=desired, lacking=lacking, has_one_revision=has_one_revision
         )

@@ -82,9 +82,9 @@ def scheduler_stall(records: Records, name: str, profiles: Collection[str]) -> S
 def controller_manager_stall(records: Records) -> Stall | None:
     """Check the workload controllers."""
     waiting = {
-        key_of(workload): _unobserved_since(records, workload)
+        key_of(workload): unobserved_since(records, workload)
         for workload in records.workloads
-        if _is_unobserved(workload)
+        if is_unobserved(workload) and not records.replica_set_refusal(workload)
     }
     pods = (pod for pod in records.objects if type(pod) is Pod)
     times = (pod.metadata.creation_timestamp for pod in pods if has_built_in_controller(pod.metadata))
@@ -97,14 +97,15 @@ def has_built_in_controller(metadata: ObjectMeta) -> bool:
     return owner is not None and owner.kind in _BUILT_IN_CONTROLLERS and "." not in owner.api_version
 
 
-def _is_unobserved(workload: Workload) -> bool:
+def is_unobserved(workload: Workload) -> bool:
+    """Return whether a workload's status is missing, or from an earlier spec."""
     if not isinstance(workload, Deployment | ReplicaSet | StatefulSet | DaemonSet):
         return False
     has_status = workload.status.observed_generation or workload.status.conditions
     return is_status_outdated(workload) if has_status else workload.metadata.generation > 0
 
 
-def _unobserved_since(records: Records, workload: Workload) -> str | None:
+def unobserved_since(records: Records, workload: Workload) -> str | None:
     """Return when a workload last changed, unless something has happened since. Scaling it leaves no time."""
     changed_at = getattr(getattr(workload, "status", None), "kschedctl_changed_at", None)
     time = changed_at if is_status_outdated(workload) else workload.metadata.creation_timestamp

@@ -29,8 +29,9 @@ from kschedctl.simulation.records import (
     loaded_records,
 )
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.slow_starts import unstarted_wording
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
-from kschedctl.simulation.start_wording import attached_elsewhere_wording, start_wording, unbound_claim_wording
+from kschedctl.simulation.start_wording import attached_elsewhere_wording, unbound_claim_wording
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready, revision_of
 
@@ -68,7 +69,7 @@ class StartRule:
                 return StartObstacle(_attach_reason(conflict, record), record)
         if record is None or self._is_reason_gone(pod, record):
             return None
-        return StartObstacle(_recorded_reason(pod, record), record)
+        return StartObstacle(_recorded_reason(self._records, pod, record), record)
 
     def becomes_ready(self, pod: Pod) -> bool:
         """Return whether a bound pod that is not ready will be, if nothing else changes."""
@@ -162,9 +163,11 @@ def _is_lasting(conflict: AttachConflict) -> bool:
     return conflict.is_certain and not (owner is not None and owner.kind == "Job")
 
 
-def _recorded_reason(pod: Pod, record: Record) -> BlockReason:
+def _recorded_reason(records: Records, pod: Pod, record: Record) -> BlockReason:
     node = WorkloadKey("Node", "", pod.spec.node_name)
-    return BlockReason(Stage.START, BlockCode.NOT_STARTED, node, record.text, wording=start_wording(pod, record))
+    return BlockReason(
+        Stage.START, BlockCode.NOT_STARTED, node, record.text, wording=unstarted_wording(records, pod, record)
+    )
 
 
 def _unbound_claim_reason(pod: Pod, claim: str) -> BlockReason:

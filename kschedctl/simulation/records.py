@@ -28,13 +28,16 @@ from kschedctl.sources.input_time import InputTime, input_time
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.snapshot import Header
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey
-from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.readiness import Revision, is_ready, revision_of
+from kschedctl.workloads.revisions import replica_set_error
 from kschedctl.workloads.workload import is_status_outdated, key_of
 
 MAX_AGE: Final = 3_600
 """The default lifetime of an Event in seconds. A failure that persists is recorded again sooner."""
 RETRY_GRACE: Final = 120
 """How long a pod with warnings may take. A mount or an attachment often fails once during a normal start."""
+SLOW_GRACE: Final = 300
+"""How long a pod or a change counts as young. From then until `SILENT_GRACE`, a silent wait is uncertain."""
 SILENT_GRACE: Final = 600
 """How long a step may take without any warning. It is the default `progressDeadlineSeconds`."""
 
@@ -188,6 +191,12 @@ class Records:
             condition = self.condition(owner, "ReplicaFailure") if not controller.status.observed_generation else None
         return condition if condition is not None and condition.reason != "FailedDelete" else None
 
+    def replica_set_refusal(self, workload: Workload) -> Record | None:
+        """Return why a Deployment cannot create the ReplicaSet of its template."""
+        if not isinstance(workload, Deployment) or (condition := replica_set_error(workload)) is None:
+            return None
+        return _record(key_of(workload), condition.reason, condition.message, time=condition.last_transition_time)
+
     def kubelet_rejection(self, controller: Workload) -> Record | None:
         """Return why kubelets keep rejecting a controller's pods, if none has become ready since."""
         pods = self._rejected_pods.get(key_of(controller), [])
@@ -278,10 +287,26 @@ class Records:
         if warnings and (age is None or age > RETRY_GRACE):
             # A failed attachment also makes the mount time out.
             return next((event for event in warnings if event.reason == "FailedAttachVolume"), warnings[0])
-        if age is not None and age > SILENT_GRACE:
-            reason = reasons[0] if reasons else "Pending"
-            return Record(key_of(pod), reason, f"has not started for {duration_phrase(age)}")
-        return None
+        return self.slow_start(pod) if age is not None and age > SILENT_GRACE else None
+
+    def slow_start(self, pod: Pod) -> Record | None:
+        """Return the state of a bound pod that is still Pending, although it is no longer young."""
+        status = pod.status
+        age = self.age(status.start_time or pod.metadata.creation_timestamp) or 0
+        if status.phase != "Pending" or age <= SLOW_GRACE:
+            return None
+        containers = (*status.init_container_statuses, *status.container_statuses)
+        reason = next((container.waiting_reason for container in containers if container.waiting_reason), "Pending")
+        return Record(key_of(pod), reason, f"has not started for {duration_phrase(age)}")
+
+    @cached_property
+    def nodes_by_ready_revision(self) -> dict[Revision | None, set[str]]:
+        """The nodes on which each revision has a ready pod."""
+        nodes: dict[Revision | None, set[str]] = {}
+        for pod in self.objects:
+            if type(pod) is Pod and pod.spec.node_name and is_ready(pod) and (revision := revision_of(pod)):
+                nodes.setdefault(revision, set()).add(pod.spec.node_name)
+        return nodes
 
 
 def loaded_records(loaded: LoadedCluster) -> Records:

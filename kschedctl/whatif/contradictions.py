@@ -219,6 +219,9 @@ class Contradictions:
                     yield Contradiction(Stage.SCHEDULE, scope, record)
         elif (record := self.records.start_failure(pod)) is not None and not _has_run(pod, record):
             yield from (Contradiction(Stage.START, scope, record) for scope in self._start_scopes(pod, record))
+        elif record is None and (slow := self.records.slow_start(pod)) is not None and not _has_run(pod, slow):
+            nodes = (scope for scope in self._start_scopes(pod, slow) if scope.kind == "Node")
+            yield from (Contradiction(Stage.START, node, slow) for node in nodes)
 
     def _start_scopes(self, pod: Pod, record: Record) -> list[Scope]:
         created = pod.metadata.creation_timestamp

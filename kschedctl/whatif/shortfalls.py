@@ -15,7 +15,7 @@ from kschedctl.admission.refusal_wording import refusal_wording
 from kschedctl.admission.refused_fields import recorded_settings
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.request import AdmissionRequest, Refused
-from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, StatefulSet
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import duration_phrase
@@ -126,6 +126,9 @@ def highest_owners(records: Records, workload: Workload) -> list[WorkloadKey]:
 
 def model_refusal(records: Records, session: Session, controller: Workload) -> BlockReason | None:
     """Return why the simulated API server refuses a controller's next pod, if it does."""
+    if records.replica_set_refusal(controller):
+        replica_set = ReplicaSet(metadata=replace(controller.metadata, name=f"{controller.name}-next"))
+        return session.quotas.object_block_reason(controller.namespace, [replica_set])
     if (pod := next_pod(records, controller)) is None:
         return None
     admitted_pod = session.admit(pod)
@@ -147,7 +150,12 @@ def model_refusal(records: Records, session: Session, controller: Workload) -> B
 def refused_workloads(records: Records, session: Session, concerns: Callable[[Workload], bool]) -> Iterator[Workload]:
     """Yield the workloads whose pods the API server refuses now. A Deployment stands for its ReplicaSets."""
     for controller in filter(concerns, records.workloads):
-        if controller.metadata.deletion_timestamp or not missing_count(records, controller):
+        if controller.metadata.deletion_timestamp:
+            continue
+        if records.replica_set_refusal(controller):
+            yield controller
+            continue
+        if not missing_count(records, controller):
             continue
         if records.refusal(controller) or (_was_observed(controller) and model_refusal(records, session, controller)):
             yield owner if isinstance(owner := records.owner(controller), Deployment) else controller
@@ -181,7 +189,12 @@ def _first_missing_ordinal(records: Records, stateful_set: StatefulSet) -> int:
 def _controller_shortfalls(
     records: Records, session: Session, controller: Workload, stuck_pods: set[str], is_named: bool
 ) -> Iterator[Shortfall]:
-    if controller.metadata.deletion_timestamp or is_status_outdated(controller):
+    if controller.metadata.deletion_timestamp:
+        return
+    if (refusal := records.replica_set_refusal(controller)) is not None and refusal.message:
+        yield _refused(root_key(records, controller), refusal)
+        return
+    if is_status_outdated(controller):
         return
     if isinstance(controller, Deployment) and records.store.replica_sets_of(controller):
         return
@@ -338,7 +351,7 @@ def stalled_rollout(records: Records, workload: Workload) -> Shortfall | None:
 
 def _exceeded_deadline(records: Records, deployment: Deployment) -> Shortfall | None:
     """Report a Deployment that gave up for a reason that no pod shows, such as a failing readiness probe."""
-    record = records.condition(deployment, "Progressing", "False")
+    record = records.replica_set_refusal(deployment) or records.condition(deployment, "Progressing", "False")
     if record is None or deployment.spec.paused or deployment.metadata.deletion_timestamp:
         return None
     pods = [pod for pod in records.store.pods_of(deployment) if not pod.is_terminating]

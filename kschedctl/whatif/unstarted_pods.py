@@ -17,7 +17,7 @@ from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.simulation.pod_start import StartRule
 from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.stages import BlockCode
+from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.simulation.store import pod_key
 from kschedctl.whatif.missing_pods import Shortfall
 from kschedctl.whatif.simulate import SimulationResult
@@ -25,6 +25,7 @@ from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import is_same_template
 from kschedctl.workloads.revisions import outdated_pods, superseding_deployment
+from kschedctl.workloads.workload import key_of
 
 
 def unstarted_in_question(result: SimulationResult) -> list[Shortfall]:
@@ -35,7 +36,11 @@ def unstarted_in_question(result: SimulationResult) -> list[Shortfall]:
         refusals = [
             refusal for refusal in unsimulated_refusals(result.base_session) if refusal.workload not in retried
         ]
-        return [*refusals, *shortfalls_of(list(unready_loaded_pods(result)), result)]
+        unready_pods = list(unready_loaded_pods(result))
+        failing = [*refusals, *shortfalls_of(unready_pods, result)]
+        unready_keys = set(map(key_of, unready_pods))
+        held_back = (other for other in _untouched(result, failing) if other.reason.code == BlockCode.EARLIER_REPLICA)
+        return [*failing, *(shortfall for shortfall in held_back if shortfall.reason.blocker in unready_keys)]
     keys = {rollout.workload for rollout in result.stuck_rollouts}
     if spec.retries_refused or not spec.ignore_pending:
         keys.update(workload_key(manifest) for manifest in spec.manifests)
@@ -47,15 +52,45 @@ def unstarted_in_question(result: SimulationResult) -> list[Shortfall]:
     return [shortfall for shortfall in shortfalls_of(own_pods, result) if shortfall.reason.code in codes]
 
 
+def doubts_about_present(result: SimulationResult) -> list[Shortfall]:
+    """Return what `explain` finds wrong in the input, and a simulation of it neither reports nor ends."""
+    from kschedctl.whatif.shortfalls import CONTROLLER_STALLED  # slow to import
+    from kschedctl.whatif.unexplained_waits import unexplained_waits
+
+    session = result.base_session
+    waits = unexplained_waits(loaded_records(session.autoscaling.loaded), _loaded_shortfalls(session))
+    doubts = [wait for wait in waits if wait.workload not in result.affected_workloads]
+    for shortfall in _untouched(result, unstarted_in_question(result)):
+        # The start rule has judged the pods that exist, and queues and the control plane have their own checks.
+        if not (shortfall.pods or shortfall.reason.stage is Stage.HOLD or shortfall.reason.code == CONTROLLER_STALLED):
+            doubts.append(shortfall)
+    return doubts
+
+
+def _untouched(result: SimulationResult, reported: Iterable[Shortfall]) -> list[Shortfall]:
+    """Return the shortfalls of the workloads that are not `reported`, and for which the simulation did nothing."""
+    handled = {shortfall.workload for shortfall in reported}
+    handled.update(task.workload for task in result.tasks)
+    handled.update(rollout.workload for rollout in result.rollouts)
+    return [shortfall for shortfall in _loaded_shortfalls(result.base_session) if shortfall.workload not in handled]
+
+
+def _loaded_shortfalls(session: Session) -> list[Shortfall]:
+    from kschedctl.whatif.shortfalls import find_shortfalls  # slow to import
+
+    loaded = session.autoscaling.loaded
+    return loaded.cached(_loaded_shortfalls, lambda: find_shortfalls(loaded_records(loaded), session))
+
+
 def unsimulated_refusals(session: Session) -> list[Shortfall]:
     """Return the pods that a webhook or a kubelet refuses in the input, and that a simulation would let through."""
-    from kschedctl.whatif.shortfalls import find_shortfalls, model_refusal  # slow to import
+    from kschedctl.whatif.shortfalls import model_refusal  # slow to import
 
     loaded = session.autoscaling.loaded
     records = loaded_records(loaded)
 
     def find_refusals() -> Iterator[Shortfall]:
-        for shortfall in find_shortfalls(records, session):
+        for shortfall in _loaded_shortfalls(session):
             record = shortfall.record
             if record is None or not shortfall.is_certain:
                 continue

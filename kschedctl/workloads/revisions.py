@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.go_semantics import parse_int
+from kschedctl.objects.meta import TimedCondition
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.workloads.daemon_set import pinned_node
 from kschedctl.workloads.daemon_set_update import uses_on_delete_strategy
@@ -41,6 +42,17 @@ def outdated_pods(
             if newest_pod is not None and _generation(newest_pod):
                 pods = _pods_not_at_revision(owned_pods, newest_pod.metadata.labels.get(REVISION_LABEL, ""))
     return [pod for pod in pods if not pod.is_terminating]
+
+
+def replica_set_error(deployment: Deployment) -> TimedCondition | None:
+    """Return the condition of a Deployment whose new ReplicaSet the API server refuses.
+
+    The controller gives up before it updates `observedGeneration`, so the status only looks out of date.
+    """
+    for condition in () if deployment.spec.paused else deployment.status.conditions:
+        if condition.reason == "ReplicaSetCreateError":
+            return condition
+    return None
 
 
 def superseding_deployment(pod: Pod, find_workload: Callable[[WorkloadKey], Workload | None]) -> Deployment | None:
@@ -103,6 +115,8 @@ def _old_replica_sets(deployment: Deployment, replica_sets: Sequence[ReplicaSet]
     """Name the ReplicaSets that are being scaled down. Among equivalent templates, the newest is current."""
     owned = [replica_set for replica_set in replica_sets if is_owned_by_deployment(replica_set, deployment)]
     active_names = {replica_set.name for replica_set in owned if replica_set.spec.replicas != 0}
+    if replica_set_error(deployment) and all(replica_set.metadata.creation_timestamp for replica_set in owned):
+        return active_names  # neither the cluster nor a simulation has created the current one
     owned.sort(
         key=lambda replica_set: (replica_set.name in active_names, replica_set.metadata.creation_timestamp or ""),
         reverse=True,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.sysctls import host_namespace_field
 from kschedctl.admission.validation.field import Field, Problems, validate_enum, validate_in_range
 from kschedctl.admission.validation.security_profiles import validate_apparmor, validate_seccomp
 from kschedctl.admission.validation.syntax import MAX_ID
@@ -13,10 +14,6 @@ from kschedctl.admission.validation.windows import validate_windows_options
 _SYSCTL_SEGMENT = "[a-z0-9]([-_a-z0-9]*[a-z0-9])?"
 _SYSCTL = rf"({_SYSCTL_SEGMENT}[\./])*{_SYSCTL_SEGMENT}"
 _MAX_SYSCTL_LENGTH = 253
-_IPC_SYSCTLS = {
-    *(f"kernel.{name}" for name in ("sem", "shm", "shmall", "shmmax", "shmmni", "shm_rmid_forced")),
-    *(f"kernel.{name}" for name in ("msg", "msgmax", "msgmnb", "msgmni")),
-}
 
 _FS_GROUP_CHANGE_POLICIES = ("Always", "OnRootMismatch")
 _SUPPLEMENTAL_GROUPS_POLICIES = ("Merge", "Strict")
@@ -54,20 +51,10 @@ def _validate_sysctls(sysctls: Field, spec: Field) -> Problems:
             yield name.invalid(f"must have at most {_MAX_SYSCTL_LENGTH} characters and match regex ^{_SYSCTL}$")
         elif name.text in seen_names:
             yield name.duplicate()
-        namespace = _host_namespace_field(name.text)
+        namespace = host_namespace_field(name.text)
         if namespace and spec[namespace].is_true:
             yield name.invalid(f"may not be specified when '{namespace}' is true")
         seen_names.add(name.text)
-
-
-def _host_namespace_field(sysctl: str) -> str | None:
-    """Return the field (`hostIPC` or `hostNetwork`) that would share this sysctl's namespace with the host."""
-    separator = re.search("[./]", sysctl)
-    if separator and separator[0] == "/":
-        sysctl = sysctl.translate(str.maketrans("./", "/."))
-    if sysctl in _IPC_SYSCTLS or sysctl.startswith("fs.mqueue."):
-        return "hostIPC"
-    return "hostNetwork" if sysctl.startswith("net.") else None
 
 
 def validate_host_users(spec: Field, containers: list[Field], gates: AdmissionGates) -> Problems:

@@ -11,7 +11,8 @@ from kschedctl.causes.base import BlockedWorkload
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.objects.node import Node
 from kschedctl.objects.report_object import Setting
-from kschedctl.objects.wording import Wording, describe_command
+from kschedctl.objects.wording import Wording
+from kschedctl.simulation.slow_starts import unready_pod_wording
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.start_wording import start_wording
 from kschedctl.whatif.shortfall_wording import terminating_wording
@@ -45,8 +46,7 @@ class WaitsForPod(StageCause, frozen=True, kw_only=True):
             return replace(self, awaited=start_wording(pod, record))
         if is_ready(pod):
             return self
-        command = describe_command("Pod", pod.namespace, pod.name)
-        return replace(self, awaited=Wording("", (), f"Find out why {pod.name} is not ready", (command,)))
+        return replace(self, awaited=unready_pod_wording(cluster.records, pod))
 
 
 class RolloutStuck(WaitsForPod, frozen=True, kw_only=True):

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Self
 
 from msgspec.structs import replace
 
+from kschedctl.admission.object_quota import REPLICA_SET_COUNT
 from kschedctl.admission.quota import QuotaShortage
 from kschedctl.admission.refusal_wording import overhead_evidence
 from kschedctl.admission.rejection import AdmissionRejection
@@ -59,6 +60,9 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         cause = replace(self, reason=replace(self.reason, shortages=shortages))
         totals = cause._totals(entry, cluster)
         demand = list(_demand(entry, cluster))
+        if any(limit.name == REPLICA_SET_COUNT for limit in shortages):
+            text = "each new template needs a ReplicaSet, and the old ones that revisionHistoryLimit keeps count too"
+            demand = [Remark("Revision", text)]
         background = [as_sentence(remark.text) for remark in demand]
         too_large = ""
         if entry.pod is not None:

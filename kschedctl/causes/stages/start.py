@@ -11,6 +11,7 @@ from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.objects.wording import Wording, describe_command, quotation
+from kschedctl.products.kubelet_rejections import KUBELET_REJECTIONS
 
 
 class KubeletRejects(StageCause, frozen=True, kw_only=True):
@@ -34,7 +35,12 @@ class KubeletRejects(StageCause, frozen=True, kw_only=True):
         rejection = f"The kubelet rejects the pod with {status}"
         evidence = quotation(rejection, details) or (f"{rejection}.",)
         if self.reason.blocker is None:  # a recorded rejection can also follow the scheduler's choice
-            advice = "Check whether the template sets spec.nodeName, which bypasses the scheduler's checks"
+            if meaning := KUBELET_REJECTIONS.get(status):
+                return Wording(meaning.cause, (*evidence, self._retries), meaning.next_step)
+            advice = (
+                "Remove spec.nodeName if the template sets it, since it bypasses the scheduler. Otherwise, read the "
+                "kubelet's log on the node of the failed pods"
+            )
             return Wording(
                 f"its pods fail on a node that {problem.replace(' it', ' them')}",
                 (*evidence, self._retries),

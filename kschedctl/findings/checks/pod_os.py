@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 import shlex
-from collections.abc import Iterator, Mapping
-from typing import Final
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.validation.field import Field
@@ -21,6 +22,7 @@ from kschedctl.objects.pod import PodTemplateSpec
 from kschedctl.objects.security_fields import security_template
 from kschedctl.objects.well_known import OS
 from kschedctl.scheduler.cache.mutation.existing_pods import find_workload, owner_chain, root_owner
+from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set import pinned_node, should_run_on
@@ -43,7 +45,17 @@ NODE_PRESSURE = register(
     "the kubelet may reject the pods of {}",
     "Free disk space or process IDs on the node before the release",
 )
+KUBELET_SUPPORT = register(
+    "kubelet-support",
+    Stage.START,
+    Weight.UNKNOWN,
+    "A new pod has an unsafe sysctl or a security setting that its node must support, and no running pod in that "
+    "node pool has it. A blocker if every kubelet refuses it.",
+    "the kubelet may refuse the pods of {}",
+    "Remove the setting, or run the pods on nodes that support it",
+)
 
+_KUBELET_SETTINGS: Final = re.compile(r"sysctls|appArmorProfile|Localhost|supplementalGroupsPolicy|runAsUser\W+0")
 _PRESSURE_TAINTS: Final = frozenset({"node.kubernetes.io/disk-pressure", "node.kubernetes.io/pid-pressure"})
 _CRITICAL_PRIORITY: Final = 2_000_000_000
 
@@ -88,6 +100,62 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
                 ),
                 blocks=[key] if is_proven else (),
             )
+
+
+@runs_on(CreatedPods)
+def unsupported_settings(created: CreatedPods) -> Iterator[Finding]:
+    """Check the security settings of each workload's new pods against the nodes that they get."""
+    # Pods of different workloads can be equivalent for the scheduler, and still differ in these settings.
+    pods_by_owner = group_pairs(
+        ((record.namespace, (record.pod.metadata.controller or record.pod.metadata).name), record)
+        for record in created.pods
+        if record.pod.source is not None
+    )
+    for records in pods_by_owner.values():
+        if fields := _fields_for_kubelet(created, records[0].pod):
+            yield from _unproven_demands(created, records, fields)
+
+
+def _fields_for_kubelet(created: CreatedPods, pod: AdmittedPod) -> Mapping[str, Any] | None:
+    """Return a pod's manifest or stored security fields, unless a quick search rules out any demand."""
+    if pod.source is not None and isinstance(pod.source.spec, ManifestPodSpec):
+        written = pod.source.spec.written
+        return written if _KUBELET_SETTINGS.search(str(written)) else None
+    template = _template(created, pod)
+    return security_template(template) if _KUBELET_SETTINGS.search(template.kschedctl_security) else None
+
+
+def _unproven_demands(created: CreatedPods, pods: Sequence[PodRecord], fields: Mapping[str, Any]) -> Iterator[Finding]:
+    from kschedctl.findings.kubelet_demands import kubelet_demands, proven_pools  # few pods need these
+    from kschedctl.objects.node_pools import node_pool
+    from kschedctl.simulation.records import loaded_records
+
+    session = created.session
+    loaded = session.autoscaling.loaded
+    records = loaded_records(loaded)
+    minor = int(session.configuration.version.minor.partition(".")[2])
+    pools = loaded.cached(proven_pools, lambda: proven_pools(records.store, records.workloads, minor))
+    key = _workload(created, pods[0].pod)
+    rows = {session.cluster.pods.node[pod.id] for pod in pods}
+    nodes = [session.cluster.nodes.objects[row] for row in rows if row >= 0]
+    for demand in dict.fromkeys(kubelet_demands(fields, minor)):
+        proven = pools.get(demand, set())
+        unproven_names = sorted(node.name for node in nodes if node_pool(node) not in proven)
+        if proven and (demand.always_fails or not unproven_names):  # a webhook may correct the pods
+            continue
+        where = f" in the node pool of {unproven_names[0]}" if proven else ""
+        outcome = "every kubelet refuses" if demand.always_fails else "the kubelet may refuse"
+        yield KUBELET_SUPPORT.finding(
+            f"{title_of(key)} sets {demand.setting}, which {outcome}",
+            [key],
+            evidence=[demand.rule, "" if demand.always_fails else f"No running workload{where} has that setting."],
+            next_step=demand.next_step,
+            weight=blocker_if(demand.always_fails),
+            place=session.admission_inputs.release.locate_field(
+                key, (*template_path(key.kind), "spec", "securityContext")
+            ),
+            blocks=[key] if demand.always_fails else (),
+        )
 
 
 def _possible_nodes(

@@ -30,7 +30,6 @@ from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.products.start_failures import named_volume_users, start_failure_of
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
-from kschedctl.simulation.records import is_supplied
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.evidence import bounded
 from kschedctl.workloads import WorkloadKey, workload_key
@@ -256,6 +255,7 @@ def _pod_findings(
     store_after: Store | None = None,
     skipped_objects: Sequence[SkippedObject] = (),
 ) -> Iterator[Finding]:
+    from kschedctl.simulation.records import is_supplied
     from kschedctl.whatif.contradictions import binding_webhook
 
     if not (contradictions := _contradictions(cluster.session)):

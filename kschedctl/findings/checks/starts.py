@@ -13,6 +13,7 @@ from kschedctl.findings.checks.recorded_failures import (
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import runs_on
 from kschedctl.findings.subjects import DrainedNodes, SettledCluster
+from kschedctl.findings.waits import waiting_finding
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
@@ -42,6 +43,16 @@ def pods_that_never_start(settled: SettledCluster) -> Iterator[Finding]:
         if settled.release is not None and _may_be_reconfigured(shortfall, settled.release):
             doubt = "The release has a ConfigMap or Secret that may repair it."
         yield _finding(shortfall, doubt)
+
+
+@runs_on(SettledCluster)
+def workloads_that_wait(settled: SettledCluster) -> Iterator[Finding]:
+    """Doubt a simulation without changes if a workload is not well now, for a reason that is not simulated."""
+    from kschedctl.whatif.unstarted_pods import doubts_about_present
+
+    if settled.result.spec.is_about_present and not settled.is_preparation:
+        for shortfall in doubts_about_present(settled.result):
+            yield waiting_finding(shortfall.workload, shortfall.reason.wording or Wording(shortfall.reason.text))
 
 
 @runs_on(DrainedNodes)
