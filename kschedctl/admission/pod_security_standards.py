@@ -163,7 +163,7 @@ class _Policy:
         yield from self._selinux()
         if not self._replaces("seccomp-field"):
             yield from self._seccomp()
-        allowed = safe_sysctls(self._minor)
+        allowed = safe_sysctls(self._policy_version)
         sysctls = [sysctl["name"].text for sysctl in self._spec.at("securityContext.sysctls").items]
         if forbidden := [name for name in sysctls if name not in allowed]:
             yield BrokenControl("forbidden sysctls", ", ".join(forbidden), ["/spec/securityContext/sysctls"])

@@ -76,9 +76,7 @@ def kubelet_demands(template: Mapping[str, Any], minor: int) -> Iterator[Kubelet
 def _sysctl_demand(name: str) -> KubeletDemand:
     if host_namespace_field(name):
         rule = "A kubelet rejects such pods with SysctlForbidden, unless it is configured to allow that sysctl."
-        step = (
-            f"Remove {name} from securityContext.sysctls, or make sure that the kubelets' allowedUnsafeSysctls has it"
-        )
+        step = f"Remove {name} from securityContext.sysctls, or list it in the kubelets' allowedUnsafeSysctls"
         return KubeletDemand(f"the unsafe sysctl {name}", rule, step)
     return KubeletDemand(
         f"the node-level sysctl {name}",

@@ -24,6 +24,7 @@ SIMULATION_TOPICS: Final = frozenset(
         "expectations",
         "failures",
         "foreign_evictions",
+        "object_counts",
         "orders",
         "patches",
         "placement",
@@ -33,6 +34,7 @@ SIMULATION_TOPICS: Final = frozenset(
         "starts",
         "trials",
         "upgrades",
+        "waits",
     }
 )
 """Modules that are imported only after a simulation. `runs_on` rejects one that is needed without it."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from enum import Enum, auto
 from functools import partial
 from typing import Any
@@ -525,3 +526,8 @@ def is_known_namespaced(api_version: str, kind: str) -> bool:
     if known_kind := kind_of(api_version, kind):
         return known_kind.namespaced
     return kind in _UNSIMULATED_NAMESPACED_KINDS.get(api_version, ())
+
+
+def usual_plural(kind: str) -> str:
+    """Guess the resource name of a kind that is not known."""
+    return re.sub(r"(?<=[^aeiou])ys$", "ies", re.sub(r"(?<=s)s$", "es", f"{kind.lower()}s"))

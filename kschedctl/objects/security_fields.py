@@ -1,4 +1,4 @@
-"""The fields of a live pod template that Pod Security admission and kubelets check, in a form that a snapshot can keep.
+"""The fields of a live pod template that Pod Security admission and kubelets check, as a snapshot keeps them.
 
 It holds no names, paths or profiles, so redaction leaves it as it is.
 """

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.findings.waits import waiting_finding
+from kschedctl.findings.checks.waits import waiting_finding
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.steps.context import as_unbound_pod
-from kschedctl.findings.waits import waiting_finding
+from kschedctl.findings.checks.waits import waiting_finding
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.kueue import KueueWorkload, is_queued
@@ -354,7 +354,7 @@ class StuckWorkloads:
         workload = shortfall.workload
         if not (shortfall.is_certain or shortfall.is_transient):
             words = shortfall.reason.wording or Wording(shortfall.reason.text)
-            finding = waiting_finding(workload, words)
+            finding = waiting_finding(workload, words, lacks_pods=shortfall.count > 0)
             summary = with_caveats(summary, caveat_of(finding, cluster.allowed_caveats))
         pods = [pod for shortfall in shortfalls for pod in shortfall.pods if not pod.is_terminating]
         pod = pod_summary(

@@ -180,6 +180,8 @@ def pods_left_to_roll(api_state: ApiState, workload: Workload, applied_workload:
         return []
     if isinstance(workload, StatefulSet) and isinstance(applied_workload.before, StatefulSet):
         workload = replace(workload, status=applied_workload.before.status)
+    if isinstance(workload, Deployment) and isinstance(applied_workload.before, Deployment):
+        workload = replace(workload, status=applied_workload.before.status)
     return outdated_pods(workload, api_state.replica_sets_of(workload), api_state.pods_of)
 
 

@@ -29,7 +29,7 @@ from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.snapshot import Header
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey
 from kschedctl.workloads.readiness import Revision, is_ready, revision_of
-from kschedctl.workloads.revisions import replica_set_error
+from kschedctl.workloads.replica_sets import replica_set_error
 from kschedctl.workloads.workload import is_status_outdated, key_of
 
 MAX_AGE: Final = 3_600

@@ -49,10 +49,8 @@ def unstarted_wording(records: Records, pod: Pod, record: Record) -> Wording:
     if record.reason not in _BEFORE_CONTAINERS or any(pvc_names(pod)) or not _runs_only_elsewhere(records, pod):
         return start_wording(pod, record)
     name = pod.spec.node_name
-    node = records.store.find(Node, name)
-    place = f"cordoned node {name}" if node is not None and node.spec.unschedulable else f"node {name}"
     return Wording(
-        f"its pod hangs in {record.reason} on {place}",
+        f"its pod hangs in {record.reason} on node {name}",
         (f"Pod {pod.name} {record.message}, while its peers run on other nodes.",),
         f"Check the kubelet, container runtime, CNI and image pulls on {name}. If it is broken, repair or remove it",
         (describe_command(*key_of(pod)), describe_command("Node", "", name)),

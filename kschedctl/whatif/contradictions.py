@@ -185,6 +185,11 @@ class Contradictions:
         rejection = records.kubelet_rejection(controller)
         if rejection is not None and not pod_template(controller).spec.node_name:  # the simulation asks that kubelet
             yield Contradiction(Stage.START, highest_owners(records, controller)[-1], rejection)
+        if (error := records.replica_set_refusal(controller)) is not None:
+            owner = highest_owners(records, controller)[-1]
+            yield Contradiction(
+                Stage.CREATE, owner, error, lambda: bool(model_refusal(records, self._present, controller))
+            )
         has_sign = records.events_of(controller) or records.condition(controller, "ReplicaFailure")
         refusal = records.refusal(controller) if has_sign else None
         if refusal is None or controller.metadata.deletion_timestamp or not missing_count(records, controller):

@@ -56,7 +56,7 @@ def unexplained_waits(
         key = root_key(records, workload)
         if key not in explained and (wording := _controller_symptom(records, workload)):
             reason = BlockReason(Stage.HOLD, "no-progress", None, wording.reason, wording=wording)
-            waits.append(Shortfall(key, reason, max(missing_count(records, workload), 1), is_certain=False))
+            waits.append(Shortfall(key, reason, missing_count(records, workload), is_certain=False))
     return sorted(waits, key=lambda wait: wait.workload)
 
 
@@ -122,7 +122,7 @@ def _recorded_warning(records: Records, workload: _RollingWorkload) -> Wording |
     for controller in (workload, *records.store.replica_sets_of(workload)):
         for record in records.events_of(controller):
             is_own = record.component in ("", f"{record.subject.kind.lower()}-controller")
-            if is_own and record.is_warning and record.event and (record.event.count or 0) >= _MIN_REPEATS:
+            if is_own and record.is_warning and record.event and record.event.count >= _MIN_REPEATS:
                 warnings.append(record)
     for condition in workload.status.conditions:
         failure = records.condition(workload, condition.type, "False")

@@ -62,7 +62,8 @@ def doubts_about_present(result: SimulationResult) -> list[Shortfall]:
     doubts = [wait for wait in waits if wait.workload not in result.affected_workloads]
     for shortfall in _untouched(result, unstarted_in_question(result)):
         # The start rule has judged the pods that exist, and queues and the control plane have their own checks.
-        if not (shortfall.pods or shortfall.reason.stage is Stage.HOLD or shortfall.reason.code == CONTROLLER_STALLED):
+        has_own_check = shortfall.reason.stage is Stage.HOLD or shortfall.reason.code == CONTROLLER_STALLED
+        if not (shortfall.pods or has_own_check):
             doubts.append(shortfall)
     return doubts
 
@@ -96,7 +97,7 @@ def unsimulated_refusals(session: Session) -> list[Shortfall]:
                 continue
             if shortfall.reason.code == BlockCode.KUBELET:
                 yield shortfall
-            elif shortfall.reason.code == "failed-create":
+            elif shortfall.reason.code == "failed-create" or record.reason == "ReplicaSetCreateError":
                 controller = records.store.ownership.workload(record.subject)
                 if controller is not None and model_refusal(records, session, controller) is None:
                     yield replace(shortfall, reason=replace(shortfall.reason, server_message=record.message))

@@ -18,7 +18,7 @@ from kschedctl.objects.apps import (
     StatefulSet,
 )
 from kschedctl.objects.manifest_spec import ManifestPodSpec, without_manifest
-from kschedctl.objects.meta import LabelSelector, ObjectMeta
+from kschedctl.objects.meta import LabelSelector, ObjectMeta, TimedCondition
 from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
 from kschedctl.objects.template_digest import UNKNOWN_DIGEST, canonical_spec, compute_digest
 from kschedctl.workloads.limits import split_pod_count
@@ -111,6 +111,17 @@ def current_replica_set(deployment: Deployment, replica_sets: Iterable[ReplicaSe
     )
 
 
+def replica_set_error(deployment: Deployment) -> TimedCondition | None:
+    """Return the condition of a Deployment whose new ReplicaSet the API server refuses.
+
+    The controller gives up before it updates `observedGeneration`, so the status only looks out of date.
+    """
+    for condition in () if deployment.spec.paused else deployment.status.conditions:
+        if condition.reason == "ReplicaSetCreateError":
+            return condition
+    return None
+
+
 def with_rollback_template(
     live_deployment: Deployment, template: PodTemplateSpec, replica_sets: Iterable[ReplicaSet]
 ) -> Deployment:
@@ -120,12 +131,13 @@ def with_rollback_template(
         for replica_set in replica_sets
         if replica_set.spec.replicas != 0 and is_owned_by_deployment(replica_set, live_deployment)
     ]
-    for replica_set in active if len(active) > 1 else ():
+    for replica_set in active if len(active) > 1 or replica_set_error(live_deployment) else ():
         earlier = replica_set.spec.template
         live = live_deployment.spec.template
         # ReplicaSets have no digest, so one that looks like the live template is no evidence of a rollback.
         if is_same_template(template, earlier) and _comparable_template(earlier) != _comparable_template(live):
-            return replace(live_deployment, spec=replace(live_deployment.spec, template=earlier))
+            status = replace(live_deployment.status, conditions=())  # they are about the abandoned template
+            return replace(live_deployment, spec=replace(live_deployment.spec, template=earlier), status=status)
     return live_deployment
 
 

@@ -9,12 +9,16 @@ from msgspec.structs import replace
 
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.go_semantics import parse_int
-from kschedctl.objects.meta import TimedCondition
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.workloads.daemon_set import pinned_node
 from kschedctl.workloads.daemon_set_update import uses_on_delete_strategy
 from kschedctl.workloads.paused_deployments import is_paused
-from kschedctl.workloads.replica_sets import CHANGED_DIGEST, is_owned_by_deployment, is_same_template
+from kschedctl.workloads.replica_sets import (
+    CHANGED_DIGEST,
+    is_owned_by_deployment,
+    is_same_template,
+    replica_set_error,
+)
 from kschedctl.workloads.stateful_set import REVISION_LABEL, desired_ordinals, pod_ordinal
 from kschedctl.workloads.stateful_set_update import is_deleted_by_update
 from kschedctl.workloads.workload import Workload, WorkloadKey
@@ -42,17 +46,6 @@ def outdated_pods(
             if newest_pod is not None and _generation(newest_pod):
                 pods = _pods_not_at_revision(owned_pods, newest_pod.metadata.labels.get(REVISION_LABEL, ""))
     return [pod for pod in pods if not pod.is_terminating]
-
-
-def replica_set_error(deployment: Deployment) -> TimedCondition | None:
-    """Return the condition of a Deployment whose new ReplicaSet the API server refuses.
-
-    The controller gives up before it updates `observedGeneration`, so the status only looks out of date.
-    """
-    for condition in () if deployment.spec.paused else deployment.status.conditions:
-        if condition.reason == "ReplicaSetCreateError":
-            return condition
-    return None
 
 
 def superseding_deployment(pod: Pod, find_workload: Callable[[WorkloadKey], Workload | None]) -> Deployment | None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator, Mapping
 from functools import cached_property
 from typing import Any, Final
@@ -21,7 +20,7 @@ from kschedctl.apiserver.request import AdmissionRequest, Verb
 from kschedctl.apiserver.state import AdmissionState
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.kinds import KIND_BY_GVK, KIND_BY_TYPE
+from kschedctl.objects.kinds import KIND_BY_GVK, KIND_BY_TYPE, usual_plural
 from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
@@ -65,7 +64,7 @@ class RequestViews:
         if known_kind := KIND_BY_GVK.get((api_version, kind)):
             plural = known_kind.plural
         else:
-            plural = re.sub(r"(?<=[^aeiou])ys$", "ies", re.sub(r"(?<=s)s$", "es", f"{kind.lower()}s"))
+            plural = usual_plural(kind)
             plural = "endpoints" if kind == "Endpoints" else plural
         return RequestTarget(
             request.verb.value, api_version, plural, request.subresource, namespace, name or "generated"

@@ -133,7 +133,7 @@ def _unproven_demands(created: CreatedPods, pods: Sequence[PodRecord], fields: M
     session = created.session
     loaded = session.autoscaling.loaded
     records = loaded_records(loaded)
-    minor = int(session.configuration.version.minor.partition(".")[2])
+    minor = int(session.scheduler.configuration.version.minor.partition(".")[2])
     pools = loaded.cached(proven_pools, lambda: proven_pools(records.store, records.workloads, minor))
     key = _workload(created, pods[0].pod)
     rows = {session.cluster.pods.node[pod.id] for pod in pods}

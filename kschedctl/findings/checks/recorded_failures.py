@@ -98,15 +98,6 @@ RECORDED_START_FAILURE = register(
     "such pods do not start now",
     "Read the Events of that object, and correct what they name",
 )
-WORKLOAD_WAITING = register(
-    "workload-waiting",
-    Stage.HOLD,
-    Weight.UNKNOWN,
-    "A workload lacks pods, and the input does not show whether that is intended or temporary.",
-    "{} lacks pods",
-    "Check in the workload's status and Events whether the wait is intended",
-)
-"""Reported by `explain`, for which the present state is the question, and for changes that count on such pods."""
 
 _CHECK_BY_STAGE: Final = {
     Stage.CREATE: RECORDED_CREATE_FAILURE,
@@ -141,7 +132,9 @@ def _is_sign_of_failure(obj: TopLevel) -> bool:
     conditions = getattr(getattr(obj, "status", None), "conditions", ())
     if type(obj) in (NodePool, NodeClaim):
         return any(condition.status != "True" for condition in conditions)
-    return type(obj) is CoreEvent or any(condition.type == "ReplicaFailure" for condition in conditions)
+    return type(obj) is CoreEvent or any(
+        condition.type == "ReplicaFailure" or condition.reason == "ReplicaSetCreateError" for condition in conditions
+    )
 
 
 @runs_on(SinglePod)

@@ -8,12 +8,11 @@ from typing import TYPE_CHECKING, Final
 from kschedctl.findings.checks.recorded_failures import (
     RECORDED_CREATE_FAILURE,
     RECORDED_START_FAILURE,
-    WORKLOAD_WAITING,
 )
+from kschedctl.findings.checks.waits import WORKLOAD_WAITING, waiting_finding
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import runs_on
 from kschedctl.findings.subjects import DrainedNodes, SettledCluster
-from kschedctl.findings.waits import waiting_finding
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
@@ -52,7 +51,8 @@ def workloads_that_wait(settled: SettledCluster) -> Iterator[Finding]:
 
     if settled.result.spec.is_about_present and not settled.is_preparation:
         for shortfall in doubts_about_present(settled.result):
-            yield waiting_finding(shortfall.workload, shortfall.reason.wording or Wording(shortfall.reason.text))
+            words = shortfall.reason.wording or Wording(shortfall.reason.text)
+            yield waiting_finding(shortfall.workload, words, lacks_pods=shortfall.count > 0)
 
 
 @runs_on(DrainedNodes)
@@ -138,7 +138,9 @@ def _may_be_reconfigured(shortfall: Shortfall, release: ManifestSet) -> bool:
 
 def _finding(shortfall: Shortfall, doubt: str) -> Finding:
     """Return a blocker, or an unknown if there is a sentence of `doubt`."""
-    words = shortfall.reason.wording or Wording(shortfall.reason.text)
+    from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs it
+
+    words = shortfall.reason.wording or cause_of_reason(shortfall.reason, shortfall.workload).words
     is_refused = shortfall.reason.stage is Stage.CREATE and not shortfall.pods
     check = RECORDED_CREATE_FAILURE if is_refused else RECORDED_START_FAILURE
     message = words.reason

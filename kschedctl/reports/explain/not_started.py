@@ -42,6 +42,8 @@ def not_started_subject(report: Explanation, state: NotStarted) -> ScreenSubject
     question = f"whether {name} will start"
     if state.starting:
         return ScreenSubject(result=f"{name} is {starting_activity([state])} on {state.node}", question=question)
+    if report.verdict == "unknown" and state.wording and state.node_ready:  # its caveat has the cause and the step
+        return ScreenSubject(result=f"{name} may still start", question=question)
     words = state.wording or volume_wording(state) or _waiting_wording(report, state)
     step = untested_step(words.advice, words.commands, report.cluster)
     return ScreenSubject(

@@ -10,6 +10,7 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.stages import DeletionNote
 from kschedctl.simulation.store import Store
@@ -75,9 +76,10 @@ def delete_before_apply(api_state: ApiState, manifests: Sequence[TopLevel], chan
         else:
             change.apply(api_state)
         api_state.recreated.append(manifest)
-        api_state.notes.append(
-            DeletionNote(f"{live.kind} {live.name} is deleted first, and then created from its manifest")
-        )
+        note = f"{live.kind} {live.name} is deleted first, and then created from its manifest"
+        if isinstance(live, ROLLOUT_KINDS) and len(api_state.original.pods_of(live)) > 1:
+            note += ", so all its pods stop at once"
+        api_state.notes.append(DeletionNote(note))
     return other_changes
 
 

@@ -119,9 +119,9 @@ kubelet handlers:
 - entries: sysctlsAllowlist lifecycle.NewAppArmorAdmitHandler lifecycle.NewSecurityProfileOCIAdmitHandler
   <<: &node-security
     class: assumed
-    by: [recorded-start-failure]
+    by: [kubelet-support, recorded-start-failure]
     subject: Node configuration
-    reason: Nodes allow a pod's sysctls and support its AppArmor, seccomp, SELinux and `supplementalGroupsPolicy` settings.
+    reason: The nodes of a pool allow the same sysctls and security profiles, and support a pod's SELinux settings and AppArmor annotations.
 - entries: GetAllocateResourcesPodAdmitHandler
   <<: &resource-managers
     class: assumed

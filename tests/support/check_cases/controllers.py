@@ -230,3 +230,23 @@ CASES["operator-owned"] = {
     "replacement": (NOTE, drain(operated(4000, "a1"), nodes=[A1])),
     "pending before": (NOTHING, simulate([POD], operated(4001))),
 }
+
+
+def with_count_quota(manifest, limit, used, *cluster):
+    quota = m.quota({limit: "2"}) | {"status": {"used": {limit: str(used)}}}
+    return Case("simulate", [*NODES, quota, *cluster], [manifest, WEB])
+
+
+BALANCER = m.manifest("v1", "Service", "edge", m.NAMESPACE, spec={"type": "LoadBalancer", "ports": [{"port": 80}]})
+COUNTED = {
+    "count/controllerrevisions.apps": m.stateful_set("db", 1, m.pod_spec(100)),
+    "services.loadbalancers": BALANCER,
+    "services.nodeports": BALANCER,
+    "configmaps": m.manifest("v1", "ConfigMap", "settings", m.NAMESPACE),
+    "count/secrets": m.manifest("v1", "Secret", "token", m.NAMESPACE),
+}
+CASES["quota-object-count"] = {
+    **{f"{limit}, full": (UNKNOWN, with_count_quota(obj, limit, 2)) for limit, obj in COUNTED.items()},
+    **{f"{limit}, one left": (NOTHING, with_count_quota(obj, limit, 1)) for limit, obj in COUNTED.items()},
+    **{f"{limit}, exists": (NOTHING, with_count_quota(obj, limit, 2, obj)) for limit, obj in COUNTED.items()},
+}

@@ -113,6 +113,47 @@ CASES["pod-os-mismatch"] = {
     "unlabeled nodes": (NOTHING, simulate([web(**LINUX)])),
 }
 
+
+def secured(**context):
+    return simulate([web(securityContext=context)])
+
+
+def sysctl(name):
+    return {"sysctls": [{"name": name, "value": "1"}]}
+
+
+def next_to_tuned_pod(pool, *, ready=True):
+    """Put a pod with an unsafe sysctl on a node of `pool`, while another one runs in the pool `tuned`."""
+    context = sysctl("net.core.somaxconn")
+    deployment, replica_set = s.deployment("proxy", spec=m.pod_spec(100, securityContext=context))
+    nodes = [
+        labeled(A1, {"cloud.google.com/gke-nodepool": pool}),
+        labeled(B1, {"cloud.google.com/gke-nodepool": "tuned"}),
+    ]
+    cluster = [*nodes, deployment, replica_set, s.pod("proxy-1", replica_set, "b1", ready=ready)]
+    return Case("simulate", cluster, [web(securityContext=context, **ON_A1)])
+
+
+NON_ROOT = {"runAsNonRoot": True}
+ROOT_ALLOWED = container(securityContext={"runAsUser": 0, "runAsNonRoot": False})
+CASES["kubelet-support"] = {
+    "unsafe sysctl": (UNKNOWN, secured(**sysctl("net.core.somaxconn"))),
+    "node-level sysctl": (BLOCKER, secured(**sysctl("vm.max_map_count"))),
+    "safe sysctl": (NOTHING, secured(**sysctl("net/ipv4/tcp_syncookies"))),
+    "single pod": (UNKNOWN, explain([patched(POD, spec={"securityContext": sysctl("kernel.msgmax")})])),
+    "runs in the pool": (NOTHING, next_to_tuned_pod("tuned")),
+    "runs in another pool": (UNKNOWN, next_to_tuned_pod("general")),
+    "not ready in the pool": (UNKNOWN, next_to_tuned_pod("tuned", ready=False)),
+    "AppArmor": (UNKNOWN, secured(appArmorProfile={"type": "RuntimeDefault"})),
+    "no AppArmor": (NOTHING, secured(appArmorProfile={"type": "Unconfined"})),
+    "local seccomp": (UNKNOWN, secured(seccompProfile={"type": "Localhost", "localhostProfile": "a.json"})),
+    "default seccomp": (NOTHING, secured(seccompProfile={"type": "RuntimeDefault"})),
+    "strict groups": (UNKNOWN, secured(supplementalGroupsPolicy="Strict")),
+    "merged groups": (NOTHING, secured(supplementalGroupsPolicy="Merge")),
+    "root": (BLOCKER, simulate([web(securityContext=NON_ROOT, **container(securityContext={"runAsUser": 0}))])),
+    "root is allowed": (NOTHING, simulate([web(securityContext=NON_ROOT, **ROOT_ALLOWED)])),
+}
+
 CRITICAL = {"priorityClassName": "system-cluster-critical"}
 PRESSED = with_last(NODES, spec={"taints": [{"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}]})
 CASES["node-pressure"] = {
