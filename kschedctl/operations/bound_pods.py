@@ -25,7 +25,7 @@ from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE, StartRule
 from kschedctl.simulation.records import Records
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.slow_starts import slow_pod_wording
-from kschedctl.simulation.stages import BlockReason
+from kschedctl.simulation.stages import BlockCode, BlockReason
 from kschedctl.whatif.missing_pods import Shortfall, ready_and_desired
 from kschedctl.whatif.shortfall_wording import down_node_wording
 from kschedctl.whatif.stuck_bound_pods import bound_pod_shortfall
@@ -79,18 +79,25 @@ def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Ex
     return list(map(diagnosed, reports, pod_records))
 
 
-def bound_pod_reports(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Explanation]:
-    """Return the reports of `explain_bound` without their blocked workloads and fixes."""
+def bound_pod_reports(
+    cluster: Cluster, pod_records: Sequence[PodRecord], known: Sequence[Shortfall] = ()
+) -> list[Explanation]:
+    """Return the reports of `explain_bound` without their blocked workloads and fixes.
+
+    The pods that do not start according to the `known` shortfalls are not evaluated again.
+    """
     if not pod_records:
         return []
     records = cluster.records
     header = ReportHeader(cluster.scheduler_summary(None), cluster.summary)
     start_rule = StartRule(cluster.session, records)
     pod_counts = cache(partial(ready_and_desired, records))
+    failing = (shortfall for shortfall in known if shortfall.reason.code == BlockCode.NOT_STARTED)
+    known_by_pod = {pod.full_name: shortfall for shortfall in failing for pod in shortfall.pods}
     reports = []
     for pod_record in pod_records:
         pod = pod_record.pod.source or running_pod(pod_record.pod, pod_record.pod.node_name)
-        shortfall = bound_pod_shortfall(records, start_rule, pod)
+        shortfall = known_by_pod.get(pod.full_name) or bound_pod_shortfall(records, start_rule, pod)
         request = PodEvaluationRequest(cluster, pod_record, cluster.place)
         summary = request.pod_summary(priority=pod_record.priority, running_on=pod.spec.node_name)
         state = _not_started(pod, shortfall, start_rule, records)

@@ -217,7 +217,7 @@ class StuckWorkloads:
             has_own_report = any(pod.full_name in bound_names for pod in shortfall.pods)
             if shortfall.reason.code == "rollout-stuck" or not has_own_report:
                 groups.setdefault((shortfall.workload, shortfall.reason.text), []).append(shortfall)
-        bound_reports = bound_pod_reports(cluster, bound_pods)
+        bound_reports = bound_pod_reports(cluster, bound_pods, self._shortfalls)
         reports = [*map(self._explanation, groups.values()), *map(self._queued_explanation, queued), *bound_reports]
         reports.sort(key=_is_consequence)  # a list takes the cause of a workload from its first report
         reports = list(self._with_start_fixes(reports))

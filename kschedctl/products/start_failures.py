@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 _MOVE: Final = "Cordon the node, delete the pod so that it is recreated elsewhere, and uncordon the node"
@@ -85,6 +86,7 @@ _START_FAILURES: Final = (
 )
 
 
+@lru_cache(maxsize=256)  # the replicas of a workload fail with the same words
 def start_failure_of(reason: str, message: str) -> StartFailure | None:
     """Classify a record, if it is about attaching, mounting or the sandbox."""
     text = f"{reason}: {message}"

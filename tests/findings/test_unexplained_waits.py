@@ -96,7 +96,7 @@ def test_release_is_uncertain_on_a_node_where_a_pod_hangs(age, verdict):
     ("manifest", "verdict", "new_pods"),
     [
         (m.quota({REPLICA_SETS: "2"}), "yes", 1),
-        (m.deployment("web", 1, s.SPEC), "yes", 0),
+        (m.deployment("web", 1, s.SPEC), "unknown", 0),  # a stored ReplicaSet does not show its whole template
         (m.deployment("web", 1, NEW_SPEC), "no", 0),
     ],
     ids=["higher quota", "rollback", "same release"],

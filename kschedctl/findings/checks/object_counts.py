@@ -12,6 +12,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from kschedctl.admission.object_quota import REVISION_COUNT, recorded_room
+from kschedctl.apiserver.object_names import ClusterNames
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
@@ -20,7 +21,7 @@ from kschedctl.objects.core import ResourceQuota, Service
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import usual_plural
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.references import ObjectNames, stored_form
+from kschedctl.objects.references import stored_form
 from kschedctl.objects.wording import describe_command
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
@@ -56,7 +57,8 @@ def exhausted_object_counts(settled: SettledCluster) -> Iterator[Finding]:
     if settled.release is None or not (quotas := api_state.all(ResourceQuota)):
         return
     before = api_state.original
-    counted = [*_of_read_kinds(settled.release, before), *_of_skipped_kinds(settled.release, before)]
+    names = settled.cluster.session.admission_inputs.cluster.cached(ClusterNames)
+    counted = [*_of_read_kinds(settled.release, before), *_of_skipped_kinds(settled.release, names)]
     by_limit = group_pairs(((obj.namespace, obj.limit), obj) for obj in counted)
     for quota in quotas:
         live = before.find(ResourceQuota, quota.name, quota.namespace) or quota
@@ -88,16 +90,15 @@ def _of_read_kinds(release: ManifestSet, before: Store) -> Iterator[_CountedObje
                 yield _CountedObject(obj.namespace, "services.nodeports", f"the node ports of Service {obj.name}")
 
 
-def _of_skipped_kinds(release: ManifestSet, before: Store) -> Iterator[_CountedObject]:
-    names_by_namespace = {record.namespace: record.names for record in before.all(ObjectNames)}
+def _of_skipped_kinds(release: ManifestSet, names: ClusterNames) -> Iterator[_CountedObject]:
     for manifest in release.skipped_objects:
         metadata = mapping_at(manifest.data, "metadata")
         namespace = str(metadata.get("namespace") or release.namespace)
-        known_names = names_by_namespace.get(namespace, ())
+        known_names = names.listed(namespace) | names.in_use.get(namespace, set())
         reference = f"{manifest.kind}/{metadata.get('name')}"
         if manifest.is_unchanged or reference in known_names or stored_form(reference) in known_names:
             continue
-        is_listed = any(name.startswith(f"{manifest.kind}/") for name in known_names)
+        is_listed = any(name.startswith(f"{manifest.kind}/") for name in names.listed(namespace))
         plural = usual_plural(manifest.kind)
         group = manifest.api_version.rpartition("/")[0]
         for limit in [f"count/{plural}.{group}"] if group else [f"count/{plural}", plural]:

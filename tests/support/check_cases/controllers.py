@@ -3,7 +3,7 @@
 from tests.support import kueue as q
 from tests.support import manifests as m
 from tests.support import recorded_states as s
-from tests.support.cases import Case, annotated, cron_job, job, labeled, patched, web, with_last
+from tests.support.cases import Case, annotated, container, cron_job, job, labeled, patched, web, with_last
 from tests.support.check_cases.common import (
     A1,
     BLOCKER,
@@ -245,8 +245,14 @@ COUNTED = {
     "configmaps": m.manifest("v1", "ConfigMap", "settings", m.NAMESPACE),
     "count/secrets": m.manifest("v1", "Secret", "token", m.NAMESPACE),
 }
+TOKEN_USER = app("api", "a1", pod=container(envFrom=[{"secretRef": {"name": "token"}}]))
+# A cluster's Secrets are never read, so only a running pod shows that one exists.
+EXISTING = {limit: TOKEN_USER if obj["kind"] == "Secret" else [obj] for limit, obj in COUNTED.items()}
 CASES["quota-object-count"] = {
     **{f"{limit}, full": (UNKNOWN, with_count_quota(obj, limit, 2)) for limit, obj in COUNTED.items()},
     **{f"{limit}, one left": (NOTHING, with_count_quota(obj, limit, 1)) for limit, obj in COUNTED.items()},
-    **{f"{limit}, exists": (NOTHING, with_count_quota(obj, limit, 2, obj)) for limit, obj in COUNTED.items()},
+    **{
+        f"{limit}, exists": (NOTHING, with_count_quota(obj, limit, 2, *EXISTING[limit]))
+        for limit, obj in COUNTED.items()
+    },
 }
