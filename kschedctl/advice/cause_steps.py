@@ -23,7 +23,15 @@ from kschedctl.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.causes.steps.step import ChangeStep, Steps, pod_patches
 from kschedctl.causes.suspect import Suspect
 from kschedctl.errors import UsageError
-from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch, pointer_tokens, remove_op
+from kschedctl.objects.json_patch import (
+    Operation,
+    add_with_parents,
+    apply_patch,
+    pointer,
+    pointer_tokens,
+    remove_op,
+    value_at,
+)
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.whatif.changes.known_fields import known_document
@@ -122,6 +130,8 @@ def _template_patch(question: WholeQuestion, key: WorkloadKey, pod_patch: Iterab
     for operation in pod_patch if document and is_built_in else ():
         tokens = (*template_path(key.kind), *pointer_tokens(operation["path"]))
         if operation["op"] == "remove":
+            if value_at(document, pointer(*tokens)) is None:
+                continue  # it is a default, such as the request that follows from a limit
             operations.append(remove_op(*tokens))
         else:
             value = operation["value"]

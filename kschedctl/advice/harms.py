@@ -92,7 +92,7 @@ def gives_way(steps: Steps) -> bool:
 
     Correcting a slip is right whatever it reopens, and a quota or PDB is there to be sized for its workloads.
     """
-    return any(step.harms - {Harm.BUDGET} for step in steps if step.kind is not FixKind.REVERT)
+    return any(step.is_last_resort or step.harms - {Harm.BUDGET} for step in steps if step.kind is not FixKind.REVERT)
 
 
 def _target(change: Change) -> WorkloadKey | None:

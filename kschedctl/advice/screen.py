@@ -18,7 +18,7 @@ from kschedctl.causes.pods.pod_setting_fixes import preference_fixes
 from kschedctl.causes.steps.context import FixContext, as_unbound_pod, typo_steps
 from kschedctl.causes.steps.costs import COSTS, fix_cost
 from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
-from kschedctl.causes.steps.step import ChangeStep, Steps, highest_risk
+from kschedctl.causes.steps.step import ChangeStep, LastResort, Steps, highest_risk
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -45,6 +45,7 @@ def pod_screen(
     costs: Mapping[str, float] = COSTS,
     closed_nodes: Collection[str] = (),
     allows: Allows = any_steps,
+    last_resort: LastResort | None = None,
 ) -> Screen:
     """Return the screen for a pod that is unschedulable or rejected. No candidate reopens the `closed_nodes`.
 
@@ -52,6 +53,7 @@ def pod_screen(
     """
     unbound_pod = as_unbound_pod(pod)
     candidates = list[Steps]()
+    last_resorts = list[Steps]()
     if isinstance(decision, AdmissionRejection) or decision.framework is None:
         calls_extenders = session.scheduler.transport is not None and session.scheduler.configuration.extenders
         candidates += [] if calls_extenders else filter(None, [typo_steps(unbound_pod, session)])
@@ -63,7 +65,13 @@ def pod_screen(
         context = FixContext(session, unbound_pod, decision)
         closed = frozenset(closed_nodes)
         candidates += CandidateGenerator(context, costs, closed, limits=limits).for_any_node()
-    return Screen(FixVerifier(session, unbound_pod), filter(allows, candidates), limits, costs)
+        if last_resort is not None and not limits.allow_disruptive:
+            wider_limits = replace(limits, allow_disruptive=True, allow_evictions=False)
+            for steps in CandidateGenerator(context, costs, closed, limits=wider_limits).for_any_node():
+                if len(steps) == 1 and steps[0].kind in last_resort.kinds and allows(steps):
+                    last_resorts.append((last_resort.offered(steps[0]),))
+    verifier = FixVerifier(session, unbound_pod)
+    return Screen(verifier, filter(allows, candidates), limits, costs, last_resorts=last_resorts)
 
 
 def _calls_extenders(session: Session, decision: Decision) -> bool:
@@ -112,7 +120,10 @@ class Screen:
         search_limits: SearchLimits,
         costs: Mapping[str, float] = COSTS,
         node: str | None = None,
+        *,
+        last_resorts: Iterable[Steps] = (),
     ) -> None:
+        self._last_resorts = sorted(last_resorts, key=lambda steps: fix_cost(steps, costs))
         self._verifier = verifier
         self._search_limits = search_limits
         self._cost_by_fix_kind = costs
@@ -126,7 +137,7 @@ class Screen:
     def run(self, confirm: Confirm | None = None, known: Iterable[Fix] = ()) -> list[Fix]:
         """Return the best of the candidates and the `known` fixes, cheapest first and disruptive ones last.
 
-        Those that help only some replicas are a last resort.
+        Those that help only some replicas count only if none helps all.
         """
         limits = self._search_limits
         verifier = self._verifier
@@ -148,7 +159,16 @@ class Screen:
                 fixes[key] = min(
                     fixes.get(key, fix), fix, key=lambda rival: rival.verification.unscheduled_replicas or 0
                 )
-        return self._best(fixes.values())
+        return self._best(fixes.values()) or self._first_last_resort(confirm)
+
+    def _first_last_resort(self, confirm: Confirm | None) -> list[Fix]:
+        """Return the cheapest last resort that leaves no replica unscheduled, if there is one."""
+        for steps in self._last_resorts[: self._search_limits.max_fixes]:
+            if (fix := self._screened(steps)) and confirm:
+                fix = confirm(fix)
+            if fix and fix.risk is not Risk.DISRUPTIVE and not fix.verification.unscheduled_replicas:
+                return [self._rated(fix)]
+        return []
 
     def _best(self, fixes: Iterable[Fix]) -> list[Fix]:
         ordered = sorted(fixes, key=_fix_rank)

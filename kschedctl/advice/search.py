@@ -92,6 +92,8 @@ class FixSearch:
 
     def __init__(self, trials: Trials) -> None:
         self.trials = trials
+        self.beyond_edits = set[WorkloadKey]()
+        """The workloads for which every option of the review was tried, and has failed."""
         self._limit_steps: dict[Question, list[Steps]] = {}
 
     def for_question(self, review: Review) -> list[Fix]:
@@ -123,6 +125,8 @@ class FixSearch:
                 if trials.runs_left and not trials.refuses(steps) and trials.review(steps).passes:
                     helped = frozenset(key for step in steps for key in step.workloads)
                     return [self._finished(Fix(steps, reach=FixReach.QUESTION), helped)]
+        if len(review.options) == 1 and trials.runs_left:  # with several failures, either may be the obstacle
+            self.beyond_edits.update(key for step in review.options[0] for key in step.workloads)
         return []
 
     def _finished(self, fix: Fix, blocked: frozenset[WorkloadKey]) -> Fix:
@@ -165,7 +169,7 @@ class FixSearch:
             if (fix := confirmation.confirm(candidate)) and not fix.verification.unscheduled_replicas:
                 fix = replace(fix, cost=fix_cost(fix.steps))
                 others = (fix for fix in fixes[len(slips) :] if FixKind.NEW_NODE not in fix.kinds)
-                return [*slips, fix, *others]
+                return [*slips, fix, *(other for other in others if not other.steps[0].is_last_resort)]
         return fixes
 
     def for_pdbs(self, part: FailedPart) -> list[Fix]:
@@ -343,7 +347,9 @@ def _distinct(fixes: Sequence[Fix], confirmation: Confirmation) -> list[Fix]:
 
 
 def _is_alternative(step: ChangeStep, first: ChangeStep) -> bool:
-    """Return False if the `first` step corrects a slip, and the other repeats that or builds on the wrong value."""
+    """Return False for a last resort, and for a step that repeats or builds on a slip which `first` corrects."""
+    if step.is_last_resort:
+        return False
     if first.kind not in (FixKind.REVERT, FixKind.TYPO):
         return True
     if step.kind is FixKind.TOLERATION:

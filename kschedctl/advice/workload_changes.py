@@ -77,6 +77,7 @@ def change_step(fix: Fix, target: PatchTarget, definitions: Definitions) -> Chan
         parts=fix.steps,
         harms=frozenset(fix.harms),
         is_assumed=any(step.is_assumed for step in fix.steps),
+        is_last_resort=fix.steps[0].is_last_resort,
         places=(name,) if is_own_change else (),
         evidence=tuple(evidence for step in fix.steps if step.changes for evidence in step.evidence),
         manual=tuple(change for change in changes if change in manual or change_target(change) in manual_targets),

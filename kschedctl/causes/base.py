@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final, Self
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.causes.naming import kubectl_command
-from kschedctl.objects.json_patch import pointer, split_pointer
+from kschedctl.objects.json_patch import Operation, pointer, split_pointer
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.mismatch import Mismatch, mismatch_settings
 from kschedctl.objects.phrases import as_sentence
@@ -21,7 +21,7 @@ from kschedctl.workloads import WorkloadKey
 
 if TYPE_CHECKING:
     from kschedctl.causes.reasons import ReasonGroup
-    from kschedctl.causes.steps.step import ChangeStep
+    from kschedctl.causes.steps.step import ChangeStep, LastResort
 
 DELETE_POD_STEP: Final = "Then delete the pending pod, because its StatefulSet does not replace it"
 _RESTORED_FIELDS: Final = ("/metadata/labels/", "/status/allocatable/")
@@ -153,7 +153,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         return ""
 
     def alternative(self) -> str:
-        """Return advice that needs no new nodes. It is shown beside a fix whose new nodes are costly."""
+        """Return the advice to show beside a fix that adds costly nodes or cuts a request."""
         return ""
 
     def stated_changes(self) -> list[str]:
@@ -168,6 +168,14 @@ class BlockCause(Struct, frozen=True, kw_only=True):
     def candidates(self) -> Iterator[ChangeStep]:
         """Yield the fixes to try before the general ones."""
         return (step for remark in (*self.details(), *self.remarks) for step in remark.candidates)
+
+    def without_failed_repair(self, repair_fails: Callable[[WorkloadKey, Operation], bool]) -> BlockCause:
+        """Return the cause with other advice, if it advises a patch of a node agent that fails its trial."""
+        return self
+
+    def last_resort(self) -> LastResort | None:
+        """Return the disruptive fixes to try if no other passes."""
+        return None
 
     def facts(self) -> list[Remark]:
         """Return all that there is to say, the main fact first."""

@@ -14,6 +14,7 @@ from kschedctl.causes.owners import SettingOwners
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.rollback import is_template_fault, running_replica_set, with_rollback
 from kschedctl.causes.witnesses import Witnesses
+from kschedctl.objects.json_patch import Operation
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.records import Records
 from kschedctl.simulation.session import Session
@@ -33,6 +34,7 @@ class BlockedCluster(Struct, frozen=True, dict=True):
         diagnose: Returns why the nodes reject another unbound pod of the session, if they do.
         describe: Returns the causes of other pods that the simulation has left without a node.
         can_roll_back: Returns whether a Deployment gets all its pods at the revision of a ReplicaSet.
+        repair_fails: Returns whether a node agent still lacks pods with a patch.
         result: The simulation that settled it, if the command ran one.
     """
 
@@ -42,6 +44,7 @@ class BlockedCluster(Struct, frozen=True, dict=True):
     diagnose: Callable[[PodRecord], BlockedWorkload | None]
     describe: Callable[[Sequence[TrackedPod]], Iterable[BlockedWorkload]]
     can_roll_back: Callable[[WorkloadKey, str], bool]
+    repair_fails: Callable[[WorkloadKey, Operation], bool]
     result: SimulationResult | None = None
 
     @cached_property
@@ -57,6 +60,7 @@ class BlockedCluster(Struct, frozen=True, dict=True):
         """Return an entry with the settings of its cause, each at its owner and any changed one first."""
         if isinstance(entry.cause, StageCause):
             entry = replace(entry, cause=self._with_rollback(entry.cause.in_cluster(entry, self)))
+        entry = replace(entry, cause=entry.cause.without_failed_repair(self.repair_fails))
         settings = self._owners.trace(entry.cause.settings(), named(entry.workload), entry.pod)
         changed = Witnesses.of(self.session).changed_settings(entry, settings, self.session)
         return replace(entry, settings=list(dict.fromkeys([*map(self._owners.described, changed), *settings])))

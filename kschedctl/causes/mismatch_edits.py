@@ -354,6 +354,20 @@ class MismatchEdits(Struct, frozen=True):
             if is_similar(literal, value) and not self.spellings.is_misspelled(value, literal):
                 corrected = re.sub(rf"""(?<=["']){re.escape(literal)}(?=["'])""", value, expression)
                 yield self._replacement(needs, corrected, literal, value)
+            elif self._is_renamed_driver(needs, literal, value):
+                suspect = self._replacement(needs, expression.replace(literal, value), literal, value)
+                text = f"If {value} is the right driver, select it"
+                note = f"Otherwise, install or repair driver {literal}."
+                yield replace(suspect, text=text, looks_meant=True, kind=FixKind.SETTING, note=note)
+
+    def _is_renamed_driver(self, needs: Setting, wanted: str, present: str) -> bool:
+        """Return whether a DeviceClass names a driver without devices, and one of the same family has some."""
+        drivers = {resource_slice.spec.driver for resource_slice in self.cluster.all(ResourceSlice)}
+        if needs.object is None or needs.object.kind != "DeviceClass" or wanted in drivers or present not in drivers:
+            return False
+        # The first two labels give the kind of device and its vendor, as in gpu.nvidia.com.
+        is_same_family = wanted.split(".")[:2] == present.split(".")[:2]
+        return is_same_family and not self.spellings.is_misspelled(present, wanted, in_doubt=True)
 
     def _replacement(self, needs: Setting, value: str, old_name: str, name: str) -> Suspect:
         owner = _owner(needs)

@@ -22,7 +22,7 @@ from kschedctl.causes.naming import USABLE, NamedNodes, alternatives, kubectl_co
 from kschedctl.causes.reasons import SHORTAGES, Narrowing, only_rejected_by
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep, patch_step
+from kschedctl.causes.steps.step import ChangeStep, LastResort, patch_step
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.mismatch import Distance
 from kschedctl.objects.report_object import Setting
@@ -51,6 +51,7 @@ _SELF_EXPLAINING: Final = (
 """The causes to whose clause the plugin's own text adds nothing."""
 _BESIDE_A_COMPARISON: Final = ("Selection", "Contradiction", "UnmatchedVolume", "IdleNodes", "OtherPool", "NodeLabels")
 _ABOUT_CLOSED_NODES: Final = ("CordonedNodes", "IdleNodes", "LostZone", "NodesDown", "SomeNodesDown")
+_DIVISIBLE_RESOURCES: Final = ("cpu", "memory", "ephemeral-storage")
 _MAX_REASON_LENGTH: Final = 100
 MAX_OBSTACLES: Final = 3
 
@@ -322,7 +323,26 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     def alternative(self) -> str:
         """See `BlockCause.alternative`."""
+        if self.main.too_large and self.last_resort():
+            return "Add a node with more than {needs} {key}".format_map(self._values)
         return self.origin.alternative
+
+    def last_resort(self) -> LastResort | None:
+        """See `BlockCause.last_resort`. Any advice that is more specific than the filter's own rules it out."""
+        wording = wording_of(self.main)
+        has_changed = any(mismatch.distance == Distance.CHANGED for mismatch in self.mismatches)
+        if has_changed or self.traced_hint or any(remark.hint for remark in self.remarks):
+            return None
+        if self.origins.daemon_set or any(
+            limit.cause.code == CauseCode.POD_AFFINITY for limit in self.narrowing.limits
+        ):
+            return None
+        if wording is WORDING["TooLarge"] and self.main.cause.key in _DIVISIBLE_RESOURCES:
+            return LastResort((FixKind.REQUEST,), "the pod can do with less")
+        is_on_every_node = all(set(reason.nodes).issubset(self.main.nodes) for reason in self.reasons)
+        if wording is WORDING["Zone"] and is_on_every_node:
+            return LastResort((FixKind.SELECTOR_RELAX, FixKind.SELECTOR_DROP), "the pod may run in another zone")
+        return None
 
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""

@@ -22,6 +22,7 @@ from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.findings.checks.kinds import NOT_JUDGED
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording
 from kschedctl.operations.cluster import Cluster
@@ -67,6 +68,7 @@ def blocked_cluster(
         partial(_diagnose_pod, cluster, session),
         partial(_describe_pods, cluster, session),
         partial(_can_roll_back, cluster),
+        partial(_repair_fails, cluster),
         result,
     )
 
@@ -75,6 +77,12 @@ def _can_roll_back(cluster: Cluster, workload: WorkloadKey, replica_set: str) ->
     from kschedctl.advice.rollbacks import rollback_completes  # few causes have a rollback
 
     return rollback_completes(workload, replica_set, cluster.session, cluster.records.store)
+
+
+def _repair_fails(cluster: Cluster, agent: WorkloadKey, repair: Operation) -> bool:
+    from kschedctl.advice.agent_repairs import repair_fails  # few causes are about a node agent
+
+    return cluster.options.fixes and repair_fails(agent, repair, cluster.session)
 
 
 def _describe_pods(cluster: Cluster, session: Session, pods: Sequence[TrackedPod]) -> Iterator[BlockedWorkload]:

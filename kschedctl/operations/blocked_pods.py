@@ -64,8 +64,17 @@ class CandidateFinder(Struct, frozen=True):
         def allows(steps: Steps) -> bool:
             return kinds.isdisjoint(step.kind for step in steps) and self.allows(steps)
 
+        # If the question itself takes nodes away, the workload is not at fault.
+        last_resort = cause.last_resort() if cause and not self.closed_nodes else None
         screen = pod_screen(
-            session, pod, decision, limits=self.limits, costs=self.costs, closed_nodes=self.closed_nodes, allows=allows
+            session,
+            pod,
+            decision,
+            limits=self.limits,
+            costs=self.costs,
+            closed_nodes=self.closed_nodes,
+            allows=allows,
+            last_resort=last_resort,
         )
         return replace(blocked, screen=screen, own_steps=own)
 

@@ -8,6 +8,7 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
+from kschedctl.advice.admission_steps import switch_steps
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.confirmation import Confirmation
@@ -117,7 +118,8 @@ def review_of_checks(
         if blocker.stage and blocker.settings
         for title in blocker.workloads
     }
-    return Review(is_blocked=is_blocked or bool(blockers), refused=refused)
+    options = [tuple(switch_steps(blocker.settings)) for blocker in blockers]
+    return Review(is_blocked=is_blocked or bool(blockers), refused=refused, options=options)
 
 
 def _drain_as_pdbs_allow(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
@@ -170,6 +172,7 @@ class Advice:
         self._trials.allow(MAX_CYCLES if self._can_ask else 0)
         self._search = FixSearch(self._trials)
         self.fixes = self._for_question()
+        self.beyond_edits = self._search.beyond_edits
         self._best = next(iter(self.fixes), None)
 
     def _review(self, result: SimulationResult, inputs: TrialInputs) -> Review:

@@ -231,8 +231,9 @@ def _diagnose(baseline: Baseline, evaluation: _Evaluation) -> ScenarioDiagnosis:
         baseline = replace(baseline, cluster=since.cluster)
     simulation = replace(verdict.simulation, cluster=summary)
     fixes: list[Fix] = []
-    if cluster.options.fixes and (blocked or not verdict.meets_expectations):
-        from kschedctl.operations.scenario_fixes import scenario_advice, with_preemption_note
+    has_settings = any(blocker.settings for blocker in verdict.blockers)
+    if cluster.options.fixes and (blocked or has_settings or not verdict.meets_expectations):
+        from kschedctl.operations.scenario_fixes import scenario_advice, with_preemption_note, without_failed_advice
 
         blockers = [caveat for caveat in summary.caveats if caveat.blocks]
         advice = scenario_advice(
@@ -240,6 +241,7 @@ def _diagnose(baseline: Baseline, evaluation: _Evaluation) -> ScenarioDiagnosis:
         )
         simulation = advice.with_workload_fixes(simulation, evaluation.run.scale_up)  # may add to `advice.fixes`
         fixes = list(map(with_preemption_note, advice.fixes)) if baseline.expectations.no_preemption else advice.fixes
+        blocked = [without_failed_advice(entry, advice) for entry in blocked]
     return ScenarioDiagnosis(simulation, blocked, fixes, _passes_with_autoscaling(cluster, baseline, evaluation))
 
 

@@ -19,12 +19,19 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
 from kschedctl.autoscaling.settings import read_instance_types
-from kschedctl.causes.pools.lost_groups import lasting_node_types
+from kschedctl.causes.pools.lost_groups import (
+    lasting_node_types,
+    launchable_types,
+    nodes_of_failing_groups,
+    zones_without_new_nodes,
+)
 from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import Disruptions, PlannedNodes, RepeatedQuestion
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.well_known import ZONE
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.answer import answer, planned_question
 from kschedctl.operations.cluster import Cluster
@@ -202,16 +209,26 @@ def _node_types(
     result = simulate(
         cluster.session, prepared.scheduling, spec, inspector=lambda _: inspector.inspect, observer=observer
     )
+    dead_zones = zones_without_new_nodes(cluster.session)
+    failing = nodes_of_failing_groups(cluster.session)
+    for zone in sorted(dead_zones):
+        observer.warning(f"zone {zone} is down, so the plan adds no node there")
+    if failing:
+        observer.warning(f"the plan adds no node like {format_names(sorted(failing), 2)}, whose group is in backoff")
     if type_file is not None:
         catalog = without_new_architectures(
             catalog_for_cluster(type_file, nodes, prepared.removed_nodes), nodes, observer
         )
+        catalog = with_joined_pools(catalog, type_file, result, for_failures=for_failures)
+        catalog = launchable_types(catalog, cluster.session)
         if not catalog.shapes:
             raise InputError("no node type is left to choose from", place=Place(file=type_file.path))
-        return with_joined_pools(catalog, type_file, result, for_failures=for_failures), [result]
-    catalog = lasting_node_types(nodes, (tracked_pod.pod for tracked_pod in result.tasks))
+        return catalog, [result]
+    models = [node for node in nodes if node.name not in failing and node.metadata.labels.get(ZONE) not in dead_zones]
+    catalog = lasting_node_types(models, (tracked_pod.pod for tracked_pod in result.tasks))
     if not catalog.shapes:
-        raise UsageError("the cluster has no node to copy", hint="Pass node types with --catalogue FILE.")
+        problem = "every node group that could grow is in backoff" if failing else "the cluster has no node to copy"
+        raise UsageError(problem, hint="Pass node types with --catalogue FILE.")
     return catalog, [result]
 
 

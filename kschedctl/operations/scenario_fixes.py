@@ -12,13 +12,14 @@ from kschedctl.advice.answers import CommandAnswer, for_all_failures
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.placement_steps import placement_steps
 from kschedctl.advice.question import FailedPart, Review, TrialInputs
+from kschedctl.causes.base import named
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.phrases import join_sentences
 from kschedctl.operations.fixes import Advice, review_of_checks
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.grouping import taking_turns
-from kschedctl.reports.model import Caveat
+from kschedctl.reports.model import Blocked, Caveat
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Change
@@ -179,3 +180,14 @@ def for_all_scenarios(fixes: Sequence[Fix], passes: Callable[[Sequence[Change]],
     is_promising = all(fix.is_complete for fix in firsts)
     best = for_all_failures(firsts, lambda changes: CommandAnswer(is_promising and passes(changes)), _MAX_TRIALS)
     return [best, *(fix for fix in fixes if fix.changes != best.changes)]
+
+
+def without_failed_advice(entry: Blocked, advice: Advice) -> Blocked:
+    """Ask for nodes in place of a placement rule, if the trials show that no such rule passes."""
+    if entry.workload not in map(named, advice.beyond_edits):
+        return entry
+    step = (
+        "Add nodes that its pods can use where the scenario expects them, and run the gate again. "
+        "Editing the workload alone failed in a test"
+    )
+    return replace(entry, cause=replace(entry.cause, next_step=step, commands=[]))

@@ -293,8 +293,7 @@ class StuckWorkloads:
         if report.transient or report.blocked_by.stage != "create" or report.blocked_by.code in CONSEQUENCES:
             return report
         if shortfalls[0].reason.code == BlockCode.OLD_POD_TERMINATING and (pod := shortfalls[0].reason.blocker):
-            self._search_dead_node_fixes(workload, pod)
-            return report
+            return self._search_dead_node_fixes(report, workload, pod)
         if not (shortfalls[0].record and shortfalls[0].reason.exceeds_quota):
             return replace(report, remedies=self._search_fixes(workload, [workload]))
         from kschedctl.causes.stages.quota import defaults_text, excess_requests  # only a failure needs them
@@ -324,11 +323,17 @@ class StuckWorkloads:
                 return replace(report, quota_increases=increases, remark=remark, too_large=resource, remedies=remedies)
         return replace(report, quota_increases=increases, remark=remark, remedies=remedies)
 
-    def _search_dead_node_fixes(self, workload: WorkloadKey, pod: WorkloadKey) -> None:
-        if self.cluster.options.fixes and next(self._dead_node_searches, None) is not None:
-            from kschedctl.operations.dead_node_fixes import out_of_service_fixes  # most reports need no simulation
+    def _search_dead_node_fixes(
+        self, report: ShortfallReport, workload: WorkloadKey, pod: WorkloadKey
+    ) -> ShortfallReport:
+        """Keep the fixes for a pod on a dead node, and return its report without advice that has failed."""
+        if not self.cluster.options.fixes or next(self._dead_node_searches, None) is None:
+            return report
+        from kschedctl.operations import dead_node_fixes  # most reports need no simulation
 
-            self._fixes_by_workload[workload] = out_of_service_fixes(self.cluster, workload, pod)
+        fixes = dead_node_fixes.out_of_service_fixes(self.cluster, workload, pod)
+        self._fixes_by_workload[workload] = fixes
+        return report if fixes else dead_node_fixes.without_taint_advice(report, self.cluster, pod)
 
     def _search_fixes(self, workload: WorkloadKey, rivals: Sequence[WorkloadKey]) -> list[RemedyReport]:
         """Keep the fixes for a workload whose pods are refused, and return its `remedies`. `rivals` include it."""

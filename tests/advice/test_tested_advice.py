@@ -134,9 +134,10 @@ def test_second_replica_is_not_advised_for_a_singleton(strategy, helps):
 def test_placement_is_changed_only_if_the_expected_nodes_take_the_pods(expectation, cpu, proofs):
     avoided = m.node("b1", "b", cpu) | {"spec": {"taints": [{"key": "spare", "effect": "PreferNoSchedule"}]}}
 
-    fixes, _ = fixes_and_screen(gate(expectation, [m.node("a1"), avoided], [web(2)]))
+    fixes, screen = fixes_and_screen(gate(expectation, [m.node("a1"), avoided], [web(2)]))
 
     assert [fix["proof"] for fix in fixes] == proofs
+    assert "Make sure that" not in screen
 
 
 @pytest.mark.parametrize("command", ["explain", "simulate"])
@@ -146,8 +147,9 @@ def test_repair_of_a_node_agent_is_a_fix_only_if_the_agent_then_runs(command, ag
     containers = [{"name": "main", "image": "example.com/app:1", "resources": {"limits": {"nvidia.com/gpu": "1"}}}]
     release = [web(containers=containers, tolerations=[m.POOL_TAINT])]
 
-    fixes, _ = fixes_and_screen(Case(command, [m.node("a1", tainted=True), agent], release))
+    fixes, screen = fixes_and_screen(Case(command, [m.node("a1", tainted=True), agent], release))
 
+    assert ("kubectl patch" in screen) is bool(kinds)
     assert [fix["kinds"] for fix in fixes] == kinds
 
 
@@ -161,8 +163,9 @@ def test_out_of_service_taint_is_a_fix_only_if_the_released_pod_gets_a_node(sele
     owner = s.observed(m.stateful_set("web", 1, m.pod_spec(100, nodeSelector=selector)), replicas=1)
     pod = s.pod("web-0", owner, on="b1", ready=False, deletionTimestamp=s.ago(15))
 
-    fixes, _ = fixes_and_screen(Case("explain", [s.node("a1"), dead, owner, pod]))
+    fixes, screen = fixes_and_screen(Case("explain", [s.node("a1"), dead, owner, pod]))
 
+    assert ("out-of-service" in screen) is bool(kinds)
     assert [fix["kinds"] for fix in fixes] == kinds
 
 
@@ -172,7 +175,11 @@ def test_force_is_offered_only_if_the_drain_then_succeeds(cpu, passes):
 
     report = Case("drain a1", cluster).run().report
 
-    forced = {"addedFlags": ["--force"], "command": "kubectl drain a1 --ignore-daemonsets --force"}
+    forced = {
+        "addedFlags": ["--force"],
+        "command": "kubectl drain a1 --ignore-daemonsets --force",
+        "leavesPodsPending": False,
+    }
     assert report["passesWith"] == (forced if passes else None)
 
 
@@ -207,3 +214,50 @@ def test_since_names_the_image_that_cannot_be_pulled():
     cause = Case("explain --since before.json", after, before=before).report()["blocked"][0]["cause"]
 
     assert "example.com/app:1" in [setting["before"] for setting in cause["settings"]]
+
+
+@pytest.mark.parametrize("command", ["explain", "gate"])
+@pytest.mark.parametrize(
+    ("workload", "kind"), [(web(cpu=9000), "request"), (web(nodeSelector={m.ZONE: "elsewhere"}), "selector-drop")]
+)
+def test_last_resort_is_tested_and_conditional(command, workload, kind):
+    (fix,), _ = fixes_and_screen(Case(command, [m.node("a1")], [workload]))
+
+    assert (fix["kinds"], fix["proof"]) == ([kind], "passes")
+    assert fix["text"].startswith("If ")
+
+
+def test_last_resort_is_left_out_beside_a_safer_fix():
+    fixes, _ = fixes_and_screen(Case("gate", [m.node("a1"), *app("web", "a1")], [web(cpu=9000)]))
+
+    assert fixes
+    assert all("request" not in fix["kinds"] for fix in fixes)
+
+
+@pytest.mark.parametrize(("kind", "proofs"), [("Deployment", ["passes"]), ("DaemonSet", [])])
+def test_host_network_is_removed_except_from_a_node_agent(kind, proofs):
+    namespace = labeled(m.manifest("v1", "Namespace", m.NAMESPACE), {"pod-security.kubernetes.io/enforce": "baseline"})
+    workload = m.workload(kind, "probe", m.pod_spec(100, hostNetwork=True))
+
+    fixes, _ = fixes_and_screen(Case("gate", [m.node("a1"), namespace], [workload]))
+
+    assert [fix["proof"] for fix in fixes] == proofs
+
+
+@pytest.mark.parametrize("command", ["gate", "simulate"])
+def test_larger_pvc_passes_once_its_class_allows_expansion(command):
+    storage_class = m.storage_class()
+    claim = s.pvc("data", storageClassName=storage_class["metadata"]["name"])
+    larger = patched(claim, spec={"resources": {"requests": {"storage": "900Gi"}}})
+    cluster = [m.node("a1"), storage_class, claim | {"status": {"phase": "Bound"}}]
+
+    (fix,), _ = fixes_and_screen(Case(command, cluster, [larger]))
+
+    assert (fix["proof"], written_values(fix)) == ("passes", [True])
+
+
+def test_only_node_is_drained_past_its_pdbs():
+    report = Case("drain a1", [m.node("a1"), *app("web", "a1"), m.pdb("web", minAvailable=1)]).run().report
+
+    assert report["passesWith"]["addedFlags"] == ["--disable-eviction"]
+    assert report["passesWith"]["leavesPodsPending"]

@@ -79,6 +79,8 @@ def gke_node(cluster="prod"):
         ("prod", "gpu", "prod-gpu", True),
         ("prod", "gpu", "prod-large-gpu", False),
         ("prod", "gpu-large", "prod-gpu", False),
+        ("prod", "inference-workers-large", "prod-inference-workers", False),
+        ("simple-regional-cluster", "default-node-pool", "simple-regional--default-node-poo", True),
         ("production-europe-west", "inference-workers-large", "production-europ-inference-worker", True),
     ],
 )
@@ -140,3 +142,21 @@ def test_node_pool_that_still_allows_a_dead_zone_is_a_doubt():
     cluster = [obj for obj in zone_outage() if obj["kind"] != "NodeClaim"]
 
     assert "autoscaler-not-modeled" in doubts(Case("explain --autoscale", cluster).report())
+
+
+@pytest.mark.parametrize(("status", "exit_code"), [("Backoff", 2), ("NoActivity", 0)])
+def test_plan_adds_no_node_to_a_group_in_backoff(status, exit_code):
+    case = Case("plan", group_in_backoff(status))
+
+    run = cli.run(*case.arguments, exit_codes=[exit_code])
+
+    assert ("in backoff" in run.stderr) is (status == "Backoff")
+
+
+def test_plan_adds_no_node_of_a_catalogue_in_a_dead_zone():
+    shapes = [{"name": "general", "like": "a1", "zones": ["eu-west-1b", "eu-west-1c"]}]
+    catalogue = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "NodeCatalogue", "shapes": shapes}
+
+    (fix,) = Case("plan --catalogue types.json", zone_outage(), types=catalogue).run().report["fixes"]
+
+    assert {nodes["zone"] for step in fix["steps"] for nodes in step["nodes"]} == {"eu-west-1c"}

@@ -13,6 +13,7 @@ from kschedctl.apiserver.plugin import AdmissionPlugin
 from kschedctl.apiserver.request import AdmissionRequest, Verb
 from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
 from kschedctl.scheduler.volumes.claims import CLASS_ANNOTATION
+from kschedctl.workloads.workload import setting_of, workload_key
 
 
 class DefaultStorageClass(AdmissionPlugin):
@@ -58,4 +59,5 @@ class PersistentVolumeClaimResize(AdmissionPlugin):
         if storage_class and storage_class.allow_volume_expansion is None and self.inputs.cluster.is_old_snapshot:
             storage_class = None  # earlier releases did not store the field
         if problem := expansion_problem(old_claim, request.object, storage_class):
-            yield RuleViolation.of(problem, rule="apply-rejected", is_immutable=True)
+            settings = (setting_of(workload_key(storage_class), "allowVolumeExpansion"),) if storage_class else ()
+            yield RuleViolation.of(problem, rule="apply-rejected", is_immutable=True, settings=settings)

@@ -1,6 +1,8 @@
 """Find the instance groups of a GKE pool by their names, since an empty group has no node with the pool's label.
 
 GKE has one group for each zone of a pool, named `gke-CLUSTER-POOL-HASH-grp`, and cuts off long names in it.
+The rule for that comes from the names of real nodes: `CLUSTER-POOL` has at most 33 characters, and neither name is cut
+below 16. Cluster Autoscaler needs no such rule, because it asks GCE for each group's base instance name.
 """
 
 from __future__ import annotations
@@ -14,8 +16,9 @@ from kschedctl.objects.node_group_members import GKE_POOL
 
 _GROUP_NAME: Final = re.compile(r"[^/]+/gke-(.{3,60})-[0-9a-f]{8}-grp")
 _NODE_NAME: Final = re.compile(r"gke-(.{3,60})-[0-9a-f]{8}-\w{4}")
-_MIN_CUT_LENGTH: Final = 14
+_MIN_CUT_LENGTH: Final = 16
 """A shorter name is taken to be whole."""
+_MAX_JOINED_LENGTH: Final = 33
 
 
 def groups_of_gke_pool(pool: str, groups: Iterable[str], nodes: Sequence[Node]) -> list[str]:
@@ -41,8 +44,10 @@ def groups_of_gke_pool(pool: str, groups: Iterable[str], nodes: Sequence[Node]) 
 
 def _cluster_names(cluster_and_pool: str, pool: str) -> Iterator[str]:
     """Yield the first part of `CLUSTER-POOL`, if the rest names a pool."""
+    may_be_cut = len(cluster_and_pool) >= _MAX_JOINED_LENGTH
     for hyphen in re.finditer("-", cluster_and_pool):
-        if _stands_for(cluster_and_pool[hyphen.end() :], pool):
+        rest = cluster_and_pool[hyphen.end() :]
+        if rest == pool or (may_be_cut and _stands_for(rest, pool)):
             yield cluster_and_pool[: hyphen.start()]
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -110,6 +110,18 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
         return [
             kubectl_command("patch", "daemonset", agent.name, "--type=json", "-p", patch, namespace=agent.namespace)
         ]
+
+    def without_failed_repair(self, repair_fails: Callable[[WorkloadKey, Operation], bool]) -> BlockCause:
+        """See `BlockCause.without_failed_repair`."""
+        agent = self.fault.agent
+        if not (self.is_decisive and self.fault.repair and repair_fails(workload_key(agent), self.fault.repair)):
+            return self
+        hint = (
+            f"Compare the requests and ports of DaemonSet {agent.full_name} with those nodes. "
+            "In a test that let its pods onto them, some still did not run"
+        )
+        command = kubectl_command("describe", "daemonset", agent.name, namespace=agent.namespace)
+        return replace(self, fault=self.fault._replace(hint=hint, commands=(command,), repair=None))
 
     def candidates(self) -> Iterator[ChangeStep]:
         """See `BlockCause.candidates`."""

@@ -78,6 +78,23 @@ def lasting_node_types(nodes: Sequence[Node], pods: Iterable[Pod]) -> NodeTypeCa
     return replace(catalog, shapes=tuple(node_types))
 
 
+def launchable_types(catalog: NodeTypeCatalog, session: Session) -> NodeTypeCatalog:
+    """Return a user's node types without the zones that are down, and without copies of groups in backoff."""
+    dead_zones = zones_without_new_nodes(session)
+    failing = nodes_of_failing_groups(session)
+    nodes = {node.name: node for node in session.cluster.nodes.objects}
+    node_types = []
+    places = []
+    for node_type, place in zip(catalog.shapes, catalog.places, strict=True):
+        model = node_type.template or nodes.get(node_type.like)
+        own_zone = model.metadata.labels.get(ZONE) if model else None
+        if node_type.like in failing or dead_zones.issuperset(node_type.zones or [own_zone]):
+            continue
+        node_types.append(replace(node_type, zones=tuple(zone for zone in node_type.zones if zone not in dead_zones)))
+        places.append(place)
+    return replace(catalog, shapes=tuple(node_types), places=tuple(places))
+
+
 def _cordoned_pools(nodes: Sequence[Node]) -> set[str]:
     """Return the pools whose nodes are all cordoned. One node says nothing about its pool, and nor do all nodes."""
     counts = Counter(node_pool(node) for node in nodes if node.spec.unschedulable)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
@@ -25,6 +25,7 @@ _FIELD_BY_MISSING_KIND: Final = {
     "PriorityClass": "priorityClassName",
     "RuntimeClass": "runtimeClassName",
 }
+_HOST_NAMESPACES: Final = ("/spec/hostNetwork", "/spec/hostPID", "/spec/hostIPC")
 
 
 class AdmissionDenied(StageCause, frozen=True, kw_only=True):
@@ -137,7 +138,11 @@ class PodSecurityViolated(AdmissionDenied, frozen=True, kw_only=True):
     is_lasting = True
 
     def candidates(self) -> Iterator[ChangeStep]:
-        """Add the fields that the restricted level demands."""
+        """Add the fields that the restricted level demands, or give up the host's namespaces."""
+        paths = [setting.path for setting in self.reason.settings if setting.path in _HOST_NAMESPACES]
+        # A node agent is there for that access. If the namespace's label comes first, the pods have run with it.
+        if paths and self.workload.kind != "DaemonSet" and self.reason.settings[0].object is None:
+            yield _removal_step(paths, f"Otherwise, ask the namespace's owner for {ENFORCE_LABEL}=privileged.")
         if values := self.reason.required_values:
             text = "Set the securityContext that the restricted level requires"
             yield ChangeStep(FixKind.SECURITY_CONTEXT, text, (_pod_patch(values),))
@@ -156,6 +161,25 @@ class WebhookUnavailable(AdmissionDenied, frozen=True, kw_only=True):
     """The API server cannot call a webhook that must not be skipped."""
 
     usual_hint = "Restore the Service and pods behind that webhook. The controller then retries by itself"
+
+
+class PlatformRefuses(StageCause, frozen=True, kw_only=True):
+    """The pods use something that their serverless platform lacks."""
+
+    is_typed_by_code = True
+
+    def candidates(self) -> Iterator[ChangeStep]:
+        """Remove the fields that the platform refuses."""
+        if paths := [setting.path for setting in self.reason.settings]:
+            yield _removal_step(paths, "Otherwise, run them on ordinary nodes.")
+
+
+def _removal_step(paths: Sequence[str], otherwise: str) -> ChangeStep:
+    """Remove fields of the pod, which only the user knows to be unneeded."""
+    names = format_names(list(dict.fromkeys(split_pointer(path)[-1] for path in paths)))
+    patch = PodPatch(tuple({"op": "remove", "path": path} for path in paths))
+    text = f"If the pods can do without, remove {names}"
+    return ChangeStep(FixKind.SETTING, text, (patch,), consequence=otherwise, is_last_resort=True)
 
 
 def _pod_patch(values: RequiredValues) -> PodPatch:

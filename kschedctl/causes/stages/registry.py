@@ -28,6 +28,7 @@ CAUSE_BY_RULE: Final[dict[str, type[StageCause]]] = {
     "pvc-missing": admission.MissingReference,
     "claim-template-missing": admission.MissingReference,
     "pod-security": admission.PodSecurityViolated,
+    "platform-unsupported": admission.PlatformRefuses,
     "admission-policy": admission.PolicyDenied,
     "webhook-unavailable": admission.WebhookUnavailable,
     BlockCode.ROLLOUT_STUCK: controllers.RolloutStuck,

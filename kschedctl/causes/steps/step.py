@@ -6,11 +6,12 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.causes.steps.edits import Edit, ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, StepLoss, Trait
 from kschedctl.objects.json_patch import Operation
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.phrases import as_sentence, lower_first
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -32,6 +33,7 @@ class ChangeStep(Struct, frozen=True):
         loss: The data or service that it gives up, unless `text` says so. Reports state it first.
         harms: What its trial shows that it costs.
         is_assumed: Whether its trial takes something for granted that the input puts in doubt.
+        is_last_resort: Whether it is offered only because nothing safer passes.
         evidence: What shows that the settings which it changes are at fault.
         subject: What it changes, if that is one object.
         workloads: Those that it changes, which must get their pods for it to be worth its trade-off.
@@ -57,6 +59,7 @@ class ChangeStep(Struct, frozen=True):
     loss: StepLoss | None = None
     harms: frozenset[Harm] = frozenset()
     is_assumed: bool = False
+    is_last_resort: bool = False
     evidence: tuple[SuspectField, ...] = ()
     subject: str = ""
     workloads: frozenset[WorkloadKey] = frozenset()
@@ -89,6 +92,18 @@ class ChangeStep(Struct, frozen=True):
 
 
 Steps = tuple[ChangeStep, ...]
+
+
+class LastResort(Struct, frozen=True):
+    """Disruptive `kinds` of fix that are right on a `condition` which only the user can check."""
+
+    kinds: tuple[FixKind, ...]
+    condition: str
+
+    def offered(self, step: ChangeStep) -> ChangeStep:
+        """Return a step with the condition in its instruction."""
+        text = f"If {self.condition}, {lower_first(step.text)}"
+        return replace(step, text=text, risk=Risk.TRADE_OFF, is_last_resort=True)
 
 
 def patch_step(

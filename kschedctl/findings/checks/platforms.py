@@ -9,9 +9,11 @@ from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
 from kschedctl.findings.wording import listed, title_of
+from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.report_object import Setting
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.products.platforms import EKS_FARGATE
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
@@ -66,7 +68,7 @@ def serverless_pods(created: CreatedPods) -> Iterator[Finding]:
         needs = [
             *unmet_needs(pod),
             *(
-                UnmetNeed(name, f"remove {name}", fields[name])
+                UnmetNeed(name, f"remove {name}", fields[name], (fields[name],))
                 for name in sorted(fields)
                 if name in row.unsupported_fields
             ),
@@ -85,6 +87,7 @@ def serverless_pods(created: CreatedPods) -> Iterator[Finding]:
                 [workload],
                 weight=Weight.NOTE if stays_pending else None,
                 blocks=[workload],
+                settings=[Setting(path=pointer("spec", *path)) for need in needs for path in need.removals],
                 place=created.session.admission_inputs.release.locate_field(
                     workload, (*template_path(workload.kind), "spec", *needs[0].path)
                 ),

@@ -100,7 +100,8 @@ def _steps(
     alternatives = [NextStep.untested(cause.alternative)] if cause.alternative else []
     if cause.step_outlasts_fix:
         is_undone = not _UNDOING_KINDS.isdisjoint(fixes[0].kinds)
-        advice = alternatives if is_undone and alternatives else [own]
+        is_followed = is_undone or fixes[0].kinds == ["setting"]
+        advice = alternatives if is_followed and alternatives else [own]
         return [tested[0], *advice, *tested[1:], *subject.steps]
     adds_doubtful_nodes = fixes[0].kinds == ["new-node"] and fixes[0].risk != "safe"
     only_cuts_requests = all(fix.kinds == ["request"] for fix in fixes)

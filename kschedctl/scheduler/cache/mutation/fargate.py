@@ -47,11 +47,15 @@ def fargate_node(pod: AdmittedPod, used_names: Container[str]) -> Node:
 
 
 class UnmetNeed(NamedTuple):
-    """Something that a pod uses and Fargate lacks, the edit that does without it, and its path in the pod's spec."""
+    """Something that a pod uses and Fargate lacks, the edit that does without it, and its path in the pod's spec.
+
+    `removals` are the paths that the edit removes, if it does nothing else.
+    """
 
     text: str
     edit: str
     path: tuple[str | int, ...]
+    removals: tuple[tuple[str | int, ...], ...] = ()
 
 
 def unmet_needs(pod: AdmittedPod) -> Iterator[UnmetNeed]:
@@ -66,13 +70,21 @@ def unmet_needs(pod: AdmittedPod) -> Iterator[UnmetNeed]:
                 text = f"{resource} requests above {largest} (it requests {quantity})"
                 yield UnmetNeed(text, f"lower the {resource} requests to {largest} in total", path)
         elif quantity > ZERO:
-            yield UnmetNeed(resource, f"remove {resource} from the container's resources", path)
+            removals = tuple(_resource_paths(pod, resource))
+            yield UnmetNeed(resource, f"remove {resource} from the container's resources", path, removals)
     for key, value in _other_labels(pod).items():
         text = f"nodes without {key}={EKS_FARGATE.labels.get(key)}" if value is None else f"nodes with {key}={value}"
         if key in (pod.spec.node_selector or {}):
             yield UnmetNeed(text, f"remove {key} from the nodeSelector", ("nodeSelector", key))
         else:
             yield UnmetNeed(text, f"remove {key} from the required node affinity", ("affinity", "nodeAffinity"))
+
+
+def _resource_paths(pod: AdmittedPod, resource: str) -> Iterator[tuple[str | int, ...]]:
+    for group, index, container in pod.spec.indexed_containers():
+        for side, amounts in (("limits", container.resources.limits), ("requests", container.resources.requests)):
+            if resource in amounts:
+                yield group, index, "resources", side, resource
 
 
 def _requests(pod: AdmittedPod) -> dict[str, Quantity]:
