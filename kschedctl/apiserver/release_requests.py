@@ -63,16 +63,17 @@ class ReleaseAdmission:
         self._usage_in = cache(self._initial_usage)
 
     def objections(
-        self, generated: Iterable[TopLevel] = (), pruned: Sequence[TopLevel] = ()
+        self, generated: Iterable[TopLevel] = (), pruned: Sequence[TopLevel] = (), prepared: Sequence[TopLevel] = ()
     ) -> list[AdmissionResponse]:
         """Return the answers that have violations.
 
         Args:
             generated: What controllers create for single pods. No simulation charges it to the quotas.
             pruned: The manifests that only the base revision has.
+            prepared: The objects of the cluster that are changed ahead of the release.
         """
         applied = [obj for obj in self._manifests.objects if id(obj) not in self._ignored_ids and type(obj) is not Pod]
-        objects = self._inputs.cluster.store.updated(list(map(self._as_stored, applied)), [])
+        objects = self._inputs.cluster.store.updated([*prepared, *map(self._as_stored, applied)], [])
         control = AdmissionControl.of(self._inputs, objects.all)
         requests = [*self._writes(), *self._other_writes(), *self._deletions(pruned)]
         requests += self._creations(generated, objects)

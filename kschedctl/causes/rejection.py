@@ -337,7 +337,9 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             limit.cause.code == CauseCode.POD_AFFINITY for limit in self.narrowing.limits
         ):
             return None
-        if wording is WORDING["TooLarge"] and self.main.cause.key in _DIVISIBLE_RESOURCES:
+        # The size of a node is no plausible request for a pod that asks for several times as much.
+        is_near = (self.main.needs or 0) <= 2 * (self.main.max_allocatable or 0)
+        if wording is WORDING["TooLarge"] and is_near and self.main.cause.key in _DIVISIBLE_RESOURCES:
             return LastResort((FixKind.REQUEST,), "the pod can do with less")
         is_on_every_node = all(set(reason.nodes).issubset(self.main.nodes) for reason in self.reasons)
         if wording is WORDING["Zone"] and is_on_every_node:

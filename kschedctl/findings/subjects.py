@@ -28,6 +28,7 @@ from kschedctl.findings.unread_kinds import (
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import ObjectNames
+from kschedctl.objects.storage import StorageClass
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.handwritten import Omissions
 from kschedctl.simulation.replacement import is_guessed, rebuild_from_template, replacement_pod, running_pod
@@ -156,6 +157,7 @@ class AppliedObjects(Subject, frozen=True):
     """Manifests as a whole. `candidates` is set if only one pod of each workload is evaluated.
 
     `recreated` are the manifests whose live objects are deleted first, and `pruned` those of the base revision.
+    `prepared` are the objects of the cluster that are changed ahead of them.
     """
 
     cluster: ClusterInput
@@ -163,6 +165,7 @@ class AppliedObjects(Subject, frozen=True):
     candidates: PodCandidates | None = None
     recreated: Sequence[TopLevel] = ()
     pruned: Sequence[TopLevel] = ()
+    prepared: Sequence[TopLevel] = ()
 
     @cached_property
     def objections(self) -> list[AdmissionResponse]:
@@ -177,7 +180,9 @@ class AppliedObjects(Subject, frozen=True):
             return []
         inputs = self.cluster.session.admission_inputs.with_release(self.release)
         admission = ReleaseAdmission(inputs, self.recreated, updates_pods=self.candidates is None)
-        return admission.objections(self.candidates.generated_objects if self.candidates else (), self.pruned)
+        return admission.objections(
+            self.candidates.generated_objects if self.candidates else (), self.pruned, self.prepared
+        )
 
 
 class AppliedWorkloads(Subject, frozen=True):
@@ -201,10 +206,14 @@ class AppliedRelease(Subject, frozen=True):
     release: ManifestSet
     recreated: Sequence[TopLevel] = ()
     pruned: Sequence[TopLevel] = ()
+    prepared: Sequence[TopLevel] = ()
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
-        yield (manifests := AppliedObjects(self.cluster, self.release, recreated=self.recreated, pruned=self.pruned))
+        manifests = AppliedObjects(
+            self.cluster, self.release, recreated=self.recreated, pruned=self.pruned, prepared=self.prepared
+        )
+        yield manifests
         workloads = [
             api_object for api_object in self.release.objects if isinstance(api_object, (Pod, *WORKLOAD_TYPES))
         ]
@@ -364,7 +373,10 @@ class SettledCluster(Subject, frozen=True):
         spec = self.result.spec
         extra_scope = self.further
         if self.release is not None:
-            yield AppliedRelease(self.cluster, self.release, result.api_state.recreated, spec.pruned)
+            # A change that lets a StorageClass expand volumes is made for the release's PVCs, and so before it.
+            classes = result.api_state.all(StorageClass) if spec.changes else ()
+            expanding = [storage_class for storage_class in classes if storage_class.allow_volume_expansion]
+            yield AppliedRelease(self.cluster, self.release, result.api_state.recreated, spec.pruned, expanding)
         from kschedctl.whatif.changes.changes import DrainNodes, EvictPod, FailDomain, RemoveNode
         from kschedctl.whatif.disruption.drain import DrainSimulation
 

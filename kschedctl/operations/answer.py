@@ -54,7 +54,7 @@ class SimulatedQuestion(Struct, frozen=True, kw_only=True):
         run_inspected: Repeats `main` in another session, for a preview of what node autoscalers would do.
         ask_again: Runs the whole command with other changes. Set it if the answer takes more than `main`.
         supplies_nodes: Whether the command chooses new nodes itself, so that only a wrong setting needs a fix.
-        wants_fixes: Whether to search for fixes. By default, only a blocked workload starts a search.
+        wants_fixes: Whether to search for fixes. By default, a blocked workload or a refused field starts a search.
     """
 
     spec: SimulationSpec
@@ -177,6 +177,8 @@ class DiagnosedQuestion(Generic[ReportT]):
         if question.wants_fixes is not None:
             return question.wants_fixes
         causes = [entry.cause.type for entry in self.report.blocked_workloads]
+        if not causes:  # a refused object without pods, such as a PVC, may still name a field to change
+            return any(caveat.blocks and caveat.settings for caveat in self.report.all_caveats())
         return any(cause not in SHORTAGES or not question.supplies_nodes for cause in causes)
 
     def _advice(self, prepared: PreparedSimulation) -> Advice:

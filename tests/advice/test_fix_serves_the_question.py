@@ -51,11 +51,13 @@ def test_priority_that_repairs_a_daemon_set_is_not_undone(command):
     assert all("undo" not in fix["kinds"] for fix in fixes)
 
 
-@pytest.mark.parametrize(("cpu", "alternative"), [(100, "pod-limit"), (1200, "new-node")])
-def test_uncordoning_has_an_alternative(cpu, alternative):
+@pytest.mark.parametrize(
+    ("cpu", "kinds"), [(100, [["pod-limit"], ["uncordon"]]), (1200, [["uncordon"], ["new-node"]])]
+)
+def test_drained_node_is_uncordoned_after_a_free_fix_and_before_a_new_node(cpu, kinds):
     full = patched(labeled(m.node("a1"), {"pool": None}), status={"allocatable": {"pods": "2"}})
     cluster = [full, m.node("a2") | {"spec": {"unschedulable": True}}, *app("api", "a1", "a1", cpu=cpu)]
 
     fixes = Case("explain", cluster, [web(1, 100)]).run().report["fixes"]
 
-    assert [fix["kinds"] for fix in fixes[:2]] == [["uncordon"], [alternative]]
+    assert [fix["kinds"] for fix in fixes[:2]] == kinds

@@ -218,7 +218,7 @@ def test_since_names_the_image_that_cannot_be_pulled():
 
 @pytest.mark.parametrize("command", ["explain", "gate"])
 @pytest.mark.parametrize(
-    ("workload", "kind"), [(web(cpu=9000), "request"), (web(nodeSelector={m.ZONE: "elsewhere"}), "selector-drop")]
+    ("workload", "kind"), [(web(cpu=6000), "request"), (web(nodeSelector={m.ZONE: "elsewhere"}), "selector-drop")]
 )
 def test_last_resort_is_tested_and_conditional(command, workload, kind):
     (fix,), _ = fixes_and_screen(Case(command, [m.node("a1")], [workload]))
@@ -228,7 +228,7 @@ def test_last_resort_is_tested_and_conditional(command, workload, kind):
 
 
 def test_last_resort_is_left_out_beside_a_safer_fix():
-    fixes, _ = fixes_and_screen(Case("gate", [m.node("a1"), *app("web", "a1")], [web(cpu=9000)]))
+    fixes, _ = fixes_and_screen(Case("gate", [m.node("a1"), *app("web", "a1")], [web(cpu=6000)]))
 
     assert fixes
     assert all("request" not in fix["kinds"] for fix in fixes)

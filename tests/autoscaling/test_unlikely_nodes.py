@@ -146,16 +146,16 @@ def test_node_pool_that_still_allows_a_dead_zone_is_a_doubt():
 
 @pytest.mark.parametrize(("status", "exit_code"), [("Backoff", 2), ("NoActivity", 0)])
 def test_plan_adds_no_node_to_a_group_in_backoff(status, exit_code):
-    case = Case("plan", group_in_backoff(status))
+    Path("cluster.json").write_text(json.dumps(m.as_list(group_in_backoff(status))))
 
-    run = cli.run(*case.arguments, exit_codes=[exit_code])
+    run = cli.run("plan", "-c", "cluster.json", exit_codes=[exit_code])
 
     assert ("in backoff" in run.stderr) is (status == "Backoff")
 
 
 def test_plan_adds_no_node_of_a_catalogue_in_a_dead_zone():
     shapes = [{"name": "general", "like": "a1", "zones": ["eu-west-1b", "eu-west-1c"]}]
-    catalogue = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "NodeCatalogue", "shapes": shapes}
+    catalogue = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": shapes}
 
     (fix,) = Case("plan --catalogue types.json", zone_outage(), types=catalogue).run().report["fixes"]
 

@@ -34,7 +34,7 @@ from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.network_plugins import is_network_plugin, nodes_without_network_plugin
 from kschedctl.whatif.own_nodes import NodeDemands, node_demands
-from kschedctl.workloads import workload_key
+from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.daemon_set import (
     daemon_pod_spec,
     matches_node,

@@ -135,4 +135,4 @@ def test_immutable_field_is_stated_once_and_undone_once(report_of):
     assert " ".join([shown.verdict.text, *shown.diagnostic.evidence]).count("field is immutable") == 1
     undo, alternative = shown.diagnostic.steps
     assert undo.proof == "tested"
-    assert alternative.actions[0].instruction.startswith("delete the live object")
+    assert alternative.actions[0].instruction.startswith("Delete the live object")
