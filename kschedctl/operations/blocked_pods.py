@@ -18,6 +18,7 @@ from kschedctl.causes.base import BlockCause
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.causes.steps.costs import COSTS
 from kschedctl.causes.steps.edits import ObjectCreation, Reference
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import Steps
 from kschedctl.findings.checks.cluster_input import uncollected_claims
 from kschedctl.objects.node import Node
@@ -64,8 +65,11 @@ class CandidateFinder(Struct, frozen=True):
         def allows(steps: Steps) -> bool:
             return kinds.isdisjoint(step.kind for step in steps) and self.allows(steps)
 
-        # If the question itself takes nodes away, the workload is not at fault.
-        last_resort = cause.last_resort() if cause and not self.closed_nodes else None
+        last_resort = cause.last_resort() if cause else None
+        if self.closed_nodes or self._lacks_loaded_nodes(session):
+            # The question itself takes nodes away, which is no reason to make the workload smaller.
+            last_resort = None
+            own = tuple(step for step in own if step.kind is not FixKind.SCALE_DOWN)
         screen = pod_screen(
             session,
             pod,
@@ -77,6 +81,11 @@ class CandidateFinder(Struct, frozen=True):
             last_resort=last_resort,
         )
         return replace(blocked, screen=screen, own_steps=own)
+
+    def _lacks_loaded_nodes(self, session: Session) -> bool:
+        cluster = session.cluster
+        rows = (cluster.nodes.row_of.get(node.name) for node in self.definitions.cluster.nodes)
+        return any(row is None or not cluster.present.mask[row] for row in rows)
 
     def for_group(self, session: Session, pod: Pod | PodRecord, new_members: Sequence[Pod] = ()) -> PodToFix:
         """Return the candidates that schedule a pod with its pod group."""

@@ -159,4 +159,6 @@ def test_plan_adds_no_node_of_a_catalogue_in_a_dead_zone():
 
     (fix,) = Case("plan --catalogue types.json", zone_outage(), types=catalogue).run().report["fixes"]
 
-    assert {nodes["zone"] for step in fix["steps"] for nodes in step["nodes"]} == {"eu-west-1c"}
+    entries = json.dumps([change["entry"] for change in fix["changes"]])
+    assert "eu-west-1c" in entries
+    assert "eu-west-1b" not in entries

@@ -149,7 +149,7 @@ def test_many_causes_fit_one_screen(monkeypatch, command, in_cluster):
     pods = [m.pod(f"pod-{index}", spec) for index, spec in enumerate(specs)]
     lines = (run(command, [*nodes, *pods]) if in_cluster else run(command, nodes, *pods)).stdout.splitlines()
     assert len(lines) <= 40
-    assert any("Next step:" in line for line in lines[:24])
+    assert any(line.startswith("  Next step") for line in lines[:24])
 
 
 def labeled_node(name, **labels):

@@ -15,6 +15,7 @@ from tests.support.check_clusters import app, running
 from tests.support.failed_launches import group_in_backoff, zone_outage
 
 SHOWN_BY = {
+    "PlatformRefuses": "platform-unsupported",
     "AdmissionDenied": "admission-denied",
     "ClaimTooLarge": "StorageCapacity",
     "EarlierReplica": "earlier-replica",

@@ -43,7 +43,8 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
 
         yield members_table(report.group, is_brief=True)
     # Scores would suggest that the scheduler places the pod.
-    is_never_scheduled = any(caveat.blocks and caveat.stage == "schedule" for caveat in report.cluster.caveats)
+    own_blockers = (caveat for caveat in report.cluster.caveats if caveat.blocks and caveat.follows_state)
+    is_never_scheduled = any(blocker.stage == "schedule" for blocker in own_blockers)
     if report.scored and report.nodes and not is_never_scheduled:
         yield replace(scores_table(report, registry), notes=(), min_rows=2)
     is_daemon_set = report.running is not None and report.running.workload.kind == "DaemonSet"
