@@ -38,6 +38,7 @@ REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
     awaited_pods.with_awaited_pods,
     rollouts.with_old_pods,
     rollouts.with_old_template,
+    refused_claims.with_classless_volume,
     planned_nodes.with_planned_attach_limit,
     failed_launches.with_backoff,
     failed_launches.with_failed_launch,

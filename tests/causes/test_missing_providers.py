@@ -131,3 +131,19 @@ def test_port_conflict_of_a_daemon_set_names_its_holder_and_all_nodes():
 
     assert all(name in cause["reason"] for name in ("metrics", "a1", "a2"))
     assert "turn off hostNetwork" in json.dumps(cause)
+
+
+@pytest.mark.parametrize(("age", "is_cause"), [(2, True), (20, False)])
+def test_launch_that_failed_while_the_pod_waited_needs_no_event_on_the_pod(age, is_cause):
+    report = Case("explain", p.failed_launch(age=age, refusal="")).report()
+
+    assert (first_cause(report)["code"] == "NodePool") == is_cause
+
+
+@pytest.mark.parametrize(("size", "is_named"), [("1Gi", True), ("1Mi", False)])
+def test_cause_names_the_pv_that_lacks_only_the_class(size, is_named):
+    cluster = [s.node("a1"), p.disk_class("Immediate"), s.pvc("data"), p.selected_volume(capacity={"storage": size})]
+
+    cause = first_cause(Case("simulate", cluster, [p.CLAIM_USER]).report())
+
+    assert any("disk-1" in sentence for sentence in cause["evidence"]) == is_named

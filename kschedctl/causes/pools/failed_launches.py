@@ -6,14 +6,15 @@ from collections.abc import Iterator
 from textwrap import shorten
 from typing import Final
 
-from kschedctl.autoscaling.results import DeadZoneLaunch, NoScaleUpCode, NoScaleUpReason, pool_title
+from kschedctl.autoscaling.results import AutoscalerName, DeadZoneLaunch, NoScaleUpCode, pool_title
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.pools.scale_up import NODE_CHANGES
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_with_parents, to_document
-from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.karpenter import NodeClaim, NodePool
+from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import ZONE
@@ -21,7 +22,8 @@ from kschedctl.products.autoscaler_events import REFUSED_BEFORE_LAUNCH
 from kschedctl.products.launch_errors import launch_error_of
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.launch_failures import group_failure, node_pool_failures
-from kschedctl.simulation.records import Record, loaded_records
+from kschedctl.simulation.records import Record, created_after, loaded_records
+from kschedctl.whatif.own_pools import is_own_node_pool
 
 _MAX_QUOTE: Final = 200
 
@@ -130,20 +132,21 @@ class PoolLaunchFails(BlockCause, frozen=True, kw_only=True):
     code: str = "NodePool"
     is_decisive: bool = True
     hint_first: bool = True
-    rules_out: frozenset[str] = NODE_CHANGES | {FixKind.DEVICE_PLUGIN}
-    reason: NoScaleUpReason
+    rules_out: frozenset[str] = NODE_CHANGES | {FixKind.DEVICE_PLUGIN, FixKind.AUTOSCALE}
+    autoscaler: AutoscalerName
+    pool_name: str
     failure: Record
     symptom: BlockCause
 
     @property
     def _pool(self) -> str:
-        return pool_title(self.reason.autoscaler, self.reason.pool)
+        return pool_title(self.autoscaler, self.pool_name)
 
     def text(self) -> str:
         """See `BlockCause.text`."""
         if error := launch_error_of(self.failure.text):
             return f"{self._pool} gets no new node, because {error.meaning}"
-        return f"{self.reason.autoscaler} fails to launch a node in {self._pool}"
+        return f"{self.autoscaler} fails to launch a node in {self._pool}"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
@@ -152,7 +155,7 @@ class PoolLaunchFails(BlockCause, frozen=True, kw_only=True):
         # The autoscaler wraps the cloud's error in several of its own.
         text = error.quoted_in(self.failure.message) if error else self.failure.text
         quote = shorten(text, _MAX_QUOTE, placeholder=" [...]").removesuffix(".")
-        yield Remark("ScaleUpFailed", f'{self.reason.autoscaler} recorded on {subject.kind} {subject.name}: "{quote}"')
+        yield Remark("ScaleUpFailed", f'{self.autoscaler} recorded on {subject.kind} {subject.name}: "{quote}"')
         yield Remark(self.symptom.code, f"the pod needs a new node, because {self.symptom.text()}", is_aside=True)
 
     def hint(self) -> str:
@@ -166,19 +169,51 @@ class PoolLaunchFails(BlockCause, frozen=True, kw_only=True):
 
 
 def with_failed_launch(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Lead with the failed launch behind a refusal that the settings of the pod's own pool do not explain."""
-    if cause.is_decisive or not facts.pool_reasons:
+    """Lead with a failed launch in the pod's own pool, unless the pool's settings explain why no node comes."""
+    if cause.is_decisive or not facts.session.has_autoscaler:
         return cause
     if any(REFUSED_BEFORE_LAUNCH.targets(record.message) for record in facts.records):
         return cause
     records = loaded_records(facts.session.autoscaling.loaded)
-    for reason in facts.pools.own:
-        pool = facts.session.cluster.objects.find(NodePool, reason.pool)
-        loaded_pool = facts.loaded.find(NodePool, reason.pool)
-        is_unchanged = pool and loaded_pool and pool.spec.template == loaded_pool.spec.template
-        if not (reason.is_recorded or (reason.lacks_types and is_unchanged)):
-            continue
-        if failure := node_pool_failures(records).get(reason.pool) or group_failure(records, reason.pool):
-            owner = named(pool) if pool else NamedObject(kind="NodeGroup", name=reason.pool)
-            return PoolLaunchFails(owner=owner, reason=reason, failure=failure, symptom=cause)
+    failures = {name: record for name, record in node_pool_failures(records).items() if _is_unchanged(name, facts)}
+    names = [
+        reason.pool
+        for reason in facts.pools.own
+        if reason.is_recorded or (reason.lacks_types and reason.pool in failures)
+    ]
+    if failures and not facts.pool_reasons:
+        names = _pools_tried_in_vain(failures, facts)
+    for name in names:
+        if failure := failures.get(name) or group_failure(records, name):
+            is_node_pool = name in failures
+            return PoolLaunchFails(
+                owner=NamedObject(kind="NodePool" if is_node_pool else "NodeGroup", name=name),
+                autoscaler=AutoscalerName.KARPENTER if is_node_pool else AutoscalerName.CLUSTER_AUTOSCALER,
+                pool_name=name,
+                failure=failure,
+                symptom=cause,
+            )
     return cause
+
+
+def _is_unchanged(pool_name: str, facts: PodFacts) -> bool:
+    """Return whether the question leaves the template of a NodePool as it was."""
+    pool = facts.session.cluster.objects.find(NodePool, pool_name)
+    loaded_pool = facts.loaded.find(NodePool, pool_name)
+    return pool is not None and loaded_pool is not None and pool.spec.template == loaded_pool.spec.template
+
+
+def _pools_tried_in_vain(failures: dict[str, Record], facts: PodFacts) -> list[str]:
+    """Return the own NodePools of an existing pod, if each has failed while it waited and has no node on its way."""
+    pod = facts.loaded.pod((facts.pod.namespace, facts.pod.pod.name))
+    if pod is None or pod.spec.node_name:
+        return []
+    cluster = facts.session.cluster
+    pools = cluster.objects.all(NodePool).values()
+    names = [pool.name for pool in pools if is_own_node_pool(facts.demands, pool, cluster.nodes.objects)]
+    launched_claims = [claim for claim in facts.loaded.all(NodeClaim) if claim.status.provider_id]
+    for name in names:
+        own_claims = [claim for claim in launched_claims if claim.metadata.labels.get(NODE_POOL) == name]
+        if name not in failures or created_after([pod, *own_claims], failures[name].seconds):
+            return []
+    return names

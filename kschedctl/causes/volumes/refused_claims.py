@@ -91,6 +91,24 @@ class ProvisionerRefuses(BlockCause, frozen=True, kw_only=True):
 
 def refused_claim(facts: PodFacts) -> ProvisionerRefuses | None:
     """Detect that the unbound PVC for which a pod waits will get no volume."""
+    claim = _unmatched_claim(facts)
+    return provisioner_refusal(claim, facts.session.cluster.objects) if claim else None
+
+
+def with_classless_volume(cause: BlockCause, facts: PodFacts) -> BlockCause:
+    """Name a PV that would bind the pod's PVC if that had not been given a class, such as the default one."""
+    claim = None if isinstance(cause, ProvisionerRefuses) else _unmatched_claim(facts)
+    if claim is None or not claim_class_name(claim):
+        return cause
+    for volume in _free_volumes(claim, facts.session.cluster.objects):
+        if not volume_class_name(volume) and not any(unfit_fields(volume, claim)):
+            text = f"the unbound PV {volume.name} would match if it had storageClassName: {claim_class_name(claim)}"
+            return cause.with_remarks(Remark("UnmatchedVolume", text))
+    return cause
+
+
+def _unmatched_claim(facts: PodFacts) -> PersistentVolumeClaim | None:
+    """Return the unbound PVC that keeps a pod off all nodes, unless an existing PV can bind it."""
     cause = facts.main.cause
     objects = facts.session.cluster.objects
     if cause.code != CauseCode.PVC_UNUSABLE:
@@ -98,7 +116,7 @@ def refused_claim(facts: PodFacts) -> ProvisionerRefuses | None:
     claim = objects.find(PersistentVolumeClaim, cause.name, facts.pod.namespace)
     if claim is None or claim.spec.volume_name or claim.metadata.deletion_timestamp:
         return None
-    return None if has_matching_volume(claim, objects) else provisioner_refusal(claim, objects)
+    return None if has_matching_volume(claim, objects) else claim
 
 
 def provisioner_refusal(claim: PersistentVolumeClaim, objects: ObjectStore) -> ProvisionerRefuses | None:
