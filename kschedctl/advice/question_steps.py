@@ -33,7 +33,9 @@ from kschedctl.objects.units import format_quantity
 from kschedctl.objects.well_known import CORDON_TAINT, ZONE
 from kschedctl.scheduler.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
 from kschedctl.simulation.controllers.deployment import resolve_fenceposts
+from kschedctl.simulation.launch_failures import node_pool_failures
 from kschedctl.simulation.nodes import lasting_taints
+from kschedctl.simulation.records import loaded_records
 from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes, SetPoolLimit
 from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
@@ -126,7 +128,8 @@ def autoscaler_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         if not session.autoscaling.enabled:
             steps = (*steps[:-1], replace(steps[-1], changes=(*steps[-1].changes, CountNewNodes())))
         yield tuple(replace(step, consequence=note) for step in steps)
-    if outcome.scale_up.nodes and not session.autoscaling.enabled:
+    failing_pools = node_pool_failures(loaded_records(session.autoscaling.loaded))
+    if not session.autoscaling.enabled and any(node.pool not in failing_pools for node in outcome.scale_up.nodes):
         yield (autoscale_step(outcome),)
 
 

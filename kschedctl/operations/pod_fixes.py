@@ -23,6 +23,7 @@ from kschedctl.advice.trials import MIN_RUNS, Trials, trial_options
 from kschedctl.causes.base import BlockCause
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.meta import TopLevel
@@ -208,6 +209,8 @@ def fixes_for_pod(
         if isinstance(request.pod, PodRecord) and (is_rejected or not request.pod.pod.source):
             return []
         blocked = candidates.for_pod(session, request.pod, decision, cause)
+        if cause and FixKind.AUTOSCALE in cause.rules_out:
+            scale_up = None  # the real autoscaler fails to add the nodes of the preview
         return _confirmed(request, candidates, blocked, scale_up, blockers, cause.mismatches if cause else ())
 
 

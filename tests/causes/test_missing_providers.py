@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from kschedctl.causes.steps.kinds import FixKind
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import missing_providers as p
@@ -147,3 +148,12 @@ def test_cause_names_the_pv_that_lacks_only_the_class(size, is_named):
     cause = first_cause(Case("simulate", cluster, [p.CLAIM_USER]).report())
 
     assert any("disk-1" in sentence for sentence in cause["evidence"]) == is_named
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize("command", ["explain", "simulate"])
+@pytest.mark.parametrize(("age", "is_advised"), [(2, False), (45, True)])
+def test_no_fix_waits_for_an_autoscaler_whose_launches_fail(command, age, is_advised):
+    fixes = Case(command, p.failed_launch(age=age, refusal="")).run().report["fixes"]
+
+    assert any(step["kind"] == FixKind.AUTOSCALE for fix in fixes for step in fix["steps"]) == is_advised

@@ -13,10 +13,13 @@ def with_new_nodes_subject(subject: ScreenSubject, cluster: ClusterSummary) -> S
     """Say which nodes the autoscalers add. If they add none, the cause of a blocked workload says why."""
     if (report := cluster.scale_up) is None or not report.count:
         return subject
+    from kschedctl.findings.checks.recorded_failures import RECORDED_SCALE_UP_FAILURE
     from kschedctl.reports.scale_up import sentences
 
     if report.verdict != "fits-with-new-nodes":
         return replace(subject, evidence=[*subject.evidence, sentences.too_few_nodes(report)])
+    if not report.counted and any(caveat.code == RECORDED_SCALE_UP_FAILURE.id for caveat in cluster.caveats):
+        return replace(subject, warnings=[*subject.warnings, sentences.unlikely_nodes(report)])
     if not report.counted:
         return replace(
             subject,

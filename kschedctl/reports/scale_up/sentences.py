@@ -35,6 +35,11 @@ def uncounted_nodes(report: ScaleUpReport) -> str:
     return f"{clause[0].upper()}{clause[1:]}, which is enough."
 
 
+def unlikely_nodes(report: ScaleUpReport) -> str:
+    """Say that new nodes would be enough, in a cluster whose autoscaler has recently failed to add them."""
+    return f"Once scale-ups work again, {adds_nodes(report)}, which is enough."
+
+
 def too_few_nodes(report: ScaleUpReport) -> str:
     """Say that the answer is not yes even with the new nodes."""
     clause = adds_nodes(report)
