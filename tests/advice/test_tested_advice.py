@@ -254,6 +254,7 @@ def test_larger_pvc_passes_once_its_class_allows_expansion(command):
     (fix,), _ = fixes_and_screen(Case(command, cluster, [larger]))
 
     assert (fix["proof"], written_values(fix)) == ("passes", [True])
+    assert fix["steps"][0]["commands"][0].startswith("kubectl patch storageclass")
 
 
 def test_only_node_is_drained_past_its_pdbs():

@@ -11,6 +11,7 @@ from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 
 _IMMUTABLE_KINDS: Final = ("PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate", "StorageClass")
 """Kinds that must be recreated to change their spec."""
+_MUTABLE_PATHS: Final = ("/metadata/", "/allowVolumeExpansion")
 
 
 def is_recreated_by(change: Change) -> bool:
@@ -21,7 +22,7 @@ def is_recreated_by(change: Change) -> bool:
     paths = [operation["path"] for operation in change.operations]
     if kind == "PersistentVolume":
         return any(path.startswith(("/spec/nodeAffinity", "/spec/volumeMode")) for path in paths)
-    return kind in _IMMUTABLE_KINDS and not all(path.startswith("/metadata/") for path in paths)
+    return kind in _IMMUTABLE_KINDS and not all(path.startswith(_MUTABLE_PATHS) for path in paths)
 
 
 def is_allowed_pod_update(operation: Operation) -> bool:
