@@ -9,7 +9,6 @@ from typing import Final
 
 from kschedctl.reports.model import Arguments, ClusterSummary
 from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
-from kschedctl.whatif.changes.replace_pool import split_pool_argument
 
 _MANIFEST_FLAGS: Final = frozenset({"-f", "-k", "-R"})
 _CHANGE_FLAGS: Final = frozenset({"--changes", "--fail-mode", "--rollout", *(f"--{kind}" for kind in CHANGE_SYNTAXES)})
@@ -89,6 +88,8 @@ def _accepted_by(command: str, options: Arguments) -> Iterator[list[str]]:
 
 def _with_open_pool(options: Arguments, pool: str) -> Arguments | None:
     """Drop the type and the count from the replacement of a pool, which keeps its place. None if there is none."""
+    from kschedctl.whatif.changes.replace_pool import split_pool_argument  # it loads the whole simulation
+
     own = [option for option in options if option[0] == "--replace-pool" and split_pool_argument(option[1])[0] == pool]
     return [["--replace-pool", pool] if option in own else option for option in options] if own else None
 

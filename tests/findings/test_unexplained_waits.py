@@ -2,6 +2,9 @@
 
 import pytest
 
+from kschedctl.products.kubelet_rejections import KUBELET_REJECTIONS
+from kschedctl.reports.gate.sentences import NO_EFFECT
+from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import Case, labeled, patched
@@ -109,3 +112,20 @@ def test_refused_replica_set_needs_a_repair(manifest, verdict, new_pods):
 def test_same_release_does_not_pass_after_a_webhook_denied_its_replica_set():
     case = Case("simulate", [*NODES, *refused_replica_set(s.DENIED)], [m.deployment("web", 1, NEW_SPEC)])
     assert case.report()["verdict"] == "unknown"
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize("reason", KUBELET_REJECTIONS)
+def test_recorded_rejection_gets_the_step_of_its_reason(reason):
+    failed = [s.pod(name, WEB_SET, age=1) | {"status": {"phase": "Failed", "reason": reason}} for name in "ab"]
+    result = Case("explain", [*NODES, WEB, WEB_SET, *failed]).run()
+    assert result.exit_code == 1
+    assert KUBELET_REJECTIONS[reason].next_step in result.stdout
+
+
+@pytest.mark.parametrize(("options", "has_effect"), [([], False), (["--delete", "statefulset/db"], True)])
+def test_recreating_an_unchanged_workload_has_an_effect(options, has_effect):
+    cluster = [*NODES, DB, *(s.pod(f"db-{ordinal}", DB) for ordinal in range(3))]
+    case = Case("gate -n shop", cluster, [m.stateful_set("db", 3, s.SPEC)])
+    assert case.run(*options).exit_code == 0
+    assert (NO_EFFECT not in cli.run(*case.arguments, *options).stdout) == has_effect

@@ -55,6 +55,7 @@ KUBELET_SUPPORT = register(
     "Remove the setting, or run the pods on nodes that support it",
 )
 
+_ONLY_ON_LINUX: Final = {"spec.resources": "Only Linux nodes support pod-level resources."}
 _KUBELET_SETTINGS: Final = re.compile(r"sysctls|appArmorProfile|Localhost|supplementalGroupsPolicy|runAsUser\W+0")
 _PRESSURE_TAINTS: Final = frozenset({"node.kubernetes.io/disk-pressure", "node.kubernetes.io/pid-pressure"})
 _CRITICAL_PRIORITY: Final = 2_000_000_000
@@ -90,7 +91,7 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
                 f"{title_of(key)} needs {os_name}, but {problem}",
                 [key],
                 evidence=[
-                    f"The scheduler ignores {setting}.",
+                    _ONLY_ON_LINUX.get(setting, f"The scheduler ignores {setting}."),
                     f"The kubelet rejects the pods with {reason} on {format_names(sorted(wrong_names), 2)}.",
                 ],
                 next_step=f"{step}. If {os_name} is wrong, correct {setting}",
@@ -215,7 +216,7 @@ def unready_nodes(created: CreatedPods) -> Iterator[Finding]:
 
 
 def _requirements(created: CreatedPods, pod: AdmittedPod) -> Iterator[tuple[str, str, str]]:
-    """Yield each setting that names an operating system, its value and the kubelet's reason for a rejection."""
+    """Yield each setting that needs an operating system, its value and the kubelet's reason for a rejection."""
     if pod.source is None:
         return
     if OS in pod.labels:
@@ -227,6 +228,8 @@ def _requirements(created: CreatedPods, pod: AdmittedPod) -> Iterator[tuple[str,
         fields = (security_template(template) or {}) if '"os"' in template.kschedctl_security else {}
     if os_name := Field("", fields).at("spec.os.name").text:
         yield "spec.os.name", os_name, "PodOSNotSupported"
+    if (resources := pod.spec.resources) is not None and (resources.requests or resources.limits):
+        yield "spec.resources", "linux", "PodLevelResourcesNotSupported"
 
 
 def _template(created: CreatedPods, pod: AdmittedPod) -> PodTemplateSpec:

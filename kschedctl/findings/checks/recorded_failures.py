@@ -434,6 +434,8 @@ def _finding(
     failure = start_failure_of(record.reason, record.message)
     step = failure.next_step if failure else step
     commands = [kubectl_on("describe", record.subject)] if check is RECORDED_START_FAILURE and not step else []
+    if commands and scope.kind == "Node":
+        step = f"Check that pod's Events and the kubelet on {scope.name}. If the node is broken, repair or remove it"
     return check.finding(
         clause,
         [record.subject],

@@ -42,7 +42,7 @@ def not_started_subject(report: Explanation, state: NotStarted) -> ScreenSubject
     question = f"whether {name} will start"
     if state.starting:
         return ScreenSubject(result=f"{name} is {starting_activity([state])} on {state.node}", question=question)
-    if report.verdict == "unknown" and state.wording and state.node_ready:  # its caveat has the cause and the step
+    if report.verdict == "unknown" and is_slow_to_start(state):  # its caveat has the cause and the step
         return ScreenSubject(result=f"{name} may still start", question=question)
     words = state.wording or volume_wording(state) or _waiting_wording(report, state)
     step = untested_step(words.advice, words.commands, report.cluster)
@@ -53,6 +53,11 @@ def not_started_subject(report: Explanation, state: NotStarted) -> ScreenSubject
         is_qualified=True,
         steps=[step] if step else [],
     )
+
+
+def is_slow_to_start(state: NotStarted) -> bool:
+    """Check whether a pod without a shortfall is no longer young. Its report then has a caveat."""
+    return state.wording is not None and state.node_ready
 
 
 def starting_activity(states: Sequence[NotStarted]) -> str:

@@ -17,7 +17,7 @@ from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_na
 from kschedctl.reports.document import Block, DocumentContext, Headline, ReportDocument
 from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.explain.not_started import not_started_table, starting_activity
+from kschedctl.reports.explain.not_started import is_slow_to_start, not_started_table, starting_activity
 from kschedctl.reports.explain.pod_states import pod_label, pod_title, ready_text
 from kschedctl.reports.explain.screen_tables import screen_blocks
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, shortfall_status
@@ -231,7 +231,7 @@ def _other_pods_text(reports: Sequence[Explanation], answer: Answer) -> Iterator
     waiting = [
         report.pod.full_name
         for report in reports
-        if report.not_started and not (report.not_started.starting or report.shortfall)
+        if (state := report.not_started) and not (state.starting or report.shortfall or is_slow_to_start(state))
     ]
     if waiting:
         yield f"{format_names(waiting, 2)} {'have' if waiting[1:] else 'has'} a node, but did not start yet."

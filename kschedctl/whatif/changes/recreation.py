@@ -70,6 +70,7 @@ def delete_before_apply(api_state: ApiState, manifests: Sequence[TopLevel], chan
         if workload_key(live) != workload_key(manifest) and user_facing_key(live) != user_facing_key(manifest):
             other_changes.append(change)  # a short name that means another object in the cluster
             continue
+        pod_count = len(api_state.pods_of(live)) if isinstance(live, ROLLOUT_KINDS) else 0
         if isinstance(live, Pod) and live.metadata.controller is None:
             api_state.submit(AdmissionRequest.deletion(live, place=change.place))
             api_state.delete_pod(live)  # it is not lost
@@ -77,7 +78,7 @@ def delete_before_apply(api_state: ApiState, manifests: Sequence[TopLevel], chan
             change.apply(api_state)
         api_state.recreated.append(manifest)
         note = f"{live.kind} {live.name} is deleted first, and then created from its manifest"
-        if isinstance(live, ROLLOUT_KINDS) and len(api_state.original.pods_of(live)) > 1:
+        if pod_count > 1:
             note += ", so all its pods stop at once"
         api_state.notes.append(DeletionNote(note))
     return other_changes

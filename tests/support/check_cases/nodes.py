@@ -103,6 +103,7 @@ CASES["multi-attach"] = {
 
 OS = "kubernetes.io/os"
 MIXED = [labeled(m.node("a1", cpu=16000), {OS: "linux"}), labeled(B1, {OS: "windows"})]
+POD_LEVEL = {"resources": {"requests": {"cpu": "1"}}}
 LINUX = {"os": {"name": "linux"}}
 CASES["pod-os-mismatch"] = {
     "placed on the wrong node": (BLOCKER, simulate([web(os={"name": "windows"})], nodes=MIXED)),
@@ -111,6 +112,8 @@ CASES["pod-os-mismatch"] = {
     "wrong node is cordoned": (NOTHING, simulate([web(**LINUX)], nodes=with_last(MIXED, spec=CORDONED))),
     "nodeSelector": (NOTHING, simulate([web(**LINUX, **ON_A1)], nodes=MIXED)),
     "unlabeled nodes": (NOTHING, simulate([web(**LINUX)])),
+    "pod-level resources on Windows": (BLOCKER, simulate([web(**POD_LEVEL, **ON_B1)], nodes=MIXED)),
+    "pod-level resources on Linux": (NOTHING, simulate([web(**POD_LEVEL, **ON_A1)], nodes=MIXED)),
 }
 
 
