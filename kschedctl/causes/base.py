@@ -153,7 +153,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         return ""
 
     def alternative(self) -> str:
-        """Return the advice to show beside a fix that adds costly nodes or cuts a request."""
+        """Return the advice to show beside a fix that adds costly nodes, cuts a request or selects other nodes."""
         return ""
 
     def stated_changes(self) -> list[str]:

@@ -142,7 +142,12 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
                 yield replace(remark, text=remark.text or remark.reason, is_aside=self._is_aside(remark))
 
     def _is_aside(self, remark: Remark) -> bool:
-        """Return whether a fact is about other nodes or pods, although one setting is known to be at fault."""
+        """Return whether a fact is about other nodes or pods, although one setting is known to be at fault.
+
+        A fact that the headline already gives is an aside too.
+        """
+        if remark.headline_clause and not self.lead and self.text() != self.symptom_text():
+            return True
         if remark.is_aside or remark in self.remarks:
             return remark.is_aside
         if self.mismatches and self.mismatches[0].distance == Distance.CHANGED:

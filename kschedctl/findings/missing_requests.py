@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from kschedctl.findings.finding import CheckResult, Finding
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.resource_index import CPU, MEMORY
@@ -46,18 +46,23 @@ def missing_request_findings(
         ", and no autoscaler adds a node for their load" if session.has_autoscaler else ", however busy it is"
     )
     evidence = [f"Such pods fit until a node reaches its pod limit{consequence}."]
-    pile_size, pile_row = max((_pile_size(cluster, row, pods), row) for row, pods in pods_by_row.items())
+    piles = {row: _pile(cluster, row, pods) for row, pods in pods_by_row.items()}
+    pile_size, pile_row = max((len(pile), row) for row, pile in piles.items())
     pile_node = cluster.nodes.names[pile_row]
     if pile_size >= _MIN_PODS_FOR_HEADLINE:
+        owners = list(dict.fromkeys(root_owner(pod.pod, cluster.objects) for pod in piles[pile_row]))
+        # Only pods that run in the real cluster have a usage to measure.
+        is_running = any(pod.pod.source and pod.pod.source.spec.node_name for pod in piles[pile_row])
+        usage_command = shlex.join(["kubectl", "top", "pods", "--containers", "-n", workloads[0].namespace])
         yield check.finding(
             f"{pile_size:,} pods pile up on {pile_node} because they request no cpu or memory",
             workloads,
-            evidence=evidence,
+            evidence=[f"They belong to {_workloads_phrase(owners)}.", *evidence],
             place=session.admission_inputs.release.locate_field(
                 workloads[0], (*template_path(workloads[0].kind), "spec", "containers", 0, "resources")
             ),
-            next_step=_request_step(workloads),
-            commands=[shlex.join(["kubectl", "top", "pods", "--containers", "-n", workloads[0].namespace])],
+            next_step=_request_step(owners, is_running=is_running),
+            commands=[usage_command] if is_running else [],
         )
         return
     full_nodes = (text for row in pods_by_row for text in _full_node_texts(cluster, row))
@@ -72,23 +77,37 @@ def missing_request_findings(
     yield replace(check, summary="").finding(message, workloads, evidence=evidence)
 
 
-def _request_step(workloads: Sequence[WorkloadKey]) -> str:
+def _workloads_phrase(workloads: Sequence[WorkloadKey]) -> str:
+    """Name one workload, or count several and give an example."""
+    first = workloads[0]
+    if len(workloads) == 1:
+        return first.in_words
+    noun = first.kind if all(workload.kind == first.kind for workload in workloads) else "workload"
+    return f"{plural(len(workloads), noun)}, such as {first.full_name}"
+
+
+def _request_step(workloads: Sequence[WorkloadKey], *, is_running: bool) -> str:
     """Ask for requests. Only a measurement gives their values, so there is no change to test."""
-    names = format_names([workload.in_words for workload in workloads], 1)
-    return f"Add resources.requests for cpu and memory to the manifest of {names}. Take the values from running pods"
+    manifests = f"all {len(workloads):,} manifests" if workloads[1:] else f"the manifest of {workloads[0].in_words}"
+    if is_running:
+        return f"Add resources.requests for cpu and memory to {manifests}. Take the values from running pods"
+    return (
+        f"Add resources.requests to {manifests}. "
+        "If the usage is unknown, start with cpu: 100m and memory: 200Mi, and adjust them once the pods run"
+    )
 
 
 def _is_movable_without_requests(pod: PodRecord) -> bool:
     return not (any(pod.pod_class.requests.values()) or is_daemon_set_pod(pod.pod) or is_static_pod(pod.pod))
 
 
-def _pile_size(cluster: ClusterState, row: int, pods: Sequence[PodRecord]) -> int:
-    """Count a node's pods without requests in the namespaces of `pods`. Many Jobs of one pod each also make a pile."""
+def _pile(cluster: ClusterState, row: int, pods: Sequence[PodRecord]) -> list[PodRecord]:
+    """List a node's pods without requests in the namespaces of `pods`. Many Jobs of one pod each also make a pile."""
     namespaces = {pod.namespace for pod in pods}
     # A running pod is off its node while it is evaluated.
     pod_ids = {*cluster.usage.pods[row], *(pod.id for pod in pods if pod.pod.node_name)}
-    neighbors = (cluster.pods.records[pod_id] for pod_id in pod_ids)
-    return sum(pod.namespace in namespaces and _is_movable_without_requests(pod) for pod in neighbors)
+    neighbors = (cluster.pods.records[pod_id] for pod_id in sorted(pod_ids))
+    return [pod for pod in neighbors if pod.namespace in namespaces and _is_movable_without_requests(pod)]
 
 
 def _full_node_texts(cluster: ClusterState, row: int) -> Iterator[str]:

@@ -64,7 +64,7 @@ def stuck_revision(
         next_step=f"Delete pod {pod.full_name}{purpose}",
         wording=Wording(
             f"pod {pod.name} fails with an old revision, and its {kind} does not replace it",
-            (symptom, "It gets the current template only when it is deleted."),
+            (symptom, "Only a recreated pod gets the current template."),
         ),
     )
 

@@ -96,7 +96,7 @@ def _cause_texts(distribution: PodDistribution, cause: UnevenCause) -> list[str]
         case "rollout-counted-old-pods":
             return [
                 f", probably because its {rule_name} counted the old pods in the last rollout",
-                "Without matchLabelKeys, new pods also avoid the pods that they replace.",
+                "With matchLabelKeys, only pods of the same revision would count.",
             ]
         case "replicas-removed":
             return [", probably because replicas were removed", "A scale-down does not follow spreading rules."]

@@ -50,7 +50,7 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
     def alternative(self) -> str:
         """See `BlockCause.alternative`. Only the user can weigh the DaemonSet against the pods that it would evict."""
         if any(remark.code == "LowPriority" for remark in self.surroundings):
-            return "Give it a higher PriorityClass, if the pods it preempts may stay pending"
+            return "Give it a higher PriorityClass, if you accept that it preempts other pods"
         return super().alternative()
 
 

@@ -166,14 +166,18 @@ def emptiest_domains(attempt: FailedAttempt) -> Iterator[Remark]:
         domains = sorted(domain_name(column.values[code]) for code in np.flatnonzero(is_emptiest))
         noun = domain_noun(main.cause.key)
         place = f"{noun}s {listed(domains, 2)}" if domains[1:] else f"{noun} {domains[0]}"
-        subject = f"those {noun}s have" if domains[1:] else f"that {noun} has"
+        preposition = "on" if noun == "node" else "in"
+        verb = "each have" if domains[1:] else "has"
+        tally = f"{place} {verb} {plural(counts.minimum, 'matching pod')}"
+        rejected_codes = column.codes[[decision.cluster.nodes.row_of[node] for node in attempt.nodes]]
+        closest_code = rejected_codes[counts.counts[rejected_codes].argmin()]
+        closest = domain_name(column.values[closest_code])
         problems = list(dict.fromkeys(_obstacle_text(reason, attempt) for reason in obstacles))
         yield Remark(
             "EmptiestDomain",
-            f"{subject} {plural(counts.minimum, 'matching pod')}, so one more elsewhere would exceed maxSkew "
-            f"{counts.constraint.max_skew}",
-            reason=f"its spread constraint needs the next pod {'on' if noun == 'node' else 'in'} {place}, "
-            f"{' or '.join(problems[:2])}",
+            f"{tally} and {closest} has {counts.counts[closest_code]}, "
+            f"so one more {preposition} {closest} would exceed maxSkew {counts.constraint.max_skew}",
+            reason=f"its spread constraint needs the next pod {preposition} {place}, {' or '.join(problems[:2])}",
             covers_symptom=True,
         )
 

@@ -45,7 +45,7 @@ class LaunchesIntoDeadZone(BlockCause, frozen=True, kw_only=True):
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         wait = f" after {duration_phrase(self.launch.age)}" if self.launch.age else ""
-        yield Remark("ZoneDown", "every node in that zone is unreachable, and no other node can take the pod")
+        yield Remark("ZoneDown", "every node in that zone is unreachable, and no other node can take a pending pod")
         yield Remark("NoScaleUp", f"NodeClaim {self.launch.claim} has not registered{wait}")
 
     def hint(self) -> str:
@@ -63,7 +63,7 @@ class LaunchesIntoDeadZone(BlockCause, frozen=True, kw_only=True):
             FixKind.SETTING,
             f"Exclude {self.launch.zone} in NodePool {self.pool.name}, and delete its NodeClaim there",
             changes=(JsonPatch(f"NodePool/{self.pool.name}", (operation,)), Delete(f"NodeClaim/{self.launch.claim}")),
-            consequence="Karpenter then replaces the pool's nodes in that zone.",
+            consequence="Karpenter then replaces that zone's nodes with nodes in other zones.",
         )
 
 

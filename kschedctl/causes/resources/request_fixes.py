@@ -125,11 +125,13 @@ def _node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]
     full_node_rows = node_rows[context.rows.pod_count[node_rows] >= nodes.allowed_pods[node_rows]]
     for node_row in context.closest_rows(full_node_rows[nodes.allowed_pods[full_node_rows] > 0], 1).tolist():
         needed_max_pods = int(context.rows.pod_count[node_row]) + 1
+        target = f"to at least {needed_max_pods}"
         cost_factor = 1.0
         if _has_needlessly_low_pod_limit(context, node_row):
             needed_max_pods = 2 * int(context.rows.pod_count[node_row])
+            target = f"from {nodes.allowed_pods[node_row]} to {needed_max_pods}"
             cost_factor = _LOW_POD_LIMIT_COST_FACTOR
-        fix_text = f"Raise the kubelet's maxPods on {nodes.names[node_row]} to at least {needed_max_pods}"
+        fix_text = f"Raise the kubelet's maxPods on {nodes.names[node_row]} {target}"
         edits = allocatable(node_row, "pods", needed_max_pods)
         yield (ChangeStep(FixKind.POD_LIMIT, fix_text, edits, node_row=node_row, cost_factor=cost_factor),)
     for resource_name, request in context.requests.items():

@@ -142,9 +142,11 @@ def _lifted_budgets(api_state: ApiState, pods: Sequence[Pod]) -> Iterator[Findin
             rules.setdefault(rule.operator, (rule, []))[1].append(workload_key(pdb))
     for (_, node), (rule, pdbs) in kept.items():
         yield _kept_budgets(api_state, rule, pdbs, node)
-    bypass = _bypass_step(next(iter(api_state.nodes)).name) if rules and len(api_state.nodes) == 1 else ""
     for rule, pdbs in rules.values():
-        yield replace(PDB_LIFTED, next_step=rule.next_step, alternative=bypass).finding(
+        if rule.condition and len(api_state.nodes) == 1:
+            yield _budgets_on_only_node(rule, pdbs, next(iter(api_state.nodes)).name)
+            continue
+        yield replace(PDB_LIFTED, next_step=rule.next_step).finding(
             f"{_budget_names(pdbs)} {agreeing(pdbs, 'allows', 'allow')} no eviction "
             f"until {rule.operator} {rule.action}",
             pdbs,
@@ -166,6 +168,23 @@ def _bypass_step(node: str) -> str:
     return f"Accept an outage and drain with --disable-eviction. The pods return after you uncordon {node}"
 
 
+def _bypass_command(node: str) -> str:
+    return shlex.join(["kubectl", "drain", node, "--ignore-daemonsets", "--disable-eviction"])
+
+
+def _budgets_on_only_node(rule: LiftedBudget, pdbs: Sequence[WorkloadKey], node: str) -> Finding:
+    """Return the finding for PDBs whose operator has no other node to move anything to."""
+    return replace(PDB_LIFTED, next_step=_bypass_step(node), alternative=_bypass_step(node)).finding(
+        f"{rule.operator}'s {agreeing(pdbs, 'PDB', 'PDBs')} may block the drain of {node}, the cluster's only node",
+        pdbs,
+        evidence=[
+            f"{_budget_names(pdbs)} {agreeing(pdbs, 'allows', 'allow')} no eviction.",
+            f"{rule.operator} {rule.action} only if {rule.condition}.",
+        ],
+        commands=[_bypass_command(node)],
+    )
+
+
 def _kept_budgets(api_state: ApiState, rule: LiftedBudget, pdbs: Sequence[WorkloadKey], node: str) -> Finding:
     """Return one finding for all the PDBs that an operator keeps on a node."""
     budgets = f"{len(pdbs)} PDBs that allow" if pdbs[1:] else f"{_budget_names(pdbs)}, which allows"
@@ -184,7 +203,7 @@ def _kept_budgets(api_state: ApiState, rule: LiftedBudget, pdbs: Sequence[Worklo
         pdbs,
         evidence=evidence,
         next_step=_bypass_step(node),
-        commands=[shlex.join(["kubectl", "drain", node, "--ignore-daemonsets", "--disable-eviction"])],
+        commands=[_bypass_command(node)],
     )
 
 

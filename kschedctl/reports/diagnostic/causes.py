@@ -62,6 +62,8 @@ def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
     other_blockers = [blocker for reason, blocker in blockers.items() if reason not in stated_reasons]
     entries = list(answer.blocked)
     early = list[StatedCause]()
+    if subject.first_obstacle:
+        early.append(StatedCause(subject.first_obstacle, step_comes_first=True))
     late = list[StatedCause]()
     for blocker in taking_turns(other_blockers, lambda blocker: blocker.code):
         statement = finding_statement(blocker, answer.cluster)

@@ -104,8 +104,8 @@ def _steps(
         advice = alternatives if is_followed and alternatives else [own]
         return [tested[0], *advice, *tested[1:], *subject.steps]
     adds_doubtful_nodes = fixes[0].kinds == ["new-node"] and fixes[0].risk != "safe"
-    only_cuts_requests = all(fix.kinds == ["request"] for fix in fixes)
-    return [*tested, *(alternatives if adds_doubtful_nodes or only_cuts_requests else ()), *subject.steps]
+    only_lowers_demands = all(fix.kinds in (["request"], ["selector-relax"]) for fix in fixes)
+    return [*tested, *(alternatives if adds_doubtful_nodes or only_lowers_demands else ()), *subject.steps]
 
 
 def _without_repeats(steps: Sequence[NextStep]) -> list[NextStep]:

@@ -59,6 +59,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
         is_qualified: Whether a yes gets `!` in place of a check mark.
         steps: The command's own next steps. They follow the fixes and the advice of the cause.
         failures: What fails without blocking a workload, such as an expectation about utilization.
+        first_obstacle: What the user would run into before any of the causes. It leads the screen of a no.
     """
 
     result: str
@@ -72,6 +73,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
     is_qualified: bool = False
     steps: Sequence[NextStep] = ()
     failures: Sequence[Statement] = ()
+    first_obstacle: Statement | None = None
 
 
 class Answer(Struct, frozen=True, kw_only=True):

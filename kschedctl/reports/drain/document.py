@@ -72,7 +72,7 @@ def document(report: Drain, context: DocumentContext) -> ReportDocument:
 
 def _screen_blocks(report: Drain) -> Iterator[Block]:
     """Yield the steps or the moves. The table may be cut short, so what fails comes first."""
-    if report.possible and report.has_eviction_blocker:
+    if report.has_eviction_blocker and not report.blocked:
         return  # the simulated evictions would contradict the headline
     if report.upgrade:
         yield FactList.from_pairs(upgrade_facts(report.upgrade if report.possible else None))
@@ -116,7 +116,9 @@ def _waves_table(eviction_groups: Sequence[sentences.EvictionGroup]) -> Table:
     table.add(
         Column("delayed by PDB", CellKind.NAME_CUT), lambda group: ", ".join(group.delaying_pdbs), when=has_pdb_delays
     )
-    return Table(table.columns, table.rows, row_noun="row", limits=_ROW_LIMITS)
+    has_waves = any(group.wave for group in eviction_groups)
+    notes = ["A wave is a group of pods that are evicted at the same time."] if has_waves else []
+    return Table(table.columns, table.rows, row_noun="row", limits=_ROW_LIMITS, notes=notes)
 
 
 def _pods_table(report: Drain) -> Table:

@@ -69,7 +69,7 @@ def _fate(pod: DrainedPod) -> str:
 class EvictionGroup(Struct, frozen=True):
     """The pods of one workload that are evicted in the same wave.
 
-    `origins` and `destinations` pair node names with counts such as `:3`. `delaying_pdbs` names the PDBs that
+    `origins` and `destinations` pair node names with counts such as ` (3)`. `delaying_pdbs` names the PDBs that
     delayed the evictions.
     """
 
@@ -143,5 +143,7 @@ def destination_text(pod: DrainedPod, other_scheduler_pod_names: Collection[str]
 
 
 def _with_counts(nodes: Iterable[str]) -> list[tuple[str, str]]:
-    """Pair each node with its count, omitting a count of 1."""
-    return [(node, "" if pod_count == 1 else f":{pod_count}") for node, pod_count in sorted(Counter(nodes).items())]
+    """Pair each node with its count, unless that is 1 or the node has all the pods."""
+    pod_counts = Counter(nodes)
+    is_split = len(pod_counts) > 1
+    return [(node, f" ({count})" if is_split and count > 1 else "") for node, count in sorted(pod_counts.items())]

@@ -146,7 +146,7 @@ def _steps(report: Drain) -> Iterator[NextStep]:
         price = []
         if "--disable-eviction" in passing.added_flags:
             price.append(f"The pods return after you uncordon {report.nodes[0]}.")
-        proof = "tested for this cause" if passing.leaves_pods_pending else "tested"
+        proof = "tested to empty the node" if passing.leaves_pods_pending else "tested"
         yield NextStep([StepAction(instruction, price, [command])], proof)
     if report.waits_for_removal and not report.blocked:
         yield NextStep.untested("Delete the drained nodes once they are empty, or uncordon them if they stay")

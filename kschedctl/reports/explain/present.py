@@ -212,11 +212,13 @@ def _next_pod_text(report: Explanation, running: RunningPods, node_phrase: str =
 
 def _place_sentences(running: RunningPods) -> Iterator[str]:
     nodes = running.nodes
+    name = running.workload.name
     if len(nodes) == 1:
-        yield f"{'Its pod is' if sum(nodes.values()) == 1 else 'Its pods are'} on {next(iter(nodes))}."
+        pods = f"pod of {name} is" if sum(nodes.values()) == 1 else f"pods of {name} are"
+        yield f"The {pods} on {next(iter(nodes))}."
     elif nodes:
         places = _counts_phrase(nodes, "on") or _counts_phrase(running.zones, "in")
-        yield f"Its pods are on {len(nodes):,} nodes{f': {places}' if places else ''}."
+        yield f"The pods of {name} are on {len(nodes):,} nodes{f': {places}' if places else ''}."
 
 
 def _counts_phrase(counts: dict[str, int], preposition: str) -> str:

@@ -18,7 +18,7 @@ from kschedctl.reports.document import (
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.sentences import all_replicas_blocks
-from kschedctl.reports.explain.short_reasons import short_reasons
+from kschedctl.reports.explain.short_reasons import is_daemon_set_pin, short_reasons
 from kschedctl.reports.kueue.document import is_held, kueue_blocks
 from kschedctl.reports.output_media import (
     DEFAULT_MEDIA,
@@ -46,7 +46,7 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
     own_blockers = (caveat for caveat in report.cluster.caveats if caveat.blocks and caveat.follows_state)
     is_never_scheduled = any(blocker.stage == "schedule" for blocker in own_blockers)
     if report.scored and report.nodes and not is_never_scheduled:
-        yield replace(scores_table(report, registry), notes=(), min_rows=2)
+        yield replace(scores_table(report, registry), min_rows=2)
     is_daemon_set = report.running is not None and report.running.workload.kind == "DaemonSet"
     if report.reasons and not (is_daemon_set and report.scheduled):  # each of its pods has only one node
         yield MediaSpecificBlock(DEFAULT_MEDIA, partial(short_reasons_table, report))
@@ -58,12 +58,20 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
 
 def short_reasons_table(report: Explanation) -> ReasonsTable:
     """Tabulate the filter reasons with one short row each."""
-    is_additional = report.running is not None and report.pod.workload is not None
-    title = "filtered out for a new pod" if is_additional else "filtered out"
-    table = ReasonsTable.single_group(
-        title, short_reasons(report.reasons, report.pod, has_node=report.feasible > 0), report.cluster.nodes
-    )
-    return replace(table, is_compact=True)
+    title = "filtered out for a new pod" if _is_additional_pod(report) else "filtered out"
+    reasons = short_reasons(report.reasons, report.pod, has_node=report.feasible > 0)
+    # A DaemonSet pod is never meant for the other nodes, so only the reasons of its own node matter.
+    own_reasons = [reason for reason in reasons if not is_daemon_set_pin(reason.cause, report.pod)]
+    other_node_count = sum(len(reason.nodes) for reason in reasons if reason not in own_reasons)
+    if own_reasons and 0 < other_node_count < report.cluster.nodes:
+        title = "filtered out for one of its pods" if report.pod.statuses else "filtered out"
+        reasons = own_reasons
+    return replace(ReasonsTable.single_group(title, reasons, report.cluster.nodes), is_compact=True)
+
+
+def _is_additional_pod(report: Explanation) -> bool:
+    """Return whether the report evaluates one more pod of a workload that already runs."""
+    return report.running is not None and report.pod.workload is not None
 
 
 def scores_table(report: Explanation, registry: Registry) -> Table:
@@ -80,6 +88,7 @@ def scores_table(report: Explanation, registry: Registry) -> Table:
         )
         for plugin, score in scores.items()
     ]
+    scored_pod = "a new pod" if _is_additional_pod(report) else "the pod"
 
     def score_row(node: NodeReport) -> Row:
         weighted_scores = [node.scores[plugin].weighted for plugin in scores]
@@ -90,5 +99,5 @@ def scores_table(report: Explanation, registry: Registry) -> Table:
         LazyRows(nodes_by_score, score_row),
         row_noun="node",
         limits=_SCORE_ROW_LIMITS,
-        notes=["Weighted scores by plugin (x is the weight); the highest total wins."],
+        notes=[f"Scores for {scored_pod} by plugin (xN is its weight). * marks the chosen node."],
     )

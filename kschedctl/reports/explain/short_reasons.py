@@ -57,9 +57,8 @@ def short_text(text: str, cause: Cause, pod: PodSummary, requirement: str = "") 
     """Return the first that fits on a row of a reason's text, its `requirement` and its title."""
     if cause.code == CauseCode.UNTOLERATED_TAINT and cause.key in _TAINT_TITLES:
         return _TAINT_TITLES[cause.key]
-    owner = pod.workload or pod.owner
-    if owner is not None and owner.kind == "DaemonSet" and cause == Cause(CauseCode.NODE_AFFINITY):
-        return "Not the node of this DaemonSet pod"
+    if is_daemon_set_pin(cause, pod):
+        return "The pod is pinned to another node"
     if len(text) > _MAX_WIDTH:
         text = requirement or text
     title = _TITLES.get(cause.code, "")
@@ -69,6 +68,12 @@ def short_text(text: str, cause: Cause, pod: PodSummary, requirement: str = "") 
     if len(text) <= _MAX_WIDTH or not title or lacks_field:
         return text
     return title.format(**fields, here="on this node" if domain == "node" else f"in this {domain}")
+
+
+def is_daemon_set_pin(cause: Cause, pod: PodSummary) -> bool:
+    """Return whether a cause is the node affinity with which a DaemonSet ties each of its pods to one node."""
+    owner = pod.workload or pod.owner
+    return owner is not None and owner.kind == "DaemonSet" and cause == Cause(CauseCode.NODE_AFFINITY)
 
 
 def _all_nodes(reasons: Sequence[ReasonGroup]) -> list[str]:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.build import with_diagnostic
+from kschedctl.reports.diagnostic.findings import finding_statement
 from kschedctl.reports.diagnostic.model import NextStep, Statement, StepAction
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.document import DocumentContext, ReportDocument
@@ -47,6 +48,12 @@ def with_gate_diagnostic(
         cluster=next(iter(clusters), None),
     )
     subject = _subject(report, scenarios, in_repository=in_repository)
+    if _drain_leaves_pods_pending(scenarios[0]) and (doubt := next(filter(_can_be_bypassed, answer.caveats), None)):
+        # Evictions come before the replacement pods, so what may hold them up leads.
+        statement = finding_statement(doubt, answer.cluster)
+        obstacle = replace(statement, text=f"{statement.text}, and evicted pods would stay pending")
+        subject = replace(subject, first_obstacle=obstacle, steps=list(_surge_steps(scenarios[0])))
+        answer = replace(answer, caveats=[caveat for caveat in answer.caveats if caveat != doubt])
     if clusters and all(cluster.scale_up == clusters[0].scale_up for cluster in clusters):
         subject = with_new_nodes_subject(subject, clusters[0])
     notes = (note for scenario in scenarios for note in _notes(scenario))
@@ -128,10 +135,21 @@ def _surge_steps(scenario: ScenarioResult) -> Iterator[NextStep]:
             yield NextStep([StepAction(expectation.next_steps[-1])], "tested" if is_setting else "")
 
 
+def _drain_leaves_pods_pending(scenario: ScenarioResult) -> bool:
+    """Return whether a scenario's worst failure is that the pods of a drained node cannot be scheduled."""
+    leading = [] if scenario.blockers else failing_workloads(scenario)[:1]
+    return any(entry.during == "drain" and entry.stage == "schedule" for entry in leading)
+
+
+def _can_be_bypassed(caveat: Caveat) -> bool:
+    """Return whether a doubt is about evictions, and comes with another way to drain."""
+    return caveat.is_open and caveat.stage == "evict" and bool(caveat.alternative)
+
+
 def _other_ways_to_drain(scenario: ScenarioResult) -> Iterator[NextStep]:
     """Yield how to get past what may hold up the evictions of a scenario that fails."""
     for caveat in () if scenario.passed else scenario.caveats:
-        if caveat.is_open and caveat.stage == "evict" and caveat.alternative:
+        if _can_be_bypassed(caveat):
             yield NextStep.untested(caveat.alternative)
 
 

@@ -35,7 +35,7 @@ def node_subject(report: NodeExplanation) -> ScreenSubject:
         return replace(_blocked_drain_subject(report), failures=list(_faults(report)))
     subject = ScreenSubject(
         result=f"{name} {_state_text(report)}",
-        question=f"whether {name} {'can be drained' if report.departing else 'takes pods'}",
+        question=f"whether {name} {'can be drained' if report.departing else 'is schedulable'}",
         is_qualified=report.state not in ("schedulable", "tainted"),
         warnings=list(_warnings(report)),
     )
@@ -84,7 +84,7 @@ def _state_text(report: NodeExplanation) -> str:
             return "has just joined and takes no pods yet"
         case "unhealthy":
             return "is unhealthy"
-    return "takes pods"
+    return "is schedulable"
 
 
 def _free_text(report: NodeExplanation) -> str:

@@ -67,7 +67,7 @@ def proof_limits(fix: FixReport) -> Iterator[str]:
     elif fix.proof == "partial" and not (fix.remaining or fix.removes_cause):
         yield "That solves only a part of the problem."
     if fix.depends_on_order or fix.proof == "some-orders":
-        yield "Depending on timing, it may not be enough."
+        yield "It can fail if the pods are scheduled in another order."
 
 
 def _assumptions(fix: FixReport) -> Iterator[str]:
