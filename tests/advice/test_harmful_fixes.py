@@ -232,3 +232,21 @@ def test_dropping_a_selector_of_a_runtime_class_weakens_a_policy():
     cluster = [m.node("a1"), m.node("a2"), runtime_class, *app("web", "a1", pod={"runtimeClassName": "edge"})]
 
     assert Case("drain a1", cluster).run().report["fixes"][0]["harms"] == ["policy"]
+
+
+@pytest.mark.parametrize(
+    ("key", "own_value", "other_value", "is_offered"), [("pool", "b", "c", True), (ARCH, "arm64", "amd64", False)]
+)
+def test_users_of_one_local_volume_are_joined_only_on_the_same_platform(key, own_value, other_value, is_offered):
+    def selecting(value):
+        volume = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
+        return {"volumes": [volume], "nodeSelector": {key: value}}
+
+    storage_class, claim, volume = local_storage("disk")
+    binding = {"annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
+    claim = patched(claim, metadata=binding, spec={"volumeName": "disk"}, status={"phase": "Bound"})
+    cluster = [node("b1", "arm64"), node("c1"), storage_class, claim, volume]
+    cluster += app("db", "c1", pod=selecting(other_value))
+    report = Case("gate", cluster, [m.deployment("web", 1, m.pod_spec(100, **selecting(own_value)))]).run().report
+
+    assert any(fix["kinds"] == ["selector-relax"] for fix in report["fixes"]) == is_offered

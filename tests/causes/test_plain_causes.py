@@ -49,7 +49,7 @@ NEVER = {
     ("running", "new", "text"),
     [
         ([], pod("p", memory="512m"), "memory 512m, which is almost none"),
-        ([pod("busy", "n1", cpu="4")], pod("p", cpu="1"), "Only a cordon keeps it off the empty node n2"),
+        ([pod("busy", "n1", cpu="4")], pod("p", cpu="1"), "and node n2 is cordoned"),
         (
             [node("gpu", more={"nvidia.com/gpu": "1"}, taints=["nvidia.com/gpu=present:NoSchedule"])],
             pod("p", nodeSelector={HOST: "gpu"}),

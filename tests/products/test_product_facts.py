@@ -299,3 +299,12 @@ def test_only_launch_warnings_of_karpenter_concern_new_nodes():
     others = ["FailedConsistencyCheck", "FailedDraining", "InvalidDoNotDisruptAnnotation", "NodeRepairBlocked"]
     others += ["RebootFailed", "TerminationGracePeriodExpiring", "UnregisteredTaintMissing"]
     assert list(filter(may_concern_new_nodes, [*launches, *others])) == launches
+
+
+@pytest.mark.parametrize("is_only_node", [True, False])
+def test_pdbs_are_bypassed_only_on_the_only_node(run_on, is_only_node):
+    labels = {"longhorn.io/component": "instance-manager"}
+    pod = custom_pod(m.manifest("longhorn.io/v1beta2", "InstanceManager", "im"), "im", "a1", labels)
+    nodes = [m.node("a1")] if is_only_node else NODES
+    screen = run_on("drain", [*nodes, pod, budget("im", labels)], [], "a1")[1]
+    assert ("kubectl drain a1 --ignore-daemonsets --disable-eviction" in screen) == is_only_node
