@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from difflib import get_close_matches
 from typing import Any, Final
 
-from kschedctl.gitops.documents import Object
+from kschedctl.gitops.documents import Object, merged
 from kschedctl.products.gitops_fields import SPEC_FIELDS, SpecFields
 
 _DURATIONS: Final = ("interval", "retryInterval", "timeout")
@@ -52,6 +52,24 @@ def without_sync_settings(data: Any, fields: SpecFields) -> Any:
         if name not in fields.no_effect.split()
     }
     return {name: value for name, value in kept.items() if value != {} or name not in fields.children}
+
+
+def with_schema_spelling(data: Any, fields: SpecFields) -> Any:
+    """Return a copy whose field names have the case of the schema, since Go's encoding/json ignores case.
+
+    Go writes the keys of a map in sorted order, so of two spellings the later one wins.
+    """
+    if isinstance(data, list):
+        return [with_schema_spelling(item, fields) for item in data]
+    if not isinstance(data, dict):
+        return data
+    spellings = {name.lower(): name for name in f"{fields.handled} {fields.no_effect} {fields.unsupported}".split()}
+    respelled: Object = {}
+    for key in sorted(data, key=str):
+        name = spellings.get(str(key).lower(), key)
+        value = with_schema_spelling(data[key], fields.children[name]) if name in fields.children else data[key]
+        respelled[name] = merged(respelled.get(name), value)
+    return respelled
 
 
 def _expected_type(name: str, value: object, fields: SpecFields) -> str:

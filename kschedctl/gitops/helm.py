@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import gzip
 import json
 import re
 import shutil
+import zlib
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
@@ -41,6 +43,13 @@ _REMOVED_VERSION_TEST: Final = re.compile(
     rb'|(apiextensions|discovery|rbac\.authorization)\.k8s\.io)/v\dbeta\d"'
 )
 """A template's test for a beta version that no supported cluster serves by default."""
+_DEPENDENCY_ERROR: Final = re.compile(
+    r"the lock file \(\S+\) is out of sync with the dependencies file \(\S+\)"
+    r"|directory \S+ not found"
+    r"|can't get a valid version for (dependency \S+|\d+ subchart\(s\): \"\S+\")"
+)
+"""The errors of `helm dependency build` that quote no values, so that a report may repeat them."""
+_MAX_ARCHIVE_BYTES: Final = 16 * 1024 * 1024
 
 
 class ChartRelease(Struct, frozen=True, kw_only=True):
@@ -55,6 +64,7 @@ class ChartRelease(Struct, frozen=True, kw_only=True):
         flags: Further options of `helm template`.
         defaults: What replaces the chart's own values.yaml.
         is_upgrade: Whether the release exists.
+        uses_dependency_build: Whether the deploy tool runs `helm dependency build` too. Flux has its own resolver.
     """
 
     root: Path
@@ -65,6 +75,7 @@ class ChartRelease(Struct, frozen=True, kw_only=True):
     flags: Sequence[str] = ()
     defaults: Object | None = None
     is_upgrade: bool = False
+    uses_dependency_build: bool = False
 
 
 def template(programs: Programs, release: ChartRelease) -> list[Document]:
@@ -81,7 +92,7 @@ def template(programs: Programs, release: ChartRelease) -> list[Document]:
         has_excluded_directory = any(path.parent in directories for path in programs.excluded)
         if has_excluded_directory or any((path / ".git").exists() for path in directories):
             root = programs.writable(root, root)  # a template can read every file below its chart
-        chart = _with_dependencies(programs, root, root / release.chart.relative_to(release.root))
+        chart = _with_dependencies(programs, root, release)
         chart = _with_defaults(programs, chart, release.defaults)
         chart = _without_removed_versions(programs, chart)
         for text in release.values:
@@ -110,7 +121,19 @@ def _run_template(programs: Programs, name: str, chart: Path, arguments: list[st
 
 def _may_mention(chart: Path, *words: bytes) -> bool:
     files = (path for path in chart.rglob("*") if path.is_file())
-    return any(path.suffix == ".tgz" or any(word in path.read_bytes() for word in words) for path in files)
+    return any(_file_may_mention(path, words) for path in files)
+
+
+def _file_may_mention(path: Path, words: Sequence[bytes]) -> bool:
+    """Search a file or a packaged subchart. An archive that cannot be searched in full may have any word."""
+    if path.suffix != ".tgz":
+        return any(word in path.read_bytes() for word in words)
+    try:
+        with gzip.open(path) as archive:
+            content = archive.read(_MAX_ARCHIVE_BYTES)
+    except (OSError, EOFError, zlib.error):
+        return True
+    return len(content) == _MAX_ARCHIVE_BYTES or any(word in content for word in (*words, b".tgz"))
 
 
 def _without_removed_versions(programs: Programs, chart: Path) -> Path:
@@ -137,7 +160,8 @@ def _with_defaults(programs: Programs, chart: Path, defaults: Object | None) -> 
     return copy
 
 
-def _with_dependencies(programs: Programs, root: Path, chart: Path) -> Path:
+def _with_dependencies(programs: Programs, root: Path, release: ChartRelease) -> Path:
+    chart = root / release.chart.relative_to(release.root)
     if not (chart / "Chart.yaml").is_file():
         raise RenderError(f"{chart.relative_to(root)} has no Chart.yaml", SyncErrorCode.PATH_NOT_FOUND)
     dependencies = get(load((chart / "Chart.yaml").read_bytes()), "dependencies")
@@ -149,11 +173,21 @@ def _with_dependencies(programs: Programs, root: Path, chart: Path) -> Path:
     check_local_dependencies(programs.writable(root, root), chart)
     configuration = programs.directory()
     flags = [f"--repository-config={configuration}/repositories.yaml", f"--repository-cache={configuration}"]
-    for index, dependency in enumerate(dependencies):
-        url = dependency.get("repository") or "file:"
+    urls = [dependency.get("repository") or "file:" for dependency in dependencies]
+    for index, url in enumerate(urls):
         if url.startswith(("http", "oci")):
             programs.require_network(url)
         if url.startswith("http"):
             programs.run("helm", "repo", "add", *flags, f"repository-{index}", url, task=f"reading {url}")
-    programs.run("helm", "dependency", "build", "--skip-refresh", *flags, chart, task=task)
+    try:
+        programs.run("helm", "dependency", "build", "--skip-refresh", *flags, chart, task=task)
+    except RenderError as error:
+        if not error.detail or "unknown flag" in error.detail:
+            raise
+        # Argo CD builds dependencies only if one is missing, and a download may fail only on this machine.
+        is_local = all(url.startswith("file:") for url in urls)
+        is_proven = release.uses_dependency_build and is_local and "\tmissing" in statuses
+        reason = _DEPENDENCY_ERROR.search(error.detail)
+        message = "helm dependency build fails" + (f": {reason[0]}" if reason else "")
+        raise RenderError(message, SyncErrorCode.BUILD_FAILED if is_proven else None, error.detail) from None
     return chart

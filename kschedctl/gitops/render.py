@@ -97,7 +97,7 @@ def _remotes(programs: Programs) -> list[str]:
 def _report_problems(head: Checkout, on_warning: Callable[[str], None]) -> None:
     for name, application in head.applications.items():
         if reason := reason_of(application):
-            detail = " ".join(application.error.detail.split()) if application.error else ""
+            detail = " ".join(application.failure.detail.split()) if application.failure else ""
             if len(detail) > 2 * _MAX_EXCERPT:  # Helm starts with the cause, and Kustomize ends with it
                 detail = f"{detail[:_MAX_EXCERPT]} ... {detail[-_MAX_EXCERPT:]}"
             on_warning(

@@ -7,11 +7,19 @@ from enum import StrEnum
 from typing import Final
 
 RENDERED: Final = "kschedctl.dev/rendered"
-"""`true`, or `false` and a hash of what could not be evaluated, so that a change to it changes the resource."""
+"""`true`, or a `RenderGap`, a comma and a hash of what is not evaluated, so that its change changes the resource."""
 SYNC_ERROR: Final = "kschedctl.dev/sync-error"
 """A `SyncErrorCode`. Copies of the earlier script write a sentence and, on a second line, what to do."""
 REASON: Final = "kschedctl.dev/reason"
 """The details of either, or what was assumed for an application that has rendered."""
+
+
+class RenderGap(StrEnum):
+    """How much of an uncertain application has been rendered."""
+
+    FAILED = "false"
+    PARTIAL = "partial"
+    DOUBTFUL = "doubtful"
 
 
 class SyncErrorCode(StrEnum):

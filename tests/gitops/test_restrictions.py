@@ -1,13 +1,16 @@
 """What Argo CD and Flux refuse, or leave running, although an application renders."""
 
+import json
 import subprocess
 
 import pytest
 
+from kschedctl.gitops.argo_cd.source_repos import permits_repository
 from tests.support.gitops import (
     CHART,
     NEEDS_HELM,
     NEEDS_KUSTOMIZE,
+    URL,
     RenderedChange,
     application,
     config_map,
@@ -85,6 +88,7 @@ def test_application_set_adds_the_finalizer(preserves, expected):
 
 def project(*namespaces, name="retail", **spec):
     destinations = [{"server": "*", "namespace": namespace} for namespace in namespaces]
+    spec = {"sourceRepos": ["*"]} | spec
     return resource("argoproj.io/v1alpha1", "AppProject", name, "argocd", destinations=destinations, **spec)
 
 
@@ -93,6 +97,8 @@ def project(*namespaces, name="retail", **spec):
     ("new_project", "expected"),
     [
         (project("sh*"), "rendered"),
+        (project("*", sourceRepos=[URL]), "rendered"),
+        (project("*", sourceRepos=["https://git.example.com/other/*"]), "not-permitted"),
         (project("bank"), "not-permitted"),
         (project("*", "!shop"), "not-permitted"),
         (project("!kube-system"), "rendered"),
@@ -210,3 +216,106 @@ def test_project_needs_to_permit_only_a_declared_namespace():
 
     assert RenderedChange(root(), root(project("*"), creating) | WEB).outcome == "rendered"
     assert RenderedChange(root(), root(project("*"), application()) | declared).outcome == "not-permitted"
+
+
+@pytest.mark.parametrize(
+    ("patterns", "url", "expected"),
+    [
+        ([], URL, False),
+        (["https://git.example.com/ACME/shop"], URL, True),
+        (["https://git.example.com/acme/[r-t]*"], URL, True),
+        (["https://git.example.com/acme/[t-r]*"], URL, False),
+        (["https://git.example.com/*"], URL, False),
+        (["https://git.example.com/**"], URL, True),
+        (["*", "!https://*/acme/*"], URL, False),
+        (["!https://*/other/*"], URL, True),
+        (["git@git.example.com:acme/*"], URL, False),
+        (["git@git.example.com:acme/*"], "ssh://git@git.example.com/acme/shop", True),
+    ],
+)
+def test_patterns_of_source_repos(patterns, url, expected):
+    assert permits_repository(patterns, url) is expected
+
+
+@pytest.mark.slow
+def test_global_project_may_permit_a_repository():
+    settings = [project("*", sourceRepos=[]), config_map("argocd-cm", "argocd", globalProjects="- projectName: all")]
+
+    assert RenderedChange(root(*settings), root(*settings, application()) | WEB).outcome == "uncertain"
+
+
+@pytest.mark.slow
+@NEEDS_KUSTOMIZE
+@pytest.mark.parametrize(
+    "slip", [{}, {"name": "wbe"}, {"namespace": ""}, {"kind": "StatefulSet"}, {"apiVersion": "v1"}]
+)
+def test_new_health_check(slip):
+    head = root(kustomization(healthChecks=[{"kind": "Deployment", "name": "web", "namespace": "shop"} | slip])) | WEB
+
+    report = RenderedChange(root(kustomization()) | WEB, head).gate()
+
+    assert report["verdict"] == ("unknown" if slip else "yes")
+    assert "could not be rendered" not in str(report)
+    assert RenderedChange(head, head | OLD).outcome == "rendered"
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize(
+    "helm", [{"valueFiles": ["$own/a.yaml"]}, {"fileParameters": [{"name": "a", "path": "$own/a"}]}]
+)
+@pytest.mark.parametrize(("ref", "expected"), [("other", "invalid-spec"), ("own", "uncertain")])
+def test_reference_is_checked_without_a_download(helm, ref, expected):
+    sources = [{"repoURL": "https://charts.example.com", "chart": "api", "helm": helm}, {"repoURL": URL, "ref": ref}]
+
+    assert RenderedChange(root(), root(application(sources=sources))).outcome == expected
+
+
+@pytest.mark.slow
+@NEEDS_HELM
+def test_override_file_ignores_the_case_of_fields():
+    base = root(application({"path": "chart"})) | CHART
+    overrides = {
+        "Helm": {"parameters": [{"Name": "tag", "value": "1", "forcestring": True}], "valuesobject": {"Name": 2}}
+    }
+
+    change = RenderedChange(base, base | {"chart/.argocd-source.yaml": [overrides]})
+
+    assert change.gate()["verdict"] == "yes"
+    assert json.loads(change.head["ConfigMap/api"]["data"]["values"]).items() >= {"tag": "1", "Name": 2}.items()
+
+
+DEPENDENCY = {"name": "part", "version": "1.0.0", "repository": "file://../part"}
+UMBRELLA = CHART | {
+    "chart/Chart.yaml": [{"apiVersion": "v2", "name": "api", "version": "1.0.0", "dependencies": [DEPENDENCY]}],
+    "part/Chart.yaml": "{apiVersion: v2, name: part, version: 1.0.0}",
+}
+STALE_LOCK = {"chart/Chart.lock": [{"dependencies": [DEPENDENCY], "digest": "sha256:0"}]}
+
+
+@pytest.mark.slow
+@NEEDS_HELM
+@pytest.mark.parametrize(
+    ("files", "verdict", "reason"),
+    [
+        ({"part/templates/web.yaml": [deployment()]}, "yes", ""),
+        (STALE_LOCK, "no", "(Chart.lock) is out of sync"),
+        ({"part/Chart.yaml": "{apiVersion: v2, name: part, version: 2.0.0}"}, "no", "can't get a valid version"),
+        ({"part/templates/a.yaml": '{{ fail "no" }}'}, "no", "helm template fails"),
+        ({"part/templates/a.yaml": '{{ (lookup "v1" "Secret" "a" "b").data.c }}'}, "unknown", "may need a cluster"),
+    ],
+)
+def test_chart_with_local_dependencies(files, verdict, reason):
+    base = root(application({"path": "chart"})) | UMBRELLA
+
+    report = RenderedChange(base, base | files).gate()
+
+    assert report["verdict"] == verdict
+    assert reason in json.dumps(report)
+
+
+@pytest.mark.slow
+@NEEDS_HELM
+def test_stale_lock_proves_nothing_under_flux():
+    base = root(helm_release()) | UMBRELLA
+
+    assert RenderedChange(base, base | STALE_LOCK).outcome == "uncertain"

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import PurePosixPath
 from string import Formatter
-from typing import Any
+from typing import Any, Final
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
@@ -15,7 +15,7 @@ from kschedctl.findings.subjects import AppliedObjects
 from kschedctl.findings.wording import title_of, titles_of
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.products.bundles import BundleKind, bundle_kind
-from kschedctl.products.sync_errors import NEXT_STEPS, REASON, RENDERED, SYNC_ERROR
+from kschedctl.products.sync_errors import NEXT_STEPS, REASON, RENDERED, SYNC_ERROR, RenderGap
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.sources.provenance import SkippedObject
@@ -41,6 +41,16 @@ SYNC_FAILS = register(
     "{} cannot be synced",
     "Correct what the error names, and render the application again",
 )
+_RENDER_STEP: Final = "Render this application with its own tool, and add the output with -f"
+_GAP_WORDS: Final[Mapping[str, tuple[str, str]]] = {
+    RenderGap.FAILED: ("could not be rendered, so its pods are not counted", _RENDER_STEP),
+    RenderGap.PARTIAL: ("was rendered only in part, so some of its objects are not counted", _RENDER_STEP),
+    RenderGap.DOUBTFUL: (
+        "was rendered, but may not sync as simulated",
+        "Correct that in the repository, or check in the cluster that it works as written",
+    ),
+}
+"""What to say of an uncertain application, and the next step."""
 
 
 @runs_on(AppliedObjects)
@@ -103,8 +113,9 @@ def _renderer_findings(bundle: _Bundle, annotations: Mapping[str, Any]) -> Itera
             next_step=NEXT_STEPS.get(code, step),
         )
     elif annotations[RENDERED] != "true":
-        step = "Render this application with its own tool, and add the output with -f"
-        text = f"{title} could not be rendered, so its pods are not counted"
+        gap = str(annotations[RENDERED]).partition(",")[0]
+        predicate, step = _GAP_WORDS.get(gap, _GAP_WORDS[RenderGap.FAILED])
+        text = f"{title} {predicate}"
         yield NOT_RENDERED.finding(text, keys, evidence=evidence, place=place, next_step=step)
     elif reason:
         yield NOT_RENDERED.finding(

@@ -1,7 +1,7 @@
 """What Argo CD does not allow an Application, although its sources render.
 
-An AppProject limits namespaces and kinds (app_project_types.go), an object needs a namespace (controller/state.go),
-and Kustomize gets only the flags in the ConfigMap argocd-cm (util/kustomize/kustomize.go).
+An AppProject limits repositories, namespaces and kinds (app_project_types.go), an object needs a namespace
+(controller/state.go), and Kustomize gets only the flags in the ConfigMap argocd-cm (util/kustomize/kustomize.go).
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
+from kschedctl.gitops.argo_cd.source_repos import may_extend_projects, permits_repository
 from kschedctl.gitops.argo_cd.sources import glob_matches
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
 from kschedctl.gitops.documents import CLUSTER_SCOPED, Object, get, key_of, objects_in, short_name, strings_in
@@ -22,6 +23,7 @@ def application_problems(checkout: Checkout, application: RenderedApplication) -
     for obj in objects_in(application.documents):
         if _is_namespaced(obj) and not get(obj, "metadata.namespace"):
             yield RenderError(f"{short_name(obj)} has no namespace", SyncErrorCode.NAMESPACE_MISSING)
+    yield from _undefined_references(application)
     yield from _project_problems(checkout, application)
     yield from _missing_build_options(checkout, application)
     for file_name in application.data_files:
@@ -30,18 +32,46 @@ def application_problems(checkout: Checkout, application: RenderedApplication) -
         )
 
 
+def _undefined_references(application: RenderedApplication) -> Iterator[RenderError]:
+    """Follow resolveReferencedSources in repository.go, which needs no files and ignores ignoreMissingValueFiles."""
+    name = key_of(application.resource)[3]
+    sources = get(application.resource, "spec.sources", [])
+    references = {f"${source['ref']}" for source in sources if source.get("ref") and not source.get("chart")}
+    for source in sources:
+        parameter_paths = [get(parameter, "path", "") for parameter in get(source, "helm.fileParameters", [])]
+        for path in (*get(source, "helm.valueFiles", []), *parameter_paths):
+            variable = path.partition("/")[0]
+            if variable.startswith("$") and variable not in references:
+                message = (
+                    f"{name} reads a file from {variable}, but no Git source in spec.sources has ref: {variable[1:]}"
+                )
+                yield RenderError(message, SyncErrorCode.INVALID_SPEC)
+
+
 def _project_problems(checkout: Checkout, application: RenderedApplication) -> Iterator[RenderError]:
     name = str(get(application.resource, "spec.project", "default"))
     if project := _find_project(checkout, name):
         for subject in _forbidden(get(project, "spec", {}), application):
             message = f"AppProject {name} does not permit {subject} for Application {key_of(application.resource)[3]}"
             yield RenderError(message, SyncErrorCode.NOT_PERMITTED)
+        yield from _forbidden_repositories(checkout, project, application)
     elif name == "default":  # Argo CD creates it
         return
     elif checkout.previous and _find_project(checkout.previous, name):
         yield RenderError(f"this change removes AppProject {name}, which it needs")
     elif checkout.is_deployed or checkout.objects_of_kind("AppProject"):
         yield RenderError(f"AppProject {name} is not among those of the repository")
+
+
+def _forbidden_repositories(
+    checkout: Checkout, project: Object, application: RenderedApplication
+) -> Iterator[RenderError]:
+    """Yield the URLs that a project lacks. No Application is named: if one uses a URL in the base, all of them can."""
+    for source in get(application.resource, "spec.sources") or [get(application.resource, "spec.source")]:
+        url = get(source, "repoURL")
+        if url and not permits_repository(get(project, "spec.sourceRepos", []), url):
+            message = f"spec.sourceRepos of AppProject {key_of(project)[3]} does not permit {url}"
+            yield RenderError(message, None if may_extend_projects(checkout) else SyncErrorCode.NOT_PERMITTED)
 
 
 def _find_project(checkout: Checkout, name: str) -> Object | None:

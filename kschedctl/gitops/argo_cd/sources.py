@@ -16,10 +16,11 @@ from kschedctl.gitops.boundary import children, descendants, inside, require_ins
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
 from kschedctl.gitops.documents import Document, Object, get, load, map_strings, merged, parse, parse_file
 from kschedctl.gitops.failures import RenderError
-from kschedctl.gitops.fields import unsupported_fields
+from kschedctl.gitops.fields import unsupported_fields, with_schema_spelling
 from kschedctl.gitops.helm import ChartRelease, template
 from kschedctl.gitops.kustomize import build, read_kustomization, selected_components
 from kschedctl.gitops.repository_files import kustomization_in, read_text
+from kschedctl.products.gitops_fields import SPEC_FIELDS
 from kschedctl.products.sync_errors import SyncErrorCode
 from kschedctl.sources.untyped_data import mapping_at
 
@@ -83,16 +84,20 @@ class ApplicationSource:
             namespace=get(options, "namespace", self._namespace),
             values=values,
             flags=flags,
+            uses_dependency_build=True,
         )
         return template(self._checkout.programs, release)
 
     def _with_overrides(self, source: Object) -> Object:
+        """Follow mergeSourceParameters, which ignores the case of keys. Image Updater writes `forcestring`."""
+        fields = SPEC_FIELDS["Application"].children["source"]
         for name in (".argocd-source.yaml", f".argocd-source-{self._name}.yaml"):
             if (path := self._directory / name).is_file():
                 overrides = load(read_text(self._root, path)) or {}
-                for problem in unsupported_fields({"kind": "Application", "spec": {"source": overrides}}):
+                spec = {"source": with_schema_spelling(overrides, fields)}
+                for problem in unsupported_fields({"kind": "Application", "spec": spec}):
                     self._application.doubts[f"{name}: {problem}"] = None
-                source = merged(source, overrides)
+                source = with_schema_spelling(merged(source, overrides), fields)
         return source
 
     def _tool(self) -> str:

@@ -49,7 +49,7 @@ def resolve(checkout: Checkout, application: RenderedApplication, reference: Obj
         application.is_suspended |= bool(get(obj, "spec.suspend"))
         for problem in unsupported_fields(obj) if key[1] in SPEC_FIELDS else ():
             application.doubts[f"{label}: {problem}"] = None
-    if obj is not None or reference.get("optional") or checkout.previous is None or _is_generated(checkout, key):
+    if obj is not None or reference.get("optional") or checkout.previous is None or is_generated(checkout, key):
         return obj
     if find_object(checkout.previous, key):
         raise RenderError(f"this change deletes {label}, which it needs", SyncErrorCode.REFERENCE_NOT_FOUND)
@@ -73,7 +73,7 @@ def _surviving_object(checkout: Checkout, key: Key) -> Object | None:
     return obj if is_unrendered or is_disabled(obj, "prune") else None
 
 
-def _is_generated(checkout: Checkout, key: Key) -> bool:
+def is_generated(checkout: Checkout, key: Key) -> bool:
     """Return whether a bootstrap, or a resource such as a SealedSecret or an ExternalSecret, creates an object."""
     if key[1] != "Secret":
         return key[2:] == (BOOTSTRAP_NAME, BOOTSTRAP_NAME) and key[1] != "ConfigMap"

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
-from kschedctl.gitops.documents import get, key_of
+from kschedctl.gitops.documents import Key, Object, get, key_of
 from kschedctl.gitops.failures import RenderError
-from kschedctl.gitops.flux.references import installed_controller_has, is_deleted
+from kschedctl.gitops.flux.references import installed_controller_has, is_deleted, is_generated, reference_key
+from kschedctl.objects.kinds import is_known_namespaced
 from kschedctl.products.gitops_fields import REMOVED_FLUX_VERSIONS
 from kschedctl.products.sync_errors import SyncErrorCode
 
@@ -15,7 +16,7 @@ from kschedctl.products.sync_errors import SyncErrorCode
 def flux_problems(checkout: Checkout, application: RenderedApplication) -> Iterator[RenderError]:
     """Yield why a Kustomization or a HelmRelease fails. A problem without a `sync_error` is only a doubt."""
     yield from _removed_version(checkout, str(application.resource["apiVersion"]))
-    yield from _deleted_health_checks(checkout, application)
+    yield from _missing_health_checks(checkout, application)
 
 
 def _removed_version(checkout: Checkout, api_version: str) -> Iterator[RenderError]:
@@ -28,13 +29,37 @@ def _removed_version(checkout: Checkout, api_version: str) -> Iterator[RenderErr
         yield RenderError(message, SyncErrorCode.INVALID_SPEC if is_removed else None)
 
 
-def _deleted_health_checks(checkout: Checkout, application: RenderedApplication) -> Iterator[RenderError]:
-    """Yield the health checks of objects that the change deletes. With `wait`, Flux ignores that list."""
-    if checkout.previous is None or application.is_suspended or get(application.resource, "spec.wait"):
+def _missing_health_checks(checkout: Checkout, application: RenderedApplication) -> Iterator[RenderError]:
+    """Yield the health checks of objects that the repository lacks. With `wait`, Flux ignores that list."""
+    if application.is_suspended or get(application.resource, "spec.wait"):
         return
     for check in get(application.resource, "spec.healthChecks", []):
-        for key in map(key_of, checkout.previous.objects_named([str(get(check, "name"))])):
-            _, kind, namespace, name = key
-            if (kind, namespace) == (get(check, "kind"), get(check, "namespace", "")) and is_deleted(checkout, key):
-                message = f"spec.healthChecks waits for {kind} {name}, which this change deletes"
-                yield RenderError(message, SyncErrorCode.REFERENCE_NOT_FOUND)
+        if _checked_key(checkout, check) or is_generated(checkout, reference_key(check, "")):
+            continue
+        subject = f"spec.healthChecks waits for {get(check, 'kind')} {get(check, 'name')}"
+        old_key = _checked_key(checkout.previous, check) if checkout.previous else None
+        if old_key is None:  # an operator or another repository may create it
+            place = f"in namespace {check['namespace']}" if get(check, "namespace") else "without a namespace"
+            yield RenderError(f"{subject} ({_api_version(check)}) {place}, which is not among the rendered objects")
+        elif is_deleted(checkout, old_key):
+            yield RenderError(f"{subject}, which this change deletes", SyncErrorCode.REFERENCE_NOT_FOUND)
+
+
+def _checked_key(checkout: Checkout, check: Object) -> Key | None:
+    """Return the key of the rendered object that a health check names."""
+    api_version = _api_version(check)
+    checked_namespace = get(check, "namespace", "")
+    for key in map(key_of, checkout.objects_named([str(get(check, "name"))])):
+        group, kind, namespace, _ = key
+        if (group, kind) != (api_version.rpartition("/")[0], get(check, "kind")):
+            continue
+        # Kustomize also sets a namespace on the cluster-scoped kinds that it does not know.
+        may_be_cluster_scoped = not (checked_namespace or is_known_namespaced(api_version, kind))
+        if namespace in ("", checked_namespace) or may_be_cluster_scoped:
+            return key
+    return None
+
+
+def _api_version(check: Object) -> str:
+    """Follow ReferenceToObjMetadataSet, which has a default for the API version but none for the namespace."""
+    return str(get(check, "apiVersion", "apps/v1"))
