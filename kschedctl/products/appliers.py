@@ -44,6 +44,7 @@ class Applier(ProductFact, frozen=True, kw_only=True):
         force_flag: The flag without which it does not overwrite another manager's fields. Empty if it always does.
         drops_unknown_fields: Whether it removes the unknown fields of built-in kinds before it applies them.
         validates_fields: Whether its client-side apply rejects unknown fields by default.
+        recreation_annotation: The annotation with which it recreates an object only if an immutable field changes.
         setting: Where users choose the kind of apply.
     """
 
@@ -55,6 +56,7 @@ class Applier(ProductFact, frozen=True, kw_only=True):
     force_flag: str = ""
     drops_unknown_fields: bool = False
     validates_fields: bool = False
+    recreation_annotation: str = ""
     setting: ApplySetting | None = None
 
 
@@ -100,6 +102,7 @@ APPLIERS: Final = (
         markers=("kustomize.toolkit.fluxcd.io/name",),
         is_server_side=True,
         drops_unknown_fields=True,
+        recreation_annotation="kustomize.toolkit.fluxcd.io/force: enabled",
     ),
     Applier(
         name="Argo CD",

@@ -204,3 +204,28 @@ def test_taint_needs_an_effect(effect, expected):
     )
 
     assert open_findings([], "simulate", "--patch", "patch.json") == expected
+
+
+def job(metadata, **container):
+    template = web(**container)["spec"]["template"]
+    template["spec"]["restartPolicy"] = "Never"
+    manifest = m.manifest("batch/v1", "Job", "migrate", m.NAMESPACE, spec={"template": template})
+    manifest["metadata"] |= metadata
+    return manifest
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize("tool", [FLUX, FLUX_CHART])
+@pytest.mark.parametrize(("field", "value", "has_base"), [("env", [VARIABLE], True), ("image", "app:9", False)])
+def test_immutable_job_names_the_field_and_the_way_of_its_tool(tool, field, value, has_base):
+    options = ["-c", write("c.json", [*BASE, job(tool)]), "-f", write("head.json", [job(tool, **{field: value})])]
+    options += ["--base", write("base.json", [job(tool)])] if has_base else []
+    force = "kustomize.toolkit.fluxcd.io/force"
+
+    screen = cli.run("gate", *options, exit_codes=(1,)).stdout
+
+    assert f"containers[0].{field}" in screen
+    assert VARIABLE["value"] not in screen
+    assert (force in screen) is (tool is FLUX)
+    if tool is FLUX:
+        assert gate([job(tool)], [job(tool | {"annotations": {force: "enabled"}}, **{field: value})]) == PASSES

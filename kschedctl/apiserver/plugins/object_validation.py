@@ -84,7 +84,9 @@ class ObjectValidation(AdmissionPlugin):
             if request.partial is not None:
                 yield RuleViolation.of(problem, rule="apply-rejected", next_step=_RECREATION_STEP)
             else:
-                yield RuleViolation.of(problem, rule="apply-rejected", is_immutable=True)
+                yield RuleViolation.of(
+                    problem, rule="apply-rejected", is_immutable=True, next_step=_forced_recreation_step(request)
+                )
         if _keeps_rolling_update(live, document):
             yield RuleViolation(
                 "spec.updateStrategy.rollingUpdate",
@@ -101,13 +103,28 @@ class ObjectValidation(AdmissionPlugin):
         yield from update_problems(live, obj, self.inputs.gates, is_complete=is_complete, document=document)
         gates = self.inputs.gates
         if isinstance(live, Job) and isinstance(obj, Job) and _changes_job_template(live, obj, document, gates):
-            yield FieldProblem("spec.template", "Invalid value: field is immutable", "Give the Job a new name")
+            from kschedctl.apiserver.template_edits import describe_template_edit
+
+            origin = describe_template_edit(live, obj, document, self.inputs.release.base_document(document))
+            yield FieldProblem(
+                "spec.template", "Invalid value: field is immutable", "Give the Job a new name", origin=origin
+            )
         has_kueue = cluster.store.has_any(LocalQueue) and live.namespace not in UNMANAGED_NAMESPACES
         if has_kueue and isinstance(live, _QUEUED_KINDS) and isinstance(obj, _QUEUED_KINDS):
             from kschedctl.kueue.webhooks import webhook_problems
 
             has_ready_pod = workload_key(live) in cluster.cached(_ready_workloads)
             yield from webhook_problems(live, obj, has_ready_pod=has_ready_pod)
+
+
+def _forced_recreation_step(request: AdmissionRequest) -> str:
+    """Return how the deploy tool can recreate a Job. For other kinds, that would risk an outage or data each time."""
+    applier = request.method.applier if request.method else None
+    if not (applier and applier.recreation_annotation and isinstance(request.object, Job)):
+        return ""
+    return (
+        f"Annotate the Job with {applier.recreation_annotation}, so that {applier.name} deletes it and runs it again"
+    )
 
 
 def _is_hook(document: Mapping[str, Any] | None) -> bool:

@@ -312,7 +312,7 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
         settings=settings,
     )
     if _are_immutable(objections):
-        finding = replace(finding, alternative=_recreation_step(subjects))
+        finding = replace(finding, alternative=_recreation_step(objections, subjects))
     origin = refusal.origin
     return replace(finding, diagnosis=(origin, *finding.evidence)) if origin else finding
 
@@ -333,7 +333,7 @@ def _next_step(
     first = objections[0]
     hint = (AdmissionRejection(tuple(first.violations)).hint or "").removesuffix(".")
     if _are_immutable(objections):
-        return f"{hint or 'Undo that change'}. Or {lower_first(_recreation_step(subjects))}"
+        return f"{hint or 'Undo that change'}. Or {lower_first(_recreation_step(objections, subjects))}"
     if next_step := first.violations[0].next_step:
         return next_step
     is_disruption = first.part.endswith(("eviction", "deletion")) or first.subject.kind == "Node"
@@ -381,7 +381,12 @@ def creation_step(missing: WorkloadKey) -> str:
     return step
 
 
-def _recreation_step(keys: Sequence[WorkloadKey]) -> str:
+def _recreation_step(objections: Sequence[_Objection], keys: Sequence[WorkloadKey]) -> str:
+    """Return how to recreate the objects, through their deploy tool if that works for all of them."""
+    violations = (violation for objection in objections for violation in objection.violations)
+    tool_steps = {violation.next_step for violation in violations if violation.is_immutable}
+    if len(tool_steps) == 1 and all(tool_steps):
+        return tool_steps.pop()
     flags = " ".join(f"--delete {quote(option_reference(key))}" for key in keys)
     risks = (text for kinds, text in _DELETION_RISKS if any(key.kind in kinds for key in keys))
     warning = next((f", which {risk}" for risk in risks), "")
