@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec import field
 
-from kschedctl.objects.meta import Int32, KubeObject, OpaqueField, RawQuantity, ResourceList, TopLevel
+from kschedctl.objects.meta import Int32, KubeObject, LabelSelector, OpaqueField, RawQuantity, ResourceList, TopLevel
 
 KEDA_PAUSED: Final = "autoscaling.keda.sh/paused"
 KEDA_PAUSED_REPLICAS: Final = "autoscaling.keda.sh/paused-replicas"
@@ -27,8 +27,9 @@ class MetricValue(OpaqueField, frozen=True):
 
     average_utilization: Int32 | None = None
     average_value: RawQuantity | None = None
+    value: RawQuantity | None = None
 
-    unread_fields = "type value"
+    unread_fields = "type"
 
 
 class ResourceMetric(OpaqueField, frozen=True):
@@ -40,13 +41,32 @@ class ResourceMetric(OpaqueField, frozen=True):
     current: MetricValue = MetricValue()
 
 
+class MetricIdentifier(OpaqueField, frozen=True):
+    """The name and the labels of a time series."""
+
+    name: str = ""
+    selector: LabelSelector | None = None
+
+
+class CustomMetric(OpaqueField, frozen=True):
+    """A metric of the type External, Pods or Object, whose value does not depend on the requests."""
+
+    metric: MetricIdentifier = MetricIdentifier()
+    described_object: AutoscalerTarget = AutoscalerTarget()
+    target: MetricValue = MetricValue()
+    current: MetricValue = MetricValue()
+
+
 class AutoscalerMetric(OpaqueField, frozen=True):
     """One entry of `spec.metrics` or `status.currentMetrics`."""
 
     resource: ResourceMetric | None = None
     container_resource: ResourceMetric | None = None
+    external: CustomMetric | None = None
+    pods: CustomMetric | None = None
+    object: CustomMetric | None = None
 
-    unread_fields = "external object pods type"
+    unread_fields = "type"
 
 
 class ScalingRules(OpaqueField, frozen=True):

@@ -50,4 +50,18 @@ def _v2_metric(metric: Any, side: str) -> Any:
         if isinstance(source, Mapping) and side not in source:
             values = {f"average{name}": source.get(f"{side}Average{name}") for name in ("Utilization", "Value")}
             return {kind: {**source, side: values}}
+    for kind in ("external", "pods", "object"):
+        source = value_at(metric, (kind,))
+        if isinstance(source, Mapping) and "metricName" in source:
+            return {kind: _v2_custom_metric(source, side)}
     return metric
+
+
+def _v2_custom_metric(source: Mapping[str, Any], side: str) -> dict[str, Any]:
+    """Convert a metric's source. Next to an average, the old form has a value of 0 that means nothing."""
+    average = source.get(f"{side}AverageValue", source.get("averageValue"))
+    return {
+        "metric": {"name": source["metricName"], "selector": source.get("selector") or source.get("metricSelector")},
+        "describedObject": source.get("target") or {},
+        side: {"value": source.get(f"{side}Value")} if average is None else {"averageValue": average},
+    }

@@ -15,6 +15,7 @@ from kschedctl.objects.workload_autoscalers import (
     MetricValue,
     ResourceMetric,
 )
+from kschedctl.workloads.custom_metrics import changes_custom_target, custom_metric_loads
 
 _DEFAULT_CPU_TARGET: Final = 80
 """What the API server sets for an HPA without metrics."""
@@ -66,6 +67,11 @@ def replicas_for_requests(
                 desired = max(desired, ceil(ratio * len(running)))
         elif has_lower_request or metric in lowered:
             unknown_loads.append(metric.name)
+    for load in custom_metric_loads(earlier, autoscaler, len(running)) if is_edited and running else ():
+        if load.ratio is None and load.has_lower_target:
+            unknown_loads.append(load.name)
+        elif load.ratio is not None and float(load.ratio) > 1 + tolerance:
+            desired = max(desired, ceil(load.ratio * len(running)))
     was_at_maximum = earlier.spec.min_replicas < earlier.spec.max_replicas <= len(running)
     if is_edited and was_at_maximum and not _shows_all_loads(earlier):
         unknown_loads.append("metric")
@@ -75,7 +81,7 @@ def replicas_for_requests(
 def allows_more_replicas(old: HorizontalPodAutoscaler, new: HorizontalPodAutoscaler) -> bool:
     """Return whether an edit of an HPA can make it add pods at the same load."""
     has_new_rules = new.spec.behavior != old.spec.behavior or list(_targets(new)) != list(_targets(old))
-    return has_new_rules or new.spec.max_replicas > old.spec.max_replicas
+    return has_new_rules or changes_custom_target(old, new) or new.spec.max_replicas > old.spec.max_replicas
 
 
 def _lowered_targets(old: HorizontalPodAutoscaler, new: HorizontalPodAutoscaler) -> list[ResourceMetric]:
@@ -87,9 +93,10 @@ def _lowered_targets(old: HorizontalPodAutoscaler, new: HorizontalPodAutoscaler)
 
 
 def _shows_all_loads(autoscaler: HorizontalPodAutoscaler) -> bool:
-    """Return whether the status has a value for every metric. Only those of cpu and memory are read."""
+    """Return whether the status has a value for every metric."""
     values = [_current_value(autoscaler, metric) for metric in _targets(autoscaler)]
-    return len(values) >= len(autoscaler.spec.metrics) and MetricValue() not in values
+    custom_count = sum(load.ratio is not None for load in custom_metric_loads(autoscaler, autoscaler, 1))
+    return len(values) + custom_count >= len(autoscaler.spec.metrics) and MetricValue() not in values
 
 
 def _target_amount(metric: ResourceMetric) -> int:

@@ -52,6 +52,58 @@ def test_edited_hpa_adds_pods_at_the_recorded_load(live, edited, expected, other
     assert verdict([WEB, live], [edited, *others]) == expected
 
 
+def custom_hpa(kind, field, target, load=None, maximum=30):
+    """Return an HPA whose first metric has the same name, but other labels and no load."""
+
+    def entry(queue, side, amount):
+        source = {"metric": {"name": "jobs", "selector": {"matchLabels": {"queue": queue}}}, side: {field: amount}}
+        described = {"describedObject": {"kind": "Service", "name": "web"}} if kind == "object" else {}
+        return {"type": kind.title(), kind: source | described}
+
+    autoscaler = hpa(80, maximum)
+    autoscaler["spec"]["metrics"] = [entry("idle", "target", "1"), entry("busy", "target", target)]
+    if load:
+        autoscaler["status"] = {"currentMetrics": [entry("idle", "current", "0"), entry("busy", "current", load)]}
+    return autoscaler
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize(
+    "metric", [("external", "value"), ("external", "averageValue"), ("pods", "averageValue"), ("object", "value")]
+)
+@pytest.mark.parametrize(
+    ("load", "maximum", "target", "expected"),
+    [
+        ("75", 30, "30", "no"),
+        ("75", 30, "50", "yes"),
+        (None, 30, "30", "unknown"),
+        (None, 30, "90", "yes"),
+        ("200", 4, "80", "no"),
+        ("75", 4, "80", "yes"),
+    ],
+)
+def test_custom_metric_adds_pods_at_the_recorded_value(metric, load, maximum, target, expected):
+    assert verdict([WEB, custom_hpa(*metric, "80", load, maximum)], [custom_hpa(*metric, target)]) == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("target", "expected"), [("30", "no"), ("50", "yes")])
+def test_custom_metric_in_the_annotations_of_v1(target, expected):
+    series = {"metricName": "jobs", "metricSelector": {"matchLabels": {"queue": "busy"}}}
+    amounts = {
+        "metrics": {"targetAverageValue": "80"},
+        "current-metrics": {"currentValue": "0", "currentAverageValue": "75"},
+    }
+    live = hpa(80, 30) | {"apiVersion": "autoscaling/v1"}
+    del live["spec"]["metrics"]
+    live["metadata"]["annotations"] = {
+        f"autoscaling.alpha.kubernetes.io/{name}": json.dumps([{"external": series | amount}])
+        for name, amount in amounts.items()
+    }
+
+    assert verdict([WEB, live], [custom_hpa("external", "averageValue", target)]) == expected
+
+
 def test_higher_target_frees_no_room():
     assert verdict([WEB, hpa(30, 30, 30)], [hpa(90, 30), m.deployment("api", 6, m.pod_spec(900))]) == "no"
 

@@ -136,6 +136,7 @@ OPAQUE = {
         "DataSource": ("api_group", "kind", "name"),
         "PodTemplateSpec": ("kschedctl_digest",),
         "Container": ("name",),
+        "MetricIdentifier": ("name",),
         "ResourceMetric": ("container",),
         "VpaContainerPolicy": ("container_name",),
         "VpaContainerRecommendation": ("container_name",),
