@@ -21,7 +21,7 @@ from kschedctl.objects.kueue import (
     LocalQueue,
     WorkloadPriorityClass,
 )
-from kschedctl.products.add_on_versions import KUEUE, KUEUE_DEFAULTS
+from kschedctl.products.add_on_versions import KUEUE, KUEUE_DEFAULTS, NEWEST_KNOWN_KUEUE
 from kschedctl.scheduler.cache.object_store import ObjectStore
 
 _JOB_TYPES: dict[str, type[Job | StatefulSet]] = {"Job": Job, "StatefulSet": StatefulSet}
@@ -52,9 +52,11 @@ class UnmodeledFeatures:
             yield "the topology request of its pod template"
         if is_admitted and not workload.source.is_waiting and not workload.preemptions:
             return  # Kueue has already decided
+        version = ".".join(map(str, self._version))
+        if self._version[:2] > NEWEST_KNOWN_KUEUE:
+            yield f"the cluster's Kueue {version}, which is newer than {'.'.join(map(str, NEWEST_KNOWN_KUEUE))},"
         if defaults := [row for row in KUEUE_DEFAULTS if row.holds_in(self._version)]:
             traits = set(self._traits(workload, queue))
-            version = ".".join(map(str, self._version))
             yield from (f"Kueue {version} {row.effect}, which" for row in defaults if traits.intersection(row.traits))
         rules = queue.spec.admission_checks_strategy.admission_checks
         checks = [rule.name for rule in rules if not rule.on_flavors or set(flavors) & set(rule.on_flavors)]

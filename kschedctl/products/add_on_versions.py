@@ -113,6 +113,8 @@ KUEUE_MANIFEST_DEFAULTS: Final = (
     ),
 )
 """Those that concern a manifest before it has a Workload. A trait can also be an API version."""
+NEWEST_KNOWN_KUEUE: Final = max(row.since[:2] for row in (*KUEUE_DEFAULTS, *KUEUE_MANIFEST_DEFAULTS))
+"""The last minor version whose changed defaults are listed. A later one may decide otherwise for any workload."""
 CHEAP_NODE_IS_EMPTY: Final = ChangedDefault(
     (1, 14),
     (),

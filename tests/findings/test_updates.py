@@ -108,6 +108,8 @@ def test_kueue_refuses_updates(run_on, release, is_refused):
     ("version", "fields", "annotations", "is_unknown"),
     [
         ("0.19.2", {}, {}, False),
+        ("0.20.8", {}, {}, False),
+        ("0.21.0", {}, {}, True),
         ("0.17.8", CLAIMS, {}, False),
         ("0.18.0", CLAIMS, {}, True),
         ("0.18.0", {}, {"kueue.x-k8s.io/admission-gated-by": "example.com/a"}, False),
@@ -177,3 +179,7 @@ def test_long_chain_of_cohorts_is_unsupported():
     assert build_queues((), cohorts[:100], {}) == {}
     with pytest.raises(UnsupportedError):
         build_queues((), cohorts, {})
+
+
+def test_newer_kueue_does_not_concern_a_workload_without_a_queue(run_on):
+    assert outcome(run_on, "simulate", [*BASE, *kueue("0.21.0")], [m.deployment("api", 1, SPEC)]) == YES
