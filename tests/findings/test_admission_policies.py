@@ -115,7 +115,13 @@ def test_policy_in_the_release_is_certain_only_if_it_is_already_in_force(run_on)
         (m.manifest("v1", "Secret", "a", m.NAMESPACE), "has(object.data)", UNKNOWN),
         (m.manifest("v1", "Secret", "a", m.NAMESPACE), "object.metadata.name == 'b'", DENIED),
         (m.manifest("cert-manager.io/v1", "Issuer", "a", m.NAMESPACE, spec={}), "has(object.spec.ca)", UNKNOWN),
-        (m.manifest("v1", "ConfigMap", "a", m.NAMESPACE, x={1: [None, {2: 10**30}]}), "has(object.x)", UNKNOWN),
+        # A ConfigMap has no field x, which kubectl rejects by default.
+        (
+            m.manifest("v1", "ConfigMap", "a", m.NAMESPACE, x={1: [None, {2: 10**30}]}),
+            "has(object.x)",
+            (2, {"admission-policy", "apply-may-fail"}),
+        ),
+        (m.manifest("v1", "ConfigMap", "a", m.NAMESPACE, data={"x": "1"}), "has(object.data)", YES),
     ],
 )
 def test_other_kinds(run_on, manifest, expression, expected):
