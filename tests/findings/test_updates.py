@@ -62,9 +62,12 @@ def test_redaction_drops_the_digests_and_keeps_the_version(in_tmp_path):
 REDACT = "--redact", "names"
 
 
-@pytest.mark.parametrize(("value", "expected"), [(80, REJECTED), ("80", YES)])
-def test_types_are_checked_in_kinds_that_are_not_simulated(run_on, value, expected):
-    settings = m.manifest("v1", "ConfigMap", "a", m.NAMESPACE, data={"port": value}, newerField=[1])
+@pytest.mark.parametrize(
+    ("value", "fields", "expected"),
+    [(80, {"newerField": [1]}, REJECTED), ("80", {"newerField": [1]}, (2, {"apply-may-fail"})), ("80", {}, YES)],
+)
+def test_types_are_checked_in_kinds_that_are_not_simulated(run_on, value, fields, expected):
+    settings = m.manifest("v1", "ConfigMap", "a", m.NAMESPACE, data={"port": value}, **fields)
     assert outcome(run_on, "simulate", BASE, [settings, m.deployment("api", 1, SPEC)]) == expected
 
 
