@@ -12,7 +12,7 @@ _EXPLAINED = {
         "anti-affinity",
         "Add 1 node like n1",
     ],
-    "04-affinity-only-node-is-pod-full": ["is at its limit of", "maxPods on n1 to at least 5"],
+    "04-affinity-only-node-is-pod-full": ["is at its limit of", "maxPods on n1 from 4 to 8"],
     "06-affinity-to-lower-priority-victim": [
         "Blocked by: default/filler-0 requests 3 cpu (priority 0, no controller) Preemption:",
         "matches default/cache-0 on n1",
@@ -117,7 +117,8 @@ _OTHERS = {
     "15-rollout-rwo-multiattach": (
         ("simulate", "pod.yaml", "--rollout", "rolling"),
         [
-            "in use by default/backend-r1-a on n1",
+            "which the old pod uses on n1",
+            "default/backend-r1-a uses the volume",
             "Next step (tested): at the cost of an outage, set the strategy to Recreate",
         ],
     ),
