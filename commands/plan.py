@@ -191,6 +191,7 @@ def plan(
             "survive_nodes": failure_counts["nodes"],
             "survive_zones": failure_counts["zones"],
             "survive_as_today": spare.survives_as_today,
+            "allows_estimates": report.output in (*_FOR_READERS, Format.NAME),
             "fail_mode": changes.fail_mode or FailMode.GONE,
             "is_fail_mode_assumed": changes.fail_mode is None,
         }
@@ -238,6 +239,7 @@ class _SharedRequestArgs(SimulationFields):
     survive_nodes: int
     survive_zones: int
     survive_as_today: bool
+    allows_estimates: bool
     fail_mode: FailMode
     is_fail_mode_assumed: bool
 

@@ -41,6 +41,7 @@ from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.plan_safety import BareMinimum, PlanSafety, named_workloads
 from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.reports.summaries import caveat_of, with_caveats
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.simulator import Simulator
@@ -81,6 +82,7 @@ class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
         fail_mode: What happens to the nodes that fail.
         is_fail_mode_assumed: Report it if the result does not hold in the other fail mode.
         survive_as_today: Require that no node loss does more harm than today.
+        allows_estimates: Report `drainable_estimate` in place of `drainable`, which takes longer.
     """
 
     catalogue: str | None = None
@@ -92,6 +94,7 @@ class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
     fail_mode: FailMode = FailMode.GONE
     is_fail_mode_assumed: bool = False
     survive_as_today: bool = False
+    allows_estimates: bool = False
 
 
 def consolidate(
@@ -222,8 +225,11 @@ class _ShrinkPlanner:
             from kschedctl.operations.right_sizing import with_right_sizing  # slow to import
 
             report = with_right_sizing(report, found.right_sized, prepared)
+        elif found.requirements is self.requirements and question.allows_estimates:
+            one_order = replace(prepared.scheduling, orders=1)
+            report = replace(report, drainable_estimate=_removable_if_unprotected(prepared, found, one_order))
         elif found.requirements is self.requirements:
-            report = replace(report, drainable=_removable_if_unprotected(prepared, found.requirements, result))
+            report = replace(report, drainable=_removable_if_unprotected(prepared, found, prepared.scheduling))
         report = replace(
             report,
             no_longer_survives=list(_lost_tolerances(result, found.today, question.fail_mode)),
@@ -322,14 +328,16 @@ def _checked_header(
 
 
 def _removable_if_unprotected(
-    prepared: PreparedSimulation, requirements: ConsolidationRequirements, result: ConsolidationResult
+    prepared: PreparedSimulation, found: _FoundRemovals, options: SchedulingOptions
 ) -> int | None:
-    """Estimate in one order how many nodes could go without scale-down protections, or return None."""
+    """Count the nodes that could go without scale-down protections. Return None if that is not tried."""
+    result = found.result
+    requirements = found.requirements
     is_protected = any(reason.code in SCALE_DOWN_REASONS for reason in result.keep_reasons.values())
     if not is_protected or is_too_large(result.simulation):
         return None
     unprotected = replace(requirements, waived=(*requirements.waived, *SCALE_DOWN_REASONS))
-    return len(shrink(prepared.cluster.session, replace(prepared.scheduling, orders=1), unprotected).removals)
+    return len(shrink(prepared.cluster.session, options, unprotected).removals)
 
 
 def _require_all_pods(cluster: Cluster, question: ConsolidationQuestion) -> None:

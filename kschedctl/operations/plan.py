@@ -70,6 +70,7 @@ class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
         fail_mode: What happens to the nodes that fail.
         is_fail_mode_assumed: Report it if the result does not hold in the other fail mode.
         survive_as_today: With a `ReplacePool`, require that no node loss does more harm than today.
+        allows_estimates: Verify only the best node type for a pool, as a safe plan always does.
         prefers_safe_plan: Return what would be the report's `safe_plan`, if there is one. That saves verifying the
             bare minimum.
     """
@@ -84,6 +85,7 @@ class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
     is_fail_mode_assumed: bool = False
     survive_as_today: bool = False
     prefers_safe_plan: bool = False
+    allows_estimates: bool = False
 
 
 def plan(
@@ -119,6 +121,7 @@ def _plan_pool(
     requirements = PoolRequirements(
         survival=_failure_tolerance(question),
         survive_as_today=question.survive_as_today,
+        allows_estimates=question.allows_estimates,
         prefers_safe_plan=question.prefers_safe_plan,
         headroom=question.headroom,
         max_cost=question.max_cost,

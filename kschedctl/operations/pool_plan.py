@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Container, Iterator, Sequence
-from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -19,10 +18,13 @@ from kschedctl.findings.checks.pool_replacements import ALLOCATABLE_ESTIMATED
 from kschedctl.findings.finding import Finding
 from kschedctl.findings.subjects import Disruptions
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.answer import answer, planned_question
 from kschedctl.operations.inspectors import inspector
+from kschedctl.operations.pool_comparison import compared_option
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.plan.build import bought_nodes, plan_report
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, PoolOption, PoolReplacement
@@ -45,25 +47,13 @@ from kschedctl.whatif.node_planning.replacement_check import PoolProblem, Replac
 from kschedctl.whatif.node_planning.replacement_search import ReplacementSearch, TypeResult
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.node_planning.survival_check import SurvivalCheck
+from kschedctl.whatif.own_nodes import is_system_node
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.new_risks import gathered_on_one_node, worsened_losses
 from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.simulate import SimulationResult, simulate
 from kschedctl.workloads.manifest_set import ManifestSet
-
-_LIMIT_BY_REASON: Final = {
-    "Too many pods": "pod limit",
-    "max volume count": "attach limit",
-    "anti-affinity": "anti-affinity",
-    "free ports": "host ports",
-    "topology spread": "topology spread",
-    "PersistentVolume": "volumes",
-    "volume": "volumes",
-    "affinity/selector": "node selector",
-    "taint": "taints",
-}
-"""By a part of kube-scheduler's own message, since the trials inspect no decision."""
 
 
 class PoolRequirements(Struct, frozen=True, kw_only=True):
@@ -72,6 +62,7 @@ class PoolRequirements(Struct, frozen=True, kw_only=True):
     survival: FailureTolerance
     survive_as_today: bool
     prefers_safe_plan: bool
+    allows_estimates: bool
     headroom: Sequence[Headroom]
     max_cost: float | None
     max_trials: int
@@ -86,7 +77,7 @@ def plan_replacement(prepared: PreparedSimulation, requirements: PoolRequirement
     planner = _PoolPlanner(prepared, requirements, observer)
     if (as_today := planner.tolerance_to_keep()) is None:
         return planner.report(*planner.search(planner.asked_tolerance()))
-    safe_search, safe_results = planner.search(as_today)
+    safe_search, safe_results = planner.search(as_today, is_safe_plan=True)
     safe = safe_results[0]
     is_usable = safe.fits and planner.is_affordable(safe) and not _lost_failure(safe_search, safe)
     if requirements.survive_as_today or (is_usable and requirements.prefers_safe_plan):
@@ -132,10 +123,13 @@ class _PoolPlanner:
             return None
         return present_tolerance(today, self._changed_nodes, survival.mode)
 
-    def search(self, survival: FailureTolerance) -> tuple[ReplacementSearch, list[TypeResult]]:
+    def search(
+        self, survival: FailureTolerance, *, is_safe_plan: bool = False
+    ) -> tuple[ReplacementSearch, list[TypeResult]]:
         """Return a finished search and its results, the best first."""
         search = ReplacementSearch(self._options, survival, self._requirements.max_cost)
-        results = search.run(self._requirements.max_trials, self._observer)
+        verifies_all = not (is_safe_plan or self._requirements.allows_estimates)
+        results = search.run(self._requirements.max_trials, self._observer, verifies_all=verifies_all)
         if self._requirements.max_cost is not None and results[0].cost is None:
             pool = self._options.request.pool
             raise UsageError(f"--max-cost requires the price of pool {pool}", hint="Add it to the catalogue.")
@@ -191,8 +185,9 @@ class _PoolPlanner:
         asked = replace(requirements.survival, accepted=search.survival.accepted)
         report = _report(self._prepared, planned, check, asked, requirements.headroom)
         move = next(move for move in planned.api_state.pool_moves if move.pool == best.change.pool)
+        options = [compared_option(result, search, self._prepared.cluster) for result in results]
         pool = replace(
-            _pool_report(search, results, move, planned, is_searched=self._is_searched),
+            _pool_report(search, options, move, planned, is_searched=self._is_searched),
             gives_up=list(_lost_margins(check.replacement, search.survival)),
             undecided=not report.possible and (best.fits or check.replacement.fits_only_if_larger),
         )
@@ -289,7 +284,7 @@ def _further_doubts(check: SurvivalCheck) -> Iterator[Finding]:
 
 def _pool_report(
     search: ReplacementSearch,
-    results: Sequence[TypeResult],
+    options: list[PoolOption],
     move: PoolMove,
     planned: SimulationResult,
     *,
@@ -302,7 +297,7 @@ def _pool_report(
         pool=move.pool,
         types_before=dict(Counter(map(type_of, search.options.members)).most_common()),
         cost_before=search.options.cost_of(search.options.members),
-        options=[_option(result, is_searched=is_searched) for result in results],
+        options=options,
         searched=is_searched,
         not_compared=search.skipped,
         zones=dict(Counter(sorted(filter(None, map(zone_of, move.nodes))))),
@@ -311,39 +306,17 @@ def _pool_report(
         moved_elsewhere=sum(node not in own_nodes for node in targets),
         gives_up=[],
         undecided=False,
+        control_plane_nodes=list(_control_plane_peers(search.options)),
     )
 
 
-def _option(result: TypeResult, *, is_searched: bool) -> PoolOption:
-    minimum = "" if not is_searched else "minimum size" if result.change.count == 1 else "one node per zone"
-    return PoolOption(
-        node_type=result.change.node_type,
-        count=result.change.count or 0,
-        fits=result.fits,
-        cost=result.cost,
-        limited_by=_limit_name(result.limit) if result.limit else minimum,
-        reason=result.limit.text if result.limit else "",
-        uncertain=result.doubt,
-        estimated=list(result.pool_type.estimates),
-        verified=result.is_verified,
-    )
-
-
-def _limit_name(problem: PoolProblem) -> str:
-    if problem.failed:
-        return f"spare room for {problem.pods[0].workload.name}"
-    if problem.restart is not None:
-        workload = problem.restart.workload
-        return f"{'next run' if workload.kind == 'CronJob' else 'restart'} of {workload.name}"
-    if not problem.pods:
-        return problem.text
-    pod = next((pod for pod in problem.pods if pod.event_reasons), problem.pods[0])
-    reasons = pod.event_reasons
-    limits = [reason.removeprefix("Insufficient ") for reason in reasons if reason.startswith("Insufficient ")]
-    others = [name for part, name in _LIMIT_BY_REASON.items() if any(part in reason for reason in reasons)]
-    # Selectors, taints and volumes also rule out the nodes of other pools and zones, so they count only alone.
-    limits += (name for name in others if name not in ("volumes", "node selector", "taints"))
-    return f"{', '.join(limits or others[:1]) or 'pods'} for {pod.workload.name}"
+def _control_plane_peers(options: PoolOptions) -> Iterator[str]:
+    """Yield the control plane nodes that take ordinary pods, and that the overview counts as part of the pool."""
+    pool = pool_or_instance_type(options.members[0])
+    for node in options.before.api_state.nodes:
+        is_control_plane = not CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)
+        if is_control_plane and not is_system_node(node) and pool_or_instance_type(node) == pool:
+            yield node.name
 
 
 def _lost_margins(check: ReplacementCheck, survival: FailureTolerance) -> Iterator[str]:

@@ -48,6 +48,9 @@ def workload_names(workloads: Sequence[NamedObject]) -> str:
 
 def exposure_text(minimum: BareMinimum) -> str:
     """Say what the bare minimum gives up."""
+    if minimum.exposed[1:]:
+        example = workload_names(minimum.exposed[:1])
+        return f"a node loss can leave pods of {len(minimum.exposed)} workloads pending, such as {example}"
     pods = f"pods of {workload_names(minimum.exposed)}" if minimum.exposed else "pods"
     return f"a node loss can leave {pods} pending"
 
@@ -56,7 +59,7 @@ def safety_sentences(safety: PlanSafety) -> Iterator[str]:
     """Say what a plan survives, and what fails with or without it."""
     names = workload_names(safety.already_failing)
     if safety.as_today and safety.already_failing:
-        yield f"With this plan, a node failure leaves only {names} short of pods, as it does today."
+        yield f"The plan survives a node failure as well as today: only {names} would have pods pending."
     elif safety.as_today:
         yield "Afterward, all pods still come back from the loss of any one node."
     elif safety.already_failing:

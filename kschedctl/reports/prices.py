@@ -5,4 +5,5 @@ from __future__ import annotations
 
 def format_price(amount: float) -> str:
     """Format a price: `1.34`, `0.0416`."""
-    return f"{amount:.2f}" if amount >= 0.1 or not amount else f"{amount:.4f}"
+    amount = round(amount, 6)
+    return f"{amount:.2f}" if amount >= 0.1 or amount == round(amount, 2) else f"{amount:.4f}"

@@ -6,6 +6,7 @@ from collections.abc import Container, Iterable
 
 from kschedctl.objects.host_paths import has_only_system_paths
 from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.well_known import HOSTNAME
@@ -51,6 +52,18 @@ def named_hosts(volume: PersistentVolume) -> set[str]:
     terms = affinity.required.node_selector_terms if affinity and affinity.required else ()
     rules = (rule for term in terms for rule in term.match_expressions)
     return {name for rule in rules if rule.operator == "In" and not rule.key.endswith("zone") for name in rule.values}
+
+
+def uses_local_volume(pod: Pod, node_name: str, store: Store) -> bool:
+    """Return whether a pod has a bound PersistentVolume whose node affinity names only one node."""
+    node = store.find(Node, node_name)
+    own_names = {node_name, node.metadata.labels.get(HOSTNAME) if node else None}
+    for use in claim_uses(pod):
+        claim = store.find(PersistentVolumeClaim, use.key.name, use.key.namespace)
+        volume = store.find(PersistentVolume, claim.spec.volume_name) if claim else None
+        if volume and (hosts := named_hosts(volume)) and hosts <= own_names:
+            return True
+    return False
 
 
 def local_volumes_by_node(store: Store) -> dict[str, list[str]]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from math import isclose
 from typing import Final, Literal
 
 from msgspec import Struct
@@ -33,6 +34,26 @@ class Estimate(Struct, frozen=True):
     def at(self, bound: Bound) -> RawQuantity:
         """Return one of the amounts."""
         return {"low": self.low, "likely": self.likely, "high": self.high}[bound]
+
+
+def is_same_size(resources: ResourceList, other: ResourceList) -> bool:
+    """Return whether two machines are of one model, judging by their CPUs, devices and memory.
+
+    Firmware and kernels reserve different amounts of memory on equal servers. Disks and pod limits are settings.
+    """
+    for name in (resources.keys() | other.keys()) - {"pods", "ephemeral-storage"}:
+        amount = parse_quantity(resources.get(name, 0)).nano
+        other_amount = parse_quantity(other.get(name, 0)).nano
+        if not isclose(amount, other_amount, rel_tol=_TOLERANCE if name == "memory" else 0):
+            return False
+    return bool(resources)
+
+
+def has_size_of(node: Node, template: Node) -> bool:
+    """Return whether a node is of the model that a template describes, by its allocatable or its nominal size."""
+    return is_same_size(allocatable_of(node), allocatable_of(template)) or is_same_size(
+        node.status.capacity, template.status.capacity
+    )
 
 
 def estimate_allocatable(

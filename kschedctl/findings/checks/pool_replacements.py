@@ -86,7 +86,7 @@ def replaced_pools(settled: SettledCluster) -> Iterator[Finding]:
         return
     api_state = settled.result.api_state
     for move in api_state.pool_moves:
-        yield from _blocked_evictions(move, check)
+        yield from _blocked_evictions(move, check, is_plan=settled.known_replacement is not None)
         yield from unknown_scales(api_state, move.pods)
         yield from _lost_labels(move, settled)
         yield from _lost_zones(move, api_state)
@@ -123,12 +123,14 @@ def expectations_near_estimate(scenario: CheckedScenario) -> Iterator[Finding]:
         )
 
 
-def _blocked_evictions(move: PoolMove, check: ReplacementCheck) -> Iterator[Finding]:
+def _blocked_evictions(move: PoolMove, check: ReplacementCheck, *, is_plan: bool) -> Iterator[Finding]:
+    """Report what stops the drains. A plan fails for its pending pods, so a PDB that waits for them adds nothing."""
+    is_explained = is_plan and check.move_problem is not None and bool(check.move_problem.pods)
     for keys, refusals in group_pairs(
         (tuple(map(workload_key, refusal.pdbs)), refusal) for refusal in move.refused
     ).items():
         status = refusals[0].status
-        if status or not check.fits_only_if_larger:
+        if status or not (is_explained or check.fits_only_if_larger):
             yield DRAIN_BLOCKED_BY_PDB.finding(
                 f"{titles_of(keys)} stops the move of pool {move.pool}",
                 keys,
@@ -232,6 +234,8 @@ def _is_autoscaled(move: PoolMove, before: ApiState) -> bool:
 def _autoscaler_settings(move: PoolMove, settled: SettledCluster, before: ApiState) -> Iterator[Finding]:
     from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 
+    if not (move.added or move.removed):
+        return
     if NODE_POOL in move.members[0].metadata.labels:
         yield POOL_AUTOSCALED.finding(
             f"Karpenter chooses the types and the number of nodes in pool {move.pool}",

@@ -57,6 +57,7 @@ def consolidation_report(
         survives={"nodes": requirements.survival.nodes, "zones": requirements.survival.zones},
         possible=bool(consolidation.removals),
         priced=has_prices,
+        unpriced=list(consolidation.unpriced_nodes),
         total=simulation.session.cluster.nodes.count,
         cost=round(consolidation.cost, 6),
         cost_after=round(consolidation.cost - consolidation.savings, 6),

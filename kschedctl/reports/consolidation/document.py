@@ -68,11 +68,10 @@ def _build_charts(report: Consolidation) -> list[Chart]:
 
 
 def _screen_blocks(report: Consolidation) -> Iterator[Block]:
-    if report.right_sizing:
-        yield from right_sizing_blocks(report)
-    elif report.nodes:
+    yield from right_sizing_blocks(report)
+    if report.nodes and not report.right_sizing:
         yield _removals_table(report, is_wide=False)
-    elif report.stays:
+    elif report.stays and not (report.nodes or (report.right_sizing and report.safety.minimum)):
         yield ReasonsTable.single_group("why nodes are kept", report.stays)
 
 

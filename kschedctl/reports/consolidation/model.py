@@ -131,6 +131,16 @@ class RecommendationRemark(ReportObject, frozen=True):
     text: Annotated[str, doc("The reason in words.")]
 
 
+class ResizedPool(ReportObject, frozen=True, kw_only=True):
+    """A pool today, and after right-sizing and the removals."""
+
+    name: Annotated[str, doc("Its name. Empty for the workers without a pool label.")]
+    nodes_before: Annotated[int, doc("Number of nodes today.")]
+    nodes_after: Annotated[int, doc("Number of nodes afterward.")]
+    requested_before: Annotated[dict[str, float], doc("Requested fraction by resource today.")]
+    requested_after: Annotated[dict[str, float], doc("Requested fraction by resource afterward.")]
+
+
 class RightSizingReport(ReportObject, frozen=True):
     """What right-sizing saves: the difference between `shrinkAlone` and `both`."""
 
@@ -139,6 +149,7 @@ class RightSizingReport(ReportObject, frozen=True):
     both: Annotated[ClusterSize | None, doc("After this plan. Null if the new requests fail even with all nodes.")]
     workloads: Annotated[list[ResizedWorkload], doc("The patched workloads, the largest saving first.")]
     remarks: Annotated[list[RecommendationRemark], doc("The entries that were skipped or are stale.")]
+    pools: Annotated[list[ResizedPool], doc("The pools that change, those that lose the most nodes first.")] = []
 
 
 class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
@@ -199,10 +210,14 @@ class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
     drainable: Annotated[
         int | None,
         doc(
-            "About how many nodes could go without scale-down rules. Null if they keep none, in a large cluster, "
+            "How many nodes could go without scale-down rules. Null if they keep none, in a large cluster, "
             "in a safe plan that differs from the minimum, or with --right-size."
         ),
     ] = None
+    drainable_estimate: Annotated[
+        int | None, doc("Replaces `drainable` if estimates are allowed. It is from one order of events.")
+    ] = None
+    unpriced: Annotated[list[str], doc("The nodes that match no type in the catalog. The costs leave them out.")] = []
     right_sizing: Annotated[RightSizingReport | None, doc("Null without --right-size.")] = None
     safety: PlanSafety = field(default_factory=PlanSafety)
     safe_plan: Annotated[Consolidation | None, SAFE_PLAN_DOC] = None

@@ -14,6 +14,7 @@ from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.consolidation.model import (
     ClusterSize,
     RecommendationRemark,
+    ResizedPool,
     ResizedWorkload,
     RightSizingReport,
     TotalRequests,
@@ -43,7 +44,29 @@ def right_sizing_report(plan: RightSizedPlan, *, fits: bool) -> RightSizingRepor
             for right_sizing in both.simulation.api_state.right_sizings
             for remark in right_sizing.remarks
         ],
+        pools=sorted(_changed_pools(plan), key=lambda pool: pool.nodes_after - pool.nodes_before) if fits else [],
     )
+
+
+def _changed_pools(plan: RightSizedPlan) -> Iterator[ResizedPool]:
+    today = plan.alone.utilization_before
+    removed = {removal.node.name for removal in plan.both.removals}
+    workers = (node for node in today.nodes if not is_tainted_control_plane(node))
+    for name, nodes in group_pairs((pool_or_instance_type(node) or "", node.name) for node in workers).items():
+        kept = set(nodes) - removed
+        pool = ResizedPool(
+            name=name,
+            nodes_before=len(nodes),
+            nodes_after=len(kept),
+            requested_before=_requested_shares(today, set(nodes)),
+            requested_after=_requested_shares(plan.both.utilization_after, kept) if kept else {},
+        )
+        if pool.nodes_after != pool.nodes_before or pool.requested_after != pool.requested_before:
+            yield pool
+
+
+def _requested_shares(utilization: Utilization, nodes: Collection[str]) -> dict[str, float]:
+    return {name: round(usage.requested_fraction, 4) for name, usage in utilization.total(nodes).items()}
 
 
 def _compared_nodes(plan: RightSizedPlan) -> set[str]:
@@ -67,7 +90,7 @@ def _size_after(result: ConsolidationResult, total: int, nodes: Collection[str])
 
 
 def _size(count: int, cost: float, utilization: Utilization, nodes: Collection[str]) -> ClusterSize:
-    shares = {name: round(usage.requested_fraction, 4) for name, usage in utilization.total(nodes).items()}
+    shares = _requested_shares(utilization, nodes)
     limiting = max(shares, key=shares.__getitem__) if any(shares.values()) else None
     return ClusterSize(count, round(cost, 6), limiting, shares)
 

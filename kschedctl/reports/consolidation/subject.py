@@ -7,13 +7,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence, count_of_total, lower_first, plural
+from kschedctl.objects.phrases import count_of_total, lower_first, plural
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.consolidation.model import Consolidation
-from kschedctl.reports.consolidation.right_sizing_document import right_sizing_step, saving_lines
+from kschedctl.reports.consolidation.right_sizing_document import right_sizing_sentences, right_sizing_step
 from kschedctl.reports.diagnostic.model import NextStep, StepAction
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
-from kschedctl.reports.drain.scale_down_summary import autoscaler_removes_nodes, with_scale_down
+from kschedctl.reports.drain.scale_down_summary import autoscaler_removes_nodes, scale_down_outlook, with_scale_down
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.header import already_pending_warnings
 from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
@@ -28,6 +28,7 @@ from kschedctl.reports.simulate.stored import blocked_of_groups
 
 _NO_REMOVAL: Final = "No node can be removed"
 _NO_SAFE_REMOVAL: Final = "No node can be removed if the cluster is to survive a node loss as it does today"
+_SEARCH_LONGER: Final = NextStep.untested("Run this again with a higher --trials")
 _KEEP_REASONS: Final = {
     "room": "{nodes} is needed, because {text}",
     "restart": "{nodes} is needed, because {text}",
@@ -61,36 +62,71 @@ def shrink_subject(report: Consolidation) -> ScreenSubject:
     has_blocker = report.blocker or any(caveat.blocks for caveat in report.cluster.caveats)
     if has_blocker or report.failed or report.lacking or report.not_created:
         return _failing_with_all_nodes(subject, report)
-    subject = replace(subject, evidence=list(_evidence(report)))
-    if not report.nodes and report.safety.minimum:
-        return replace(subject, result=_NO_SAFE_REMOVAL, evidence=[_minimum_sentence(report, report.safety.minimum)])
-    if not report.nodes:
-        with_autoscaler = with_scale_down(subject, report.scale_down, report.cluster, is_possible=False)
-        return _without_removals(subject, report) if with_autoscaler is subject else with_autoscaler
-    return _with_removals(subject, report)
+    plan = report.safe_plan or report
+    warnings = [*right_sizing_sentences(plan), *_price_warnings(report), *subject.warnings]
+    subject = replace(subject, evidence=list(_evidence(report)), warnings=warnings)
+    if plan.nodes:
+        return _with_autoscalers(_with_removals(subject, plan), plan)
+    if plan.safety.minimum:
+        subject = _without_safe_removals(subject, report, plan.safety.minimum)
+        return _with_autoscalers(subject, plan) if report.nodes else subject
+    if report.right_sizing:
+        return _with_autoscalers(_without_removals(subject, report), report)
+    with_autoscaler = with_scale_down(subject, report.scale_down, report.cluster, is_possible=False)
+    return _without_removals(subject, report) if with_autoscaler is subject else with_autoscaler
 
 
 def _with_removals(subject: ScreenSubject, report: Consolidation) -> ScreenSubject:
-    """Lead with the removals. If the report still has a safe plan, that removes nothing, and it leads instead."""
-    unsafe = report.safe_plan.safety.minimum if report.safe_plan else None
-    if unsafe:
-        result = f"Keep all {report.total} nodes to survive a node loss as today"
-        losses = [_minimum_sentence(report, unsafe), *_lost_zone(report)]
-    else:
-        saving = _saving_text(report, report.cost_after)
-        result = f"{count_of_total(len(report.nodes), report.total, 'node')} can be removed{saving}"
-        losses = list(_lost_margins(report))
+    """Lead with the removals and their saving."""
+    lead = "After right-sizing, " if report.right_sizing else ""
+    nodes = count_of_total(len(report.nodes), report.total, "node")
+    losses = list(_lost_margins(report))
     if report.safety.minimum:
         losses.append(_minimum_sentence(report, report.safety.minimum))
-    warnings = [*map(as_sentence, saving_lines(report)), *losses, *subject.warnings]
-    subject = replace(subject, result=result, warnings=warnings, is_qualified=bool(unsafe))
-    if any(caveat.code == "right-size-placement" and caveat.is_open for caveat in report.cluster.caveats):
-        return subject  # which nodes can go is in doubt, and that finding has the step
+    # If it is in doubt which nodes can go, that finding has the step.
+    is_in_doubt = any(caveat.code == "right-size-placement" and caveat.is_open for caveat in report.cluster.caveats)
+    return replace(
+        subject,
+        result=f"{lead}{nodes} can be removed{_saving_text(report, report.cost_after)}",
+        warnings=[*subject.warnings, *losses] if report.right_sizing else [*losses, *subject.warnings],
+        steps=[] if is_in_doubt else [_removal_step(report)],
+    )
+
+
+def _without_safe_removals(subject: ScreenSubject, report: Consolidation, minimum: BareMinimum) -> ScreenSubject:
+    """Say that only the bare `minimum` removes nodes. The `report` is its own, or that of the safe plan."""
+    result = f"Keep all {report.total} nodes to survive a node loss as today" if report.nodes else _NO_SAFE_REMOVAL
+    steps = []
+    if untried := _untried_nodes(report.safe_plan or report):
+        result = f"The search found no safe removal within its limit, and has not ruled out {plural(untried, 'node')}"
+        steps = [_SEARCH_LONGER]
+    elif report.right_sizing:
+        result = f"Right-sizing saves no node: all {report.total} are needed to survive a node loss as today"
+    losses = [_minimum_sentence(report, minimum), *_lost_zone(report)]
+    return replace(subject, result=result, warnings=[*subject.warnings, *losses], steps=steps, is_qualified=True)
+
+
+def _untried_nodes(report: Consolidation) -> int:
+    return sum(len(group.nodes) for group in report.stays if group.hold == "trials")
+
+
+def _with_autoscalers(subject: ScreenSubject, plan: Consolidation) -> ScreenSubject:
+    """Add what the autoscalers do. After right-sizing, that is a later effect, and stays out of the headline."""
     # A pool at its minimum size has nothing to do with a plan that removes other nodes.
-    above_minimum = [node for node in report.scale_down if all(why.code != "minimum-size" for why in node.blockers)]
-    is_against_advice = bool(unsafe) and autoscaler_removes_nodes(above_minimum)
-    subject = replace(subject, steps=[] if unsafe else [_removal_step(report)])
-    return with_scale_down(subject, above_minimum, report.cluster, is_possible=not is_against_advice)
+    above_minimum = [node for node in plan.scale_down if all(why.code != "minimum-size" for why in node.blockers)]
+    removes_nodes = autoscaler_removes_nodes(above_minimum)
+    if not plan.right_sizing:
+        return with_scale_down(subject, above_minimum, plan.cluster, is_possible=bool(plan.nodes) or not removes_nodes)
+    if not removes_nodes:
+        return subject
+    risk = ", as it keeps no spare node" if plan.safety.minimum else ""
+    outlook = f"After the rollout, {scale_down_outlook(above_minimum)} by itself{risk}."
+    return replace(subject, warnings=[*subject.warnings, outlook])
+
+
+def _price_warnings(report: Consolidation) -> Iterator[str]:
+    if report.priced and report.unpriced and (report.nodes or report.safety.minimum):
+        yield f"The costs leave out {join_names(report.unpriced, 2)}, which the catalogue does not price."
 
 
 def _saving_text(report: Consolidation, cost_after: float | None) -> str:
@@ -101,8 +137,8 @@ def _saving_text(report: Consolidation, cost_after: float | None) -> str:
 
 def _minimum_sentence(report: Consolidation, minimum: BareMinimum) -> str:
     nodes = plural(report.total - minimum.nodes, "node")
-    if report.safe_plan:  # the report is that of the minimum
-        nodes = join_names([node.name for node in report.nodes], 3)
+    if report.safe_plan and not report.nodes[1:]:  # the report is that of the minimum
+        nodes = report.nodes[0].name
     removal = nodes + _saving_text(report, minimum.cost)
     return f"You could remove {removal}, but then {exposure_text(minimum)}."
 
@@ -132,6 +168,13 @@ def _without_removals(subject: ScreenSubject, report: Consolidation) -> ScreenSu
     """Lead with the reason that keeps the most workers. The table has the others."""
     if not report.stays:
         return subject
+    if untried := _untried_nodes(report):
+        result = f"The search found no removal within its limit, and has not ruled out {plural(untried, 'node')}"
+        return replace(subject, result=result, steps=[_SEARCH_LONGER])
+    if unpriced := next((group.nodes for group in report.stays if group.hold == "price"), None):
+        result = f"No node with a price can be removed, and the catalogue has none for {join_names(unpriced, 2)}"
+        step = NextStep.untested(f"Add an entry with like: {unpriced[0]} and its pricePerHour to {report.catalogue}")
+        return replace(subject, result=result, steps=[step])
     main = min(report.stays, key=lambda group: group.hold in ("asked", "control-plane"))
     steps = []
     if main.hold in _DRAIN_BLOCKERS:
@@ -141,19 +184,18 @@ def _without_removals(subject: ScreenSubject, report: Consolidation) -> ScreenSu
     nodes = f"each of {join_names(main.nodes, 3)}" if main.nodes[1:] else f"node {main.nodes[0]}"
     pod = next(iter(main.pods), "a pod")
     reason = template.format(nodes=nodes, node=main.nodes[0], text=lower_first(main.text), pod=pod)
-    return replace(subject, result=f"{_NO_REMOVAL}: {reason}", steps=steps)
+    lead = "Right-sizing saves no node" if report.right_sizing else _NO_REMOVAL
+    return replace(subject, result=f"{lead}: {reason}", steps=steps)
 
 
 def _evidence(report: Consolidation) -> Iterator[str]:
     if report.nodes:
         yield from safety_sentences(report.safety)
-    if report.safety.minimum or report.safe_plan:
+    if report.safety.minimum or report.safe_plan or report.right_sizing:
         return
-    if (drainable := report.drainable or 0) > len(report.nodes):
+    if (drainable := report.drainable or report.drainable_estimate or 0) > len(report.nodes):
         # The lower bound counts protected nodes as needed, so it says nothing here.
         yield f"Without the scale-down rules, about {drainable} of {report.total} nodes could be drained."
-    elif report.right_sizing:
-        yield from () if report.nodes else map(as_sentence, saving_lines(report))
     elif report.bound is not None and report.nodes:
         gap = gap_to_lower_bound_text(report.cost_after, report.bound, report.survives, has_prices=report.priced)
         remaining = lower_bound_text(report.cost_after, has_prices=report.priced)
@@ -175,7 +217,7 @@ def _removal_step(report: Consolidation) -> NextStep:
         instruction = f"{wait} for the autoscaler, or {lower_first(instruction)}"
     evictions = f" in {report.moves} evictions" if report.moves > report.moved else ""
     price = f"That moves {plural(report.moved, 'pod')}{evictions}." if report.moved else "No pod has to move."
-    if report.safety.minimum:
+    if report.safety.minimum and (report.nodes[1:] or not report.right_sizing):
         command = safe_plan_command(["plan", "--shrink"], ["-o", "name"], report.cluster)
         return NextStep([StepAction(instruction, [price, "This command lists the nodes."], [command])])
     return NextStep([StepAction(instruction, [price])])
@@ -197,7 +239,8 @@ def _lost_margins(report: Consolidation) -> Iterator[str]:
         if load.resource in ("cpu", "memory") and load.before and load.after
         if load.before.allocatable and load.after.allocatable
     ]
-    if texts := [f"{resource} from {before} to {after}" for resource, before, after in shares if before != after]:
+    texts = [f"{resource} from {before} to {after}" for resource, before, after in shares if before != after]
+    if texts and not report.right_sizing:  # its table compares with today's requests, which these shares do not
         yield f"Free capacity falls: {', '.join(texts)}."
     if not (report.failures_compared or any(report.survives.values())):
         yield "Node and zone failures were not compared in a cluster of this size (see --survive)."

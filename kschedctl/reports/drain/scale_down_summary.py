@@ -23,8 +23,7 @@ def with_scale_down(
     """Extend the result of removing nodes by hand, which `is_possible` or not, with what the autoscalers do."""
     if not (managed := _managed(reports)):
         return subject
-    by_autoscaler = grouped(managed, lambda report: report.autoscaler)
-    outlook = ", and ".join(_verdict(own[0].autoscaler, own) for own in by_autoscaler)
+    outlook = scale_down_outlook(managed)
     removable = list(filter(_is_removable, managed))
     records = list(_recorded_warnings(managed))
     subject = replace(
@@ -54,6 +53,12 @@ def with_scale_down(
         is_qualified=subject.is_qualified or _is_held(first_node),
         steps=[*filter(None, [step]), *subject.steps],
     )
+
+
+def scale_down_outlook(reports: Sequence[ScaleDownReport]) -> str:
+    """Say in a clause what each autoscaler does with its nodes."""
+    by_autoscaler = grouped(_managed(reports), lambda report: report.autoscaler)
+    return ", and ".join(_verdict(own[0].autoscaler, own) for own in by_autoscaler)
 
 
 def _kept_nodes(managed: Sequence[ScaleDownReport]) -> list[list[tuple[ScaleDownReport, ScaleDownReason]]]:

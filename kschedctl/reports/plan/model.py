@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
@@ -58,6 +58,21 @@ class UselessShape(ReportObject, frozen=True):
     price_per_hour: Annotated[float, doc("Price of one node.")]
 
 
+class SizeByRequests(ReportObject, frozen=True, kw_only=True):
+    """A pool's size from the sum of its requests, with a node in each zone. It is not simulated."""
+
+    minimum: Annotated[int, doc("Number of nodes without a spare one.")]
+    count: Annotated[int, doc("The same with a spare node for each one whose loss must be survived.")]
+    cost: Annotated[float | None, doc("Hourly cost of `count` nodes, if it is known.")]
+
+
+class VolumeObstacle(ReportObject, frozen=True, kw_only=True):
+    """Volumes that stop a simulated move, whatever the new nodes are."""
+
+    kind: Annotated[Literal["local", "not-collected"], doc("They are on the old nodes, or missing from the input.")]
+    workloads: Annotated[list[NamedObject], doc("The workloads that use them.")]
+
+
 class PoolOption(ReportObject, frozen=True, kw_only=True):
     """One node type for a pool."""
 
@@ -70,6 +85,10 @@ class PoolOption(ReportObject, frozen=True, kw_only=True):
     uncertain: Annotated[str, doc("Why it may not fit. Empty if nothing about this type is in doubt.")]
     estimated: Annotated[list[str], doc("The allocatable resources that are estimates.")]
     verified: Annotated[bool, doc("False if the count is an estimate from one order of events.")] = True
+    by_requests: Annotated[SizeByRequests | None, doc("Null without a type, or if a pod is larger than a node.")] = (
+        None
+    )
+    obstacle: Annotated[VolumeObstacle | None, doc("Set if only volumes are behind `limitedBy`.")] = None
 
 
 class PoolReplacement(ReportObject, frozen=True, kw_only=True):
@@ -89,6 +108,7 @@ class PoolReplacement(ReportObject, frozen=True, kw_only=True):
     moved_elsewhere: Annotated[int, doc("Number of those that are scheduled outside the pool.")]
     gives_up: Annotated[list[str], doc("The margins that the cluster has only today.")]
     undecided: Annotated[bool, doc("Whether it fails only for an estimate of the new nodes' size.")]
+    control_plane_nodes: Annotated[list[str], doc("Control plane nodes that share the pool's pods, and stay.")] = []
 
 
 class NodePlan(DiagnosedReport, frozen=True, kw_only=True):

@@ -3,20 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from math import inf
+from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.model import NextStep, StepAction
 from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.document import KeyFigure
 from kschedctl.reports.follow_up import follow_up_command
-from kschedctl.reports.plan.model import NodePlan, PoolOption, PoolReplacement
+from kschedctl.reports.plan.model import NodePlan, PoolOption, PoolReplacement, VolumeObstacle
 from kschedctl.reports.plan.subject import cost_limit_step, state_in_plan
 from kschedctl.reports.plan.warnings import preemption_warnings, safe_plan_command
-from kschedctl.reports.plan_safety import exposure_text, safety_sentences
+from kschedctl.reports.plan_safety import exposure_text, safety_sentences, workload_names
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.table import CellKind, Column, Row, Table
+
+_MIN_SHOWN_TYPES: Final = 4
+_OBSTACLE_NAMES: Final = {"local": "local volumes", "not-collected": "unknown: PVCs not in the input"}
+_EXPORT_VOLUMES: Final = "kubectl get pvc,pv,storageclasses -A -o yaml > volumes.yaml"
 
 
 def action_text(pool: PoolReplacement) -> str:
@@ -41,26 +48,101 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
         state=lambda entry: f"With {target} in pool {pool.pool}, {state_in_plan(report, entry)}",
     )
     if report.possible and report.verdict != "no":
-        return replace(
+        subject = replace(
             subject,
-            result=action_text(pool) + _saving_text(pool.cost_before, best.cost),
+            result=_result_text(report, pool),
             evidence=list(_evidence(report, pool)),
             warnings=[
                 *map(as_sentence, pool.gives_up),
                 *preemption_warnings(report.evictions),
-                *_minimum_warnings(report),
+                *_minimum_warnings(report, best),
+                *_scope_warnings(pool),
             ],
             steps=[_move_step(report, pool)] if pool.removed else [],
         )
+        return subject if pool.removed or report.nodes else _with_reason_to_keep(subject, report, pool)
     if best.fits and report.max_cost is not None and (best.cost or 0) > report.max_cost:
         costs = f"{format_price(best.cost or 0)} per hour, over the limit of {format_price(report.max_cost)}"
         result = f"Pool {pool.pool} on {target} costs {costs}"
         return replace(subject, result=result, steps=[cost_limit_step(best.cost or 0)])
-    return replace(
-        subject,
-        warnings=[f"{failure}."] if pool.searched and report.blocked_workloads else [],
-        steps=[] if report.fixes_for_question else [_other_types_step(report, pool)],
+    warnings = [f"{failure}."] if pool.searched and report.blocked_workloads else []
+    if best.obstacle:
+        if size := best.by_requests:
+            nodes = _nodes_text(size.count, best.node_type) + _cost_text(size.cost)
+            warnings = [f"By requests alone, the pool needs about {nodes}."]
+        return replace(subject, warnings=warnings, steps=_obstacle_steps(report, best.obstacle))
+    steps = [] if report.fixes_for_question else [_other_types_step(report, pool)]
+    return replace(subject, warnings=warnings, steps=steps)
+
+
+def _result_text(report: NodePlan, pool: PoolReplacement) -> str:
+    """State the plan. A move that only costs more is an answer to the question, but no advice."""
+    best = pool.options[0]
+    saving = _saving_text(pool.cost_before, best.cost)
+    if pool.removed and pool.cost_before is not None and (best.cost or 0) > pool.cost_before:
+        verb = "would need" if pool.searched else "fits on"
+        return f"Pool {pool.pool} {verb} {_nodes_text(best.count, best.node_type)}{saving} than today"
+    return action_text(pool) + (saving if pool.removed or report.nodes else _cost_text(best.cost))
+
+
+def _with_reason_to_keep(subject: ScreenSubject, report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
+    """Say why no other type is recommended, and what would settle it for one that may be cheaper."""
+    best, *others = pool.options
+    if not others or best.cost is None:
+        return subject
+    rival = min(others, key=lambda option: _shown_size(option)[1] or inf)
+    count, cost = _shown_size(rival)
+    obstacle = None if rival.fits else rival.obstacle
+    if cost is None:
+        return replace(subject, evidence=["No other node type fits all pods."])
+    if cost >= best.cost:
+        condition = " and survives a node loss as well" if report.safety.as_today else ""
+        evidence = [f"No other node type that was compared costs less{condition}."]
+        return replace(subject, evidence=[*evidence, *([as_sentence(_obstacle_text(obstacle))] if obstacle else [])])
+    offer = _nodes_text(count, rival.node_type) + _saving_text(best.cost, cost)
+    if obstacle:
+        return _with_obstacle(replace(subject, steps=_obstacle_steps(report, obstacle)), pool, obstacle, offer)
+    warning = f"It could move to about {offer}, but that has a risk ({rival.uncertain})."
+    step = NextStep.untested(f"Review the move to {rival.node_type}", _command_for(rival.node_type, report, pool))
+    return replace(subject, evidence=[], warnings=[warning, *subject.warnings], steps=[step])
+
+
+def _with_obstacle(
+    subject: ScreenSubject, pool: PoolReplacement, obstacle: VolumeObstacle, offer: str
+) -> ScreenSubject:
+    """Name a cheaper `offer` that volumes keep from being simulated. Only local ones are known to stop the move."""
+    if obstacle.kind == "local":
+        result = f"{subject.result}: {_obstacle_text(obstacle)}"
+        warning = f"Without them, its requests would fit on {offer}. Large pods and spread rules may need more nodes."
+    else:
+        result = f"The requests of pool {pool.pool} fit on {offer}"
+        warning = f"The move is not verified, because {_obstacle_text(obstacle)}."
+    return replace(subject, result=result, evidence=[], warnings=[warning, *subject.warnings], is_qualified=True)
+
+
+def _command_for(node_type: str, report: NodePlan, pool: PoolReplacement) -> str:
+    """Return the command of a comparison, narrowed to one type."""
+    cluster = report.cluster
+    if cluster.arguments:
+        others = [words for words in cluster.arguments if words != ["--replace-pool", pool.pool]]
+        cluster = replace(cluster, arguments=others)
+    return follow_up_command(["plan", "--replace-pool", f"{pool.pool}={node_type}"], cluster, has_changes=True)
+
+
+def _obstacle_text(obstacle: VolumeObstacle) -> str:
+    names = workload_names(obstacle.workloads)
+    if obstacle.kind == "local":
+        return f"local volumes tie {names} to the present nodes"
+    return f"the input lacks the PVCs of {names}"
+
+
+def _obstacle_steps(report: NodePlan, obstacle: VolumeObstacle) -> list[NextStep]:
+    if obstacle.kind == "local":
+        return [NextStep.untested("To change the type, migrate the data of the local volumes first")]
+    step = untested_step(
+        "Export the volumes, and run this again with -c volumes.yaml", [_EXPORT_VOLUMES], report.cluster
     )
+    return [step] if step else []
 
 
 def _evidence(report: NodePlan, pool: PoolReplacement) -> Iterator[str]:
@@ -73,8 +155,15 @@ def _evidence(report: NodePlan, pool: PoolReplacement) -> Iterator[str]:
         yield from safety_sentences(report.safety)
 
 
-def _minimum_warnings(report: NodePlan) -> Iterator[str]:
-    if minimum := report.safety.minimum:
+def _scope_warnings(pool: PoolReplacement) -> Iterator[str]:
+    if names := format_names(pool.control_plane_nodes, 1):
+        yield f"The counts are of workers. The control plane ({names}) stays, and also takes pods."
+    if pool.cost_before is None and pool.options[0].cost is not None:
+        yield "The catalogue does not price all of today's nodes, so keeping them may cost less."
+
+
+def _minimum_warnings(report: NodePlan, best: PoolOption) -> Iterator[str]:
+    if (minimum := report.safety.minimum) and (minimum.cost or 0) < (best.cost or inf):
         nodes = ("" if minimum.verified else "about ") + _nodes_text(minimum.nodes, minimum.node_type)
         yield f"The bare minimum is {nodes}{_cost_text(minimum.cost)}, but then {exposure_text(minimum)}."
 
@@ -147,18 +236,19 @@ def comparison_table(pool: PoolReplacement) -> Table:
     """Tabulate the node types."""
     has_prices = any(option.cost is not None for option in pool.options)
     notes = [] if has_prices else ["No prices given: ranked by total cpu and memory"]
-    marks = ["* Allocatable is estimated"] if any(option.estimated for option in pool.options) else []
-    if not all(option.verified for option in pool.options):
-        marks.append("~ Estimate; POOL=TYPE verifies it")
-    if marks:
-        notes.append("   ".join(marks))
+    marks = ["MIN: by requests, no spare node"]
+    if any(map(_is_estimate, pool.options)):
+        marks.append("~ Not verified")
+    if any(option.estimated for option in pool.options):
+        marks.append("* Estimated allocatable")
+    notes.append("   ".join(marks))
     if pool.not_compared:
         notes.append(f"Not tried: {format_names(pool.not_compared, 3)}")
-    columns = [Column("node type", CellKind.NAME), Column("nodes", CellKind.NUMBER)]
+    columns = [Column("node type", CellKind.NAME), Column("min", CellKind.NUMBER), Column("nodes", CellKind.NUMBER)]
     columns += [Column("hourly", CellKind.NUMBER)] if has_prices else []
     columns += [Column("change", CellKind.NUMBER)] if pool.cost_before else []
     rows = [_option_row(option, pool, has_prices=has_prices) for option in pool.options]
-    return Table([*columns, Column("limited by")], rows, row_noun="node type", notes=notes)
+    return Table([*columns, Column("limited by")], rows, row_noun="node type", notes=notes, min_rows=_MIN_SHOWN_TYPES)
 
 
 def search_rows(pool: PoolReplacement) -> Iterator[tuple[str, str]]:
@@ -173,15 +263,34 @@ def search_rows(pool: PoolReplacement) -> Iterator[tuple[str, str]]:
             yield "limit", f"With {_nodes_text(option.count - option.fits, option.node_type)}, {option.reason}"
 
 
+def _shown_size(option: PoolOption) -> tuple[int, float | None]:
+    """Return the count and the cost to compare. The count is 0 for a type that does not fit."""
+    if option.fits:
+        return option.count, option.cost
+    if option.obstacle and option.by_requests:
+        return option.by_requests.count, option.by_requests.cost
+    return 0, None
+
+
+def _is_estimate(option: PoolOption) -> bool:
+    return not option.verified if option.fits else bool(option.obstacle and option.by_requests)
+
+
 def _option_row(option: PoolOption, pool: PoolReplacement, *, has_prices: bool) -> Row:
-    cost = option.cost if option.fits else None
-    count: str | int = option.count if option.verified else f"~{option.count}"
-    cells: list[str | int] = [option.node_type + "*" * bool(option.estimated), count if option.fits else "-"]
+    count, cost = _shown_size(option)
+    cells: list[str | int] = [
+        (option.node_type or "today's types") + "*" * bool(option.estimated),
+        # The requests set no minimum if some pods move to other pools.
+        option.by_requests.minimum if option.by_requests and option.by_requests.minimum <= count else "-",
+        f"~{count}" if _is_estimate(option) else count or "-",
+    ]
     if has_prices:
         cells.append("-" if cost is None else format_price(cost))
     if pool.cost_before:
         cells.append("-" if cost is None else f"{cost / pool.cost_before - 1:+.0%}")
     limit = option.limited_by if option.fits else f"no fit: {option.limited_by}"
+    if option.obstacle:
+        limit = _OBSTACLE_NAMES[option.obstacle.kind] if count else "no fit: a pod is larger than a node"
     return Row([*cells, option.uncertain or limit])
 
 

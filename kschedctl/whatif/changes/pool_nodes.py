@@ -17,7 +17,9 @@ from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node, NodeSpec
 from kschedctl.objects.node_pools import node_pool, pool_or_instance_type
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
+from kschedctl.objects.units import format_total
 from kschedctl.objects.well_known import ARCH, HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS
 from kschedctl.products.node_types import is_machine_label
 from kschedctl.simulation.api_state import ApiState
@@ -53,8 +55,16 @@ class PoolNodes:
         self._uneven_keys = set() if NODE_POOL in self.members[0].metadata.labels else uneven_labels(self.members)
         for node in self.members:
             if not CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels):
-                hint = "To replace such nodes one at a time, use drain --replace."
+                hint = f"To replace such nodes one at a time, use drain --replace. {self._requests_text()}"
                 raise UsageError(f"cannot replace pool {name}: {node.name} is a control plane node", hint=hint)
+
+    def _requests_text(self) -> str:
+        requests = [pod_requests(pod.spec) for pod in self._api_state.pods_on(node.name for node in self.members)]
+        totals = []
+        for resource in ("cpu", "memory"):
+            total = sum(to_saturated_units(resource, own[resource]) for own in requests if resource in own)
+            totals.append(f"{format_total(resource, total)} {resource}")
+        return f"The new nodes need room for the {' and '.join(totals)} that the pool's pods in the input request."
 
     def zones_for(self, pool_type: PoolType) -> list[str]:
         """Return the pool's zones that offer a type."""

@@ -19,6 +19,7 @@ from kschedctl.autoscaling.instance_types.estimates import (
     capped_pod_limit,
     estimate_allocatable,
     estimate_pod_limit,
+    has_size_of,
     pod_limit,
 )
 from kschedctl.autoscaling.instance_types.from_nodes import INSTANCE_TYPE_LABELS
@@ -81,7 +82,9 @@ class PoolType(Struct, frozen=True):
         """Return whether a node already has this type."""
         if self.like is None or type_of(node) != type_of(self.like):
             return False
-        return bool(type_of(node)) or allocatable_of(node) == allocatable_of(self.like)
+        # A type with a name of its own may share its label with other machines, as k3s and RKE2 give all nodes one.
+        is_named = bool(self.name) and type_of(node) == self.name
+        return is_named or has_size_of(node, self.like)
 
 
 def type_of(node: Node) -> str:
@@ -130,6 +133,11 @@ class PoolTypes:
         else:
             raise self._not_found(name)
         return self._with_machine_labels(self._with_pool_resources(pool_type))
+
+    def price_by_size(self, node: Node) -> float | None:
+        """Return the price of the first entry in the catalogue that states the size of a node."""
+        entries = self._entries.values()
+        return next((entry.price for entry in entries if entry.template and has_size_of(node, entry.template)), None)
 
     def _not_found(self, name: str) -> UsageError:
         names = sorted({*self.names, *filter(None, self._running)})

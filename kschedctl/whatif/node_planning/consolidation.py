@@ -7,13 +7,13 @@ every workload.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from itertools import chain
 from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import default_node
+from kschedctl.autoscaling.instance_types.estimates import has_size_of
 from kschedctl.autoscaling.instance_types.from_nodes import INSTANCE_TYPE_LABELS
 from kschedctl.objects.node import Node
 from kschedctl.objects.quantity import Quantity, parse_quantity
@@ -55,8 +55,9 @@ _CLOSE_TO_BOUND: Final = KeepReason(KeepReasonCode.NO_CAPACITY, "The remaining p
 class NodeTypeMatcher:
     """Finds the catalogue type of an existing node.
 
-    Among the types offered in the node's zone, take the first whose name or instance-type label equals the
-    node's instance type. Otherwise, take the first with the same allocatable resources.
+    Among the types offered in the node's zone, take one whose name or instance-type label equals the node's
+    instance type, preferably of the node's size. Otherwise, take the first with the same allocatable resources,
+    or for a node without an instance type, with nearly the same.
     """
 
     def __init__(self, node_types: Sequence[NodeType], api_state: ApiState) -> None:
@@ -65,17 +66,23 @@ class NodeTypeMatcher:
             template = find_nodes(api_state, node_type.like)[0] if node_type.like else node_type.template
             if template is not None:
                 names = {node_type.name, template.metadata.first_label(INSTANCE_TYPE_LABELS)} - {None}
-                self._known_types.append((node_type, names, _priced_resources(template)))
+                self._known_types.append((node_type, names, template, _priced_resources(template)))
 
     def match(self, node: Node) -> NodeType | None:
         """Return a node's type, or None if no type matches."""
         instance_type = node.metadata.first_label(INSTANCE_TYPE_LABELS)
         zone = node.metadata.first_label(ZONE_KEYS)
         resources = _priced_resources(node)
-        offered = [known for known in self._known_types if not known[0].zones or zone in known[0].zones]
-        by_name = (node_type for node_type, names, _ in offered if instance_type in names)
-        by_size = (node_type for node_type, _, offered_resources in offered if offered_resources == resources)
-        return next(chain(by_name, by_size), None)
+        matches = []
+        for node_type, names, template, offered_resources in self._known_types:
+            if node_type.zones and zone not in node_type.zones:
+                continue
+            is_named = instance_type in names
+            is_equal = offered_resources == resources
+            is_close = (is_named or not instance_type) and has_size_of(node, template)
+            if is_named or is_equal or is_close:
+                matches.append(((is_named, node_type.name == instance_type, is_equal, is_close), node_type))
+        return max(matches, key=lambda match: match[0])[1] if matches else None
 
 
 def _priced_resources(node: Node) -> dict[str, Quantity]:
@@ -98,6 +105,7 @@ class ConsolidationRequirements(Struct, frozen=True):
         waived: The reasons to keep a node that are ignored.
         left_alone: Further nodes that stay, with their reasons.
         first_round: Nodes to try in place of the first search. Its check keeps those that are needed.
+        max_orders_for_first_node: A higher limit on the removal orders, for as long as no node has been removed.
     """
 
     spec: SimulationSpec
@@ -109,6 +117,7 @@ class ConsolidationRequirements(Struct, frozen=True):
     waived: Sequence[KeepReasonCode] = ()
     left_alone: Mapping[str, KeepReason] = {}
     first_round: Sequence[str] = ()
+    max_orders_for_first_node: int = 0
 
     @property
     def spec_with_headroom(self) -> SimulationSpec:
@@ -158,6 +167,7 @@ class ConsolidationResult(Struct, frozen=True):
         utilization_after: The utilization after the removals.
         orders_tried: The number of removal orders tried.
         search_finished: Whether the search finished within its limit.
+        unpriced_nodes: The nodes that match no type in the catalogue, and so are missing from the costs.
     """
 
     removals: Sequence[NodeRemoval]
@@ -173,6 +183,7 @@ class ConsolidationResult(Struct, frozen=True):
     utilization_after: Utilization
     orders_tried: int
     search_finished: bool
+    unpriced_nodes: Sequence[str] = ()
 
     @property
     def savings(self) -> float:
@@ -263,7 +274,8 @@ def consolidate(
         drain_result, rejected = check.run(session, proposed or search.nodes(keep_inspector))
         orders_tried = search.orders_tried
         search_finished = search_finished and search.has_trials_left
-        if drain_result is None and rejected and orders_tried < requirements.max_removal_orders:
+        max_orders = max(requirements.max_removal_orders, 0 if drains else requirements.max_orders_for_first_node)
+        if drain_result is None and rejected and orders_tried < max_orders:
             needed |= rejected  # other nodes may go instead
             continue
         if drain_result is None:
@@ -290,6 +302,7 @@ def consolidate(
         utilization_after=_utilization_without_headroom(session, api_state),
         orders_tried=orders_tried,
         search_finished=search_finished,
+        unpriced_nodes=sorted(unpriced_nodes),
     )
 
 

@@ -84,7 +84,7 @@ class PoolOptions:
         for pool_type in self.catalog:
             if pool_type.describes(node) or (not type_of(node) and pool_type.resources == allocatable_of(node)):
                 return pool_type.price
-        return None
+        return None if type_of(node) else self.types.price_by_size(node)
 
     def min_count(self, pool_type: PoolType) -> int:
         """Return the smallest count that keeps a node in each zone."""
@@ -125,10 +125,14 @@ class PoolOptions:
 
     def promise(self, pool_type: PoolType) -> tuple[object, ...]:
         """Return a sort key that guesses the best type, since a search may not reach the end of a long list."""
-        resources = pool_type.allocatable("high")
         count = max(self.count_by_requests(pool_type), len(self.pool.zones_for(pool_type)))
-        is_too_small = any(amount > _size(resources, name) for name, amount in self._largest_requests.items())
-        return is_too_small, self.changes_architecture(pool_type), self.expense(pool_type, count), pool_type.name
+        expense = self.expense(pool_type, count)
+        return self.is_too_small(pool_type), self.changes_architecture(pool_type), expense, pool_type.name
+
+    def is_too_small(self, pool_type: PoolType) -> bool:
+        """Return whether one of the pool's pods requests more than a whole node of a type has."""
+        resources = pool_type.allocatable("high")
+        return any(amount > _size(resources, name) for name, amount in self._largest_requests.items())
 
     @cached_property
     def _largest_requests(self) -> dict[str, int]:

@@ -102,7 +102,8 @@ class RemovalSearch:
             best_removal_set = self._better_removal_set(
                 best_removal_set, self._stabilize(self._remove_in_order(removal_order, cordoned_nodes))
             )
-        if not best_removal_set and self._has_skipped_nodes:
+        is_cut_short = self._likely_failures is not None and not self.has_trials_left
+        if not best_removal_set and (self._has_skipped_nodes or is_cut_short):
             # The report needs a trial of each node anyway.
             reasons = self.keep_reasons({}, decision_inspector)
             emptied_nodes = [name for name, reason in reasons.items() if reason.code is KeepReasonCode.SEARCH_LIMIT]

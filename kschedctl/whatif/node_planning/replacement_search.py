@@ -88,8 +88,8 @@ class ReplacementSearch:
         self._tried.add((type_name, count))
         return SurvivalCheck(self.options.check(type_name, count), self.survival)
 
-    def run(self, max_trials: int, observer: Observer) -> list[TypeResult]:
-        """Return the result of each type. The best comes first, and is verified.
+    def run(self, max_trials: int, observer: Observer, *, verifies_all: bool = False) -> list[TypeResult]:
+        """Return the result of each type. The best comes first. Only that is verified, unless `verifies_all` is set.
 
         Raises:
             UsageError: No type was found that the pool can use.
@@ -97,14 +97,16 @@ class ReplacementSearch:
         request = self.options.request
         if request.count is not None:
             return [self._result(request.node_type, request.count, None, in_all_orders=True)]
-        results = self.estimates(max_trials, observer)
+        results = self.estimates(max_trials, observer, verifies_all=verifies_all)
         while not results[0].is_verified:
             observer.progress("node types verified", sum(result.is_verified for result in results), len(results))
             results[0] = self._verify(results[0])
             results.sort(key=self._rank)
         return results
 
-    def estimates(self, max_trials: int, observer: Observer, *, only_best: bool = False) -> list[TypeResult]:
+    def estimates(
+        self, max_trials: int, observer: Observer, *, only_best: bool = False, verifies_all: bool = False
+    ) -> list[TypeResult]:
         """Return an estimate for each type, the best first. No further type is started after `max_trials`.
 
         With `only_best`, a type is skipped if its count by requests alone makes it dearer than the best so far.
@@ -125,13 +127,33 @@ class ReplacementSearch:
             is_wanted = len(results) < min_types or self._could_beat(pool_type, results[0], is_guess=only_best)
             if is_wanted and self.trials < max_trials and options.pool.zones_for(pool_type):
                 results.append(self._estimate(pool_type))
+                while verifies_all and not results[-1].is_verified:
+                    results[-1] = self._verify(results[-1])
                 results.sort(key=self._rank)
             else:
                 self.skipped.append(pool_type.name)
         if not results:
             message = f"no zone of pool {request.pool} offers {format_names(self.skipped)}"
             raise UsageError(message, hint="Check the zones in the catalogue.")
+        if present := self._present_nodes():
+            results = sorted([present, *results], key=self._rank)
         return results
+
+    def _present_nodes(self) -> TypeResult | None:
+        """Return the fewest of the pool's own nodes that pass, if no type stands for them. A move must beat that."""
+        options = self.options
+        is_covered = any(map(options.is_present, options.catalog))
+        if options.request.node_type or is_covered or options.cost_of(options.members) is None:
+            return None
+
+        def problem_with(count: int) -> PoolProblem | None:
+            return _any_doubt(self.check("", count))
+
+        if problem_with(len(options.members)):
+            return None
+        lowest = options.min_count(options.types.get(""))
+        count = _last_passing(problem_with, len(options.members), lowest)
+        return self._result("", count, problem_with(count - 1) if count > lowest else None, in_all_orders=True)
 
     def _could_beat(self, pool_type: PoolType, best: TypeResult, *, is_guess: bool) -> bool:
         if not best.fits or best.doubt or self._is_too_dear(best):
@@ -236,6 +258,9 @@ class ReplacementSearch:
         shortfall = 0 if result.fits or result.limit is None else len(result.limit.pods)
         expense = self.options.expense(result.pool_type, result.count)
         kept_nodes = sum(map(result.pool_type.describes, self.options.members))
+        if not result.change.node_type and result.cost is not None:
+            expense = (result.cost,)
+            kept_nodes = len(self.options.members)
         return not result.fits, shortfall, self._is_too_dear(result), bool(result.doubt), expense, -kept_nodes
 
 

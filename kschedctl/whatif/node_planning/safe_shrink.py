@@ -38,6 +38,7 @@ def safe_requirements(
         requirements,
         first_round=[removal.node.name for removal in minimum.removals],
         max_removal_orders=max(requirements.max_removal_orders // _ORDERS_DIVISOR, 1),
+        max_orders_for_first_node=requirements.max_removal_orders,
     )
 
 

@@ -16,7 +16,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES, SYSTEM_POOL_TAINT
 from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.attachments import host_data_volume, local_volumes_by_node
+from kschedctl.simulation.attachments import host_data_volume, local_volumes_by_node, uses_local_volume
 from kschedctl.simulation.drain_requests import DrainRequests
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.control_plane import ControlPlaneNodes
@@ -96,6 +96,8 @@ def no_other_node_reason(pending: Sequence[TrackedPod], node: str, api_state: Ap
     first = pending[0]
     names = tuple(pod.name for pod in pending)
     pod = first.record.pod if first.record else first.pod
+    if any(uses_local_volume(task.pod, node, api_state) for task in pending):
+        return KeepReason(KeepReasonCode.NO_CAPACITY, "Its pods use local volumes, which cannot move", names)
     if others := own_nodes(pod, api_state.nodes, api_state.find).names - {node}:
         return KeepReason(KeepReasonCode.NO_CAPACITY, "Its pods cannot be rescheduled", names, first.inspected, others)
     text = f"No other node suits the selectors, tolerations and volumes of {first.workload.full_name}"

@@ -43,3 +43,15 @@ def test_node_is_matched_to_a_type_by_label_resources_and_zone(data, expected):
     result = NodeTypeMatcher(KNOWN, ApiState(objects([node("there", cpu="12")]))).match(asked)
 
     assert (result.name if result else None) == expected
+
+
+@pytest.mark.parametrize("labels", [{}, {TYPE: "k3s"}], ids=["no type label", "one label on all nodes"])
+@pytest.mark.parametrize(("memory", "expected"), [("65500Mi", "small"), ("131000Mi", "large")])
+def test_equal_servers_may_report_slightly_different_memory(labels, memory, expected):
+    sizes = {"asked": memory, "small": "64Gi", "large": "128Gi"}
+    asked, *known = objects([node(name, more={"memory": size}, labels=labels) for name, size in sizes.items()])
+    matcher = NodeTypeMatcher(
+        [NodeType(known_node.name, like=known_node.name) for known_node in known], ApiState(known)
+    )
+
+    assert matcher.match(asked).name == expected

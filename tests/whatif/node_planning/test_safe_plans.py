@@ -76,10 +76,12 @@ def test_saving_the_bare_minimum_is_pointed_out(options, warns):
 
 
 @pytest.mark.slow
-def test_long_list_verifies_only_the_best_type_and_skips_the_dear_ones():
+def test_long_list_skips_the_dear_types_and_has_estimates_only_in_the_safe_plan():
     dear = [shape(f"dear{number}", 8, 1 + number) for number in range(40)]
-    pool = resized(target="", shapes=[*dear, *SHAPES]).report["replacement"]
-    assert [option["verified"] for option in pool["options"]] == [True] + [False] * 9
+    report = resized(target="", shapes=[*dear, *SHAPES]).report
+    pool = report["replacement"]
+    assert all(option["verified"] for option in pool["options"])
+    assert [option["verified"] for option in report["safePlan"]["replacement"]["options"]] == [True] + [False] * 9
     assert (pool["options"][0]["cost"], len(pool["notCompared"])) == (0.4, 33)
 
 
