@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from kschedctl.findings.checks.cluster_input import uncollected_claims
-from kschedctl.operations.cluster import Cluster
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.reports.plan.model import PoolOption, SizeByRequests, VolumeObstacle
 from kschedctl.reports.plan_safety import named_workloads
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.attachments import uses_local_volume
 from kschedctl.whatif.node_planning.pool_options import PoolOptions
 from kschedctl.whatif.node_planning.replacement_check import PoolProblem
@@ -31,7 +32,7 @@ _LIMIT_BY_REASON: Final = {
 """By a part of kube-scheduler's own message, since the trials inspect no decision."""
 
 
-def compared_option(result: TypeResult, search: ReplacementSearch, cluster: Cluster) -> PoolOption:
+def compared_option(result: TypeResult, search: ReplacementSearch) -> PoolOption:
     """Return the row for one result of a search."""
     limited_by = ""
     if result.limit:
@@ -49,7 +50,7 @@ def compared_option(result: TypeResult, search: ReplacementSearch, cluster: Clus
         estimated=list(result.pool_type.estimates),
         verified=result.is_verified,
         by_requests=_size_by_requests(result, search),
-        obstacle=_volume_obstacle(result.limit, search.options, cluster) if result.limit else None,
+        obstacle=_volume_obstacle(result.limit, search.options) if result.limit else None,
     )
 
 
@@ -65,19 +66,24 @@ def _size_by_requests(result: TypeResult, search: ReplacementSearch) -> SizeByRe
     return SizeByRequests(minimum=max(filled, lowest), count=count, cost=cost)
 
 
-def _volume_obstacle(problem: PoolProblem, options: PoolOptions, cluster: Cluster) -> VolumeObstacle | None:
+def _volume_obstacle(problem: PoolProblem, options: PoolOptions) -> VolumeObstacle | None:
     """Return the obstacle if volumes explain all pods that a move leaves pending."""
     if problem.failed or not problem.pods:
         return None
     today = options.before.api_state
     pods = options.pool.movable_pods(options.members)
-    uncollected = uncollected_claims(cluster.input, pods)
-    unread = {today.workload_of(pod) for pod in pods if pod.full_name in uncollected}
+    unread = {today.workload_of(pod) for pod in pods if _lacks_claim(pod, today)}
     local = {today.workload_of(pod) for pod in pods if uses_local_volume(pod, pod.spec.node_name, today)}
     pending = {task.workload for task in problem.pods}
     if pending <= unread:
         return VolumeObstacle(kind="not-collected", workloads=named_workloads(unread))
     return VolumeObstacle(kind="local", workloads=named_workloads(local)) if pending <= local else None
+
+
+def _lacks_claim(pod: Pod, today: ApiState) -> bool:
+    """Return whether the input lacks a PVC of a scheduled pod. The cluster cannot delete one that is in use."""
+    names = (source.claim_name for volume in pod.spec.volumes if (source := volume.persistent_volume_claim))
+    return not all(today.find(PersistentVolumeClaim, name, pod.namespace) for name in names)
 
 
 def _limit_name(problem: PoolProblem, failure_name: str) -> str:

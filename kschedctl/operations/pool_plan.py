@@ -185,7 +185,7 @@ class _PoolPlanner:
         asked = replace(requirements.survival, accepted=search.survival.accepted)
         report = _report(self._prepared, planned, check, asked, requirements.headroom)
         move = next(move for move in planned.api_state.pool_moves if move.pool == best.change.pool)
-        options = [compared_option(result, search, self._prepared.cluster) for result in results]
+        options = [compared_option(result, search) for result in results]
         pool = replace(
             _pool_report(search, options, move, planned, is_searched=self._is_searched),
             gives_up=list(_lost_margins(check.replacement, search.survival)),

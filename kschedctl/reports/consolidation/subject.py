@@ -101,7 +101,7 @@ def _without_safe_removals(subject: ScreenSubject, report: Consolidation, minimu
         result = f"The search found no safe removal within its limit, and has not ruled out {plural(untried, 'node')}"
         steps = [_SEARCH_LONGER]
     elif report.right_sizing:
-        result = f"Right-sizing saves no node: all {report.total} are needed to survive a node loss as today"
+        result = "Right-sizing saves no node if the cluster is to survive a node loss as today"
     losses = [_minimum_sentence(report, minimum), *_lost_zone(report)]
     return replace(subject, result=result, warnings=[*subject.warnings, *losses], steps=steps, is_qualified=True)
 

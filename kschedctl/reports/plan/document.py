@@ -88,7 +88,9 @@ def _replacement_document(report: NodePlan, pool: PoolReplacement, context: Docu
         ],
         screen_blocks=comparison or [facts],
     )
-    return with_diagnostic(report_document, replacement.pool_subject(report, pool), plan_answer(report), context)
+    return with_diagnostic(
+        report_document, replacement.pool_subject(report, pool), replacement.pool_answer(report, pool), context
+    )
 
 
 def _build_charts(report: NodePlan) -> list[Chart]:

@@ -11,11 +11,11 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.model import NextStep, StepAction
-from kschedctl.reports.diagnostic.subject import ScreenSubject
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.document import KeyFigure
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.plan.model import NodePlan, PoolOption, PoolReplacement, VolumeObstacle
-from kschedctl.reports.plan.subject import cost_limit_step, state_in_plan
+from kschedctl.reports.plan.subject import cost_limit_step, plan_answer, state_in_plan
 from kschedctl.reports.plan.warnings import preemption_warnings, safe_plan_command
 from kschedctl.reports.plan_safety import exposure_text, safety_sentences, workload_names
 from kschedctl.reports.prices import format_price
@@ -34,6 +34,17 @@ def action_text(pool: PoolReplacement) -> str:
         return f"Keep pool {pool.pool} at {target}"
     keeps_type = not best.node_type or list(pool.types_before) == [best.node_type]
     return f"{'Resize' if keeps_type else 'Move'} pool {pool.pool} to {target}"
+
+
+def pool_answer(report: NodePlan, pool: PoolReplacement) -> Answer:
+    """Return the causes and fixes. Local volumes are one cause for the whole pool, which the subject states."""
+    answer = plan_answer(report)
+    best = pool.options[0]
+    if not best.fits and best.obstacle and best.obstacle.kind == "local":
+        return replace(
+            answer, blocked=[entry for entry in answer.blocked if entry.workload not in best.obstacle.workloads]
+        )
+    return answer
 
 
 def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
@@ -66,11 +77,12 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
         result = f"Pool {pool.pool} on {target} costs {costs}"
         return replace(subject, result=result, steps=[cost_limit_step(best.cost or 0)])
     warnings = [f"{failure}."] if pool.searched and report.blocked_workloads else []
-    if best.obstacle:
+    if best.obstacle and not best.fits:
         if size := best.by_requests:
             nodes = _nodes_text(size.count, best.node_type) + _cost_text(size.cost)
-            warnings = [f"By requests alone, the pool needs about {nodes}."]
-        return replace(subject, warnings=warnings, steps=_obstacle_steps(report, best.obstacle))
+            warnings = [f"By requests alone, the pool needs {nodes}, and more for a margin."]
+        result = f"Pool {pool.pool} cannot be changed as asked: {_obstacle_text(best.obstacle)}"
+        return replace(subject, result=result, warnings=warnings, steps=_obstacle_steps(report, best.obstacle))
     steps = [] if report.fixes_for_question else [_other_types_step(report, pool)]
     return replace(subject, warnings=warnings, steps=steps)
 
@@ -138,7 +150,7 @@ def _obstacle_text(obstacle: VolumeObstacle) -> str:
 
 def _obstacle_steps(report: NodePlan, obstacle: VolumeObstacle) -> list[NextStep]:
     if obstacle.kind == "local":
-        return [NextStep.untested("To change the type, migrate the data of the local volumes first")]
+        return [NextStep.untested("To replace or remove those nodes, migrate the data of the local volumes first")]
     step = untested_step(
         "Export the volumes, and run this again with -c volumes.yaml", [_EXPORT_VOLUMES], report.cluster
     )
