@@ -169,7 +169,11 @@ def _obstacles(reasons: Sequence[_Rejection], nodes: Sequence[str]) -> list[tupl
     """Assign each node to its hardest reason, and return the easiest of those reasons first."""
     obstacles = []
     unexplained = set(nodes)
-    for position in sorted(range(len(reasons)), key=lambda i: reasons[i].difficulty, reverse=True):
+    # A resource that every node lacks is the limit, even if some of the nodes lack another one too.
+    ranks = [
+        (reason.difficulty, reason.code in SHORTAGES and unexplained.issubset(reason.nodes)) for reason in reasons
+    ]
+    for position in sorted(range(len(reasons)), key=lambda i: ranks[i], reverse=True):
         if rejected := [node for node in reasons[position].nodes if node in unexplained]:
             obstacles.append((position, rejected))
             unexplained.difference_update(rejected)

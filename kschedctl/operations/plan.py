@@ -37,6 +37,7 @@ from kschedctl.operations.answer import answer, planned_question
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.counted_nodes import node_fixes
 from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.planned_pools import with_pools
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.plan.build import plan_report
@@ -49,10 +50,11 @@ from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.joined_pools import with_joined_pools, without_new_architectures
+from kschedctl.whatif.node_planning.mix_trials import order_trials
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog, catalog_for_cluster
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
-from kschedctl.whatif.orders import Course, Question, can_repeat
-from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.orders import Course, Question
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 
 
@@ -156,6 +158,7 @@ def _plan(
         question.most_trials,
         question.fail_mode,
         first_results=[] if question.headroom else first_results,
+        wants_all_orders=True,
     )
     node_plan = find_cheapest_mix(cluster.session, prepared.scheduling, requirements, inspector.inspect, observer)
     planned = node_plan.simulation
@@ -180,11 +183,13 @@ def _plan(
             max_cost=question.max_cost,
             changes=prepared.change_texts,
         )
+        if node_plan.meets_requirements:
+            report = with_pools(report, prepared, planned, question.fail_mode, observer)
         return replace(report, fixes=_new_node_fixes(node_plan, catalog, report.cluster.caveats))
 
     simulated = replace(
         planned_question(prepared, planned, node_plan.failed, question.fail_mode),
-        order_trials=_order_trials(prepared, planned, tolerance) if node_plan.meets_requirements else (),
+        order_trials=_remaining_trials(prepared, node_plan, tolerance),
         ask_again=lambda changed: _plan(changed, question, type_file),
         supplies_nodes=True,
     )
@@ -258,13 +263,13 @@ def _new_node_fixes(node_plan: NodePlanResult, catalog: NodeTypeCatalog, caveats
     return node_fixes(additions, helped, caveats, planned.api_state.loaded)
 
 
-def _order_trials(
-    prepared: PreparedSimulation, planned: SimulationResult, failure_tolerance: FailureTolerance
+def _remaining_trials(
+    prepared: PreparedSimulation, node_plan: NodePlanResult, tolerance: FailureTolerance
 ) -> list[Question]:
-    """Return what to try in other orders. The cheapest plan is tight by design."""
-    if not can_repeat(prepared.cluster.session, prepared.scheduling, planned.spec):
+    """Return what to repeat. If the search has tried the other orders, only the other fail mode is left."""
+    planned = node_plan.simulation
+    if not node_plan.meets_requirements:
         return []
-    survived: list[FatalFailure] = []
-    next(failure_tolerance.fatal_failures(planned.simulator, on_survived=survived.append), None)
-    main = Question(passed=Course.of(planned, passes=True) if planned.succeeds else None)
-    return [main, *failure_tolerance.tight_trials(survived)]
+    if node_plan.holds_in_all_orders and planned.succeeds:
+        return [Question(passed=replace(Course.of(planned, passes=True), may_differ=False))]
+    return order_trials(prepared.cluster.session, prepared.scheduling, planned, tolerance)

@@ -15,6 +15,8 @@ from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.risk_causes import Diagnoser, confining_code
 from kschedctl.reports.cause.build import blocked_report
+from kschedctl.reports.diagnostic.findings import ranked_doubts
+from kschedctl.reports.model import Caveat
 from kschedctl.reports.overview.model import PoolNodeLoss
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
@@ -43,6 +45,7 @@ class _LossTrial(Struct, frozen=True):
         new_nodes: The nodes that autoscalers add.
         is_judged: Whether every displaced pod could be evaluated.
         is_tight: Whether another order could give another result.
+        doubts: What the input lacks to evaluate the displaced pods.
     """
 
     node: str
@@ -51,6 +54,7 @@ class _LossTrial(Struct, frozen=True):
     new_nodes: Sequence[NewNode]
     is_judged: bool
     is_tight: bool
+    doubts: Sequence[Caveat]
 
     @property
     def lacks_capacity(self) -> bool:
@@ -81,7 +85,8 @@ class PoolLosses:
         failed = [trial for trial in trials if trial.blocked] or self._failures_in_other_orders(trials)
         if not failed:
             survives = True if all(trial.is_judged for trial in trials) else None
-            return _with_new_nodes(PoolNodeLoss(survives=survives, nodes_tried=len(nodes)), trials)
+            doubt = next((doubt for trial in trials for doubt in trial.doubts), None)
+            return _with_new_nodes(PoolNodeLoss(survives=survives, nodes_tried=len(nodes), doubt=doubt), trials)
         failed.sort(key=lambda trial: (not trial.lacks_capacity, -len(trial.blocked), trial.node))
         report = PoolNodeLoss(survives=False, nodes_tried=len(nodes))
         if self._cluster.autoscales or not self._simulator.session.has_autoscaler:
@@ -116,7 +121,8 @@ class PoolLosses:
             fork.measure_slack()
             result = loss.simulate(fork)
             keys = harmed_workloads(result)
-            blocked = Diagnoser(self._cluster, {}, diagnoses=False)(loss, result, keys) if keys else {}
+            diagnoser = Diagnoser(self._cluster, {}, diagnoses=False)
+            blocked = diagnoser(loss, result, keys) if keys else {}
             return _LossTrial(
                 node,
                 seed,
@@ -124,6 +130,7 @@ class PoolLosses:
                 api_state.scale_up.nodes,
                 is_judged=len(blocked) == len(keys),
                 is_tight=is_worth_repeating(result, passes=True) and not have_no_rivals(result),
+                doubts=ranked_doubts(diagnoser.caveats),
             )
 
 

@@ -12,7 +12,7 @@ from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.diagnostic.model import NextStep
-from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state
+from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.sentences import join_names
@@ -60,6 +60,7 @@ def capacity_subject(report: Capacity) -> ScreenSubject:
         state=state,
         evidence=[] if report.verdict == "no" else list(_success_evidence(report)),
         warnings=warnings,
+        minor_doubts=VERSION_DOUBTS,
         steps=steps,
     )
     # The count always ends at a pod that gets no new node. That is a shortfall only if too few fit.

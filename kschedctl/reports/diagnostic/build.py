@@ -107,14 +107,17 @@ def _yes(
     subject: ScreenSubject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
 ) -> tuple[Headline, Diagnostic]:
     """Give the result, with the first doubt, or else with a note that it would mislead without."""
+    minor_doubts = [doubt for doubt in doubts if doubt.code in subject.minor_doubts]
+    doubts = [doubt for doubt in doubts if doubt not in minor_doubts]
+    is_qualified = subject.is_qualified or bool(minor_doubts)
     limit = next(iter(doubts or [note for note in notes if note.summary and not note.accepted]), None)
     shown_notes = [note for note in notes if note is not limit and not is_background(note)]
-    headline = Headline(Tone.YES, subject.result, subject.short_result, is_qualified=subject.is_qualified)
+    headline = Headline(Tone.YES, subject.result, subject.short_result, is_qualified=is_qualified)
     diagnostic = Diagnostic(
         evidence=subject.evidence,
         steps=[*_fix_steps(answer), *subject.steps],
         other_causes=subject.failures,
-        doubts=_statements(doubts, answer)[1:],
+        doubts=[*_statements(doubts, answer)[1:], *_statements(minor_doubts, answer)],
         notes=_statements(sorted(shown_notes, key=lambda note: note.accepted or not note.next_step), answer),
         details=_note_rows(list(filter(is_background, notes))),
     )

@@ -12,6 +12,8 @@ from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SimulatedAnswer
 from kschedctl.reports.suggest.fixes import FixReport
 
+VERSION_DOUBTS: Final = ("unknown-version", "version-assumed")
+"""Minor doubts for a result that is mostly a sum of requests."""
 _PREDICATES: Final = {
     "evict": "cannot be evicted",
     "apply": "cannot be applied",
@@ -57,6 +59,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
         warnings: Whole sentences that the reader must know before acting, such as a lost pod or safety margin.
         autoscale_hint: The sentence that points to --autoscale, unless the next step does.
         is_qualified: Whether a yes gets `!` in place of a check mark.
+        minor_doubts: The ids of the doubts that hardly bear on a yes, and are listed below its headline.
         steps: The command's own next steps. They follow the fixes and the advice of the cause.
         failures: What fails without blocking a workload, such as an expectation about utilization.
         first_obstacle: What the user would run into before any of the causes. It leads the screen of a no.
@@ -71,6 +74,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
     warnings: Sequence[str] = ()
     autoscale_hint: str = ""
     is_qualified: bool = False
+    minor_doubts: Sequence[str] = ()
     steps: Sequence[NextStep] = ()
     failures: Sequence[Statement] = ()
     first_obstacle: Statement | None = None

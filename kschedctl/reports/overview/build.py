@@ -21,7 +21,14 @@ from kschedctl.reports.overview.model import (
 from kschedctl.reports.simulate.model import Load
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.whatif.changes.utilization import ResourceUsage
-from kschedctl.whatif.growth.pools import MeasuredPool, largest_fitting_pod, pods_on, pool_usage, pools_of
+from kschedctl.whatif.growth.pools import (
+    MeasuredPool,
+    largest_fitting_pod,
+    node_pool_limits,
+    pods_on,
+    pool_usage,
+    pools_of,
+)
 from kschedctl.whatif.growth.room import MeasuredRoom, measure_room
 from kschedctl.whatif.growth.search import GrowthRange, PoolGrowth
 from kschedctl.whatif.simulate import SimulationResult
@@ -69,7 +76,7 @@ def pool_report(
     return PoolOverview(
         pool=pool.name,
         nodes=len(pool.nodes),
-        resources=_loads(usage),
+        resources=loads_of(usage),
         runs_out_first=[name for name, share in shares.items() if 0 < share == max(shares.values())],
         largest_pod=largest and LargestPod(node=largest[0], requests=largest[1]),
         growth=growth_report(growth.today) if growth else None,
@@ -81,6 +88,7 @@ def pool_report(
         placeholders={name: amount for name, amount in freed.items() if amount},
         pods_without_requests=sum(not amounts.get("memory") for amounts in without_cpu),
         pods_without_cpu_request=len(without_cpu),
+        limits=loads_of(node_pool_limits(cluster, pool.nodes)),
     )
 
 
@@ -103,8 +111,8 @@ def trend_report(source: str, before: SimulationResult, after: SimulationResult)
     for name in sorted(old_pools | new_pools):
         old = old_pools.get(name, MeasuredPool(name, (), {}))
         new = new_pools.get(name, MeasuredPool(name, (), {}))
-        old_loads = _loads(old.usage)
-        new_loads = _loads(new.usage)
+        old_loads = loads_of(old.usage)
+        new_loads = loads_of(new.usage)
         trends.append(
             PoolTrend(
                 pool=name,
@@ -132,5 +140,6 @@ def _workload_trends(old: MeasuredPool, new: MeasuredPool, loads: Mapping[str, L
     return [trend for _, trend in sorted(ranked, key=lambda item: -item[0])]
 
 
-def _loads(usage: Mapping[str, ResourceUsage]) -> dict[str, Load]:
+def loads_of(usage: Mapping[str, ResourceUsage]) -> dict[str, Load]:
+    """Convert the usage of a pool for a report."""
     return {name: Load(amounts.requested, amounts.allocatable) for name, amounts in usage.items()}

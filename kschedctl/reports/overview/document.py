@@ -17,7 +17,6 @@ from kschedctl.objects.phrases import (
 from kschedctl.objects.units import format_total
 from kschedctl.reports.check.model import workload_title
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.diagnostic.subject import Answer
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
@@ -39,6 +38,7 @@ from kschedctl.reports.overview.model import (
     WorkloadTrend,
 )
 from kschedctl.reports.overview.pool_wording import (
+    column_title,
     difference_text,
     growth_text,
     largest_pod_text,
@@ -47,9 +47,9 @@ from kschedctl.reports.overview.pool_wording import (
     pool_name,
     resource_title,
     room_text,
+    share_change_text,
 )
-from kschedctl.reports.overview.subject import overview_subject
-from kschedctl.reports.simulate.model import Load
+from kschedctl.reports.overview.subject import overview_answer, overview_subject
 from kschedctl.reports.table import CellKind, Column, FractionCell, Row, Table, TableBuilder
 from kschedctl.whatif.changes.utilization import PODS
 
@@ -69,7 +69,7 @@ def documents(reports: Iterable[CapacityOverview], context: DocumentContext) -> 
             screen_blocks=list(_screen_blocks(report)),
             key_figures=key_figures(report),
         )
-        yield with_diagnostic(document, overview_subject(report), Answer.of(report), context)
+        yield with_diagnostic(document, overview_subject(report), overview_answer(report), context)
 
 
 def names(reports: Iterable[CapacityOverview]) -> Iterator[str]:
@@ -91,14 +91,14 @@ def _blocks(report: CapacityOverview) -> Iterator[Block]:
         yield from _trend_blocks(report.since)
     if pools:
         yield _pool_table(pools, draws_bars=True)
-    loss_sentences = filter(None, (loss_sentence(pool, with_reason=True) for pool in pools))
+    loss_sentences = filter(None, (loss_sentence(pool.pool, pool.node_loss, with_reason=True) for pool in pools))
     yield FactList.from_pairs(("node loss", sentence) for sentence in loss_sentences)
     if pools and report.changes_fit:
         yield _growth_table(pools)
     yield FactList(list(_limit_facts(report)), is_separate=True)
     for pool in pools:
         limit = pool.growth_after_node_loss.limit if pool.growth_after_node_loss else None
-        if limit and limit.lost_node and (limit.percent or not loss_sentence(pool)):
+        if limit and limit.lost_node and (limit.percent or not loss_sentence(pool.pool, pool.node_loss)):
             yield FactList([Fact("node loss", [_limit_text(limit, [pool])], [(0, limit.fact)])])
     yield FactList.from_pairs(_closing_rows(report))
     yield FactList.from_pairs(already_pending_facts(report.cluster))
@@ -117,15 +117,14 @@ def _pool_table(pools: Sequence[PoolOverview], *, draws_bars: bool) -> Table:
     table.add(Column("nodes", CellKind.NUMBER), lambda pool: pool.nodes)
     fullest = [pool.fullest for pool in pools if pool.resources]
     for resource in dict.fromkeys([*MAIN_RESOURCES, *fullest]):
-        title = PODS if resource == PODS else resource_title(resource).rpartition("/")[2]
         long_title = f"{'CPU' if resource == 'cpu' else resource_title(resource)} requested"
         table.add(
-            Column(title, CellKind.SHARE if draws_bars else CellKind.NUMBER, long_title),
+            Column(column_title(resource), CellKind.SHARE if draws_bars else CellKind.NUMBER, long_title),
             partial(share, resource=resource),
         )
     if any(pool.node_loss for pool in pools):  # reports of earlier releases have neither column
         table.add(Column("usable room"), lambda pool: room_text(pool.room))
-        table.add(Column("node loss"), loss_cell)
+        table.add(Column("node loss"), lambda pool: loss_cell(pool.node_loss, pool.nodes))
     return Table(table.columns, table.rows, "pool", _POOL_ROWS)
 
 
@@ -192,13 +191,15 @@ def _amount_table(pools: Sequence[PoolOverview]) -> Table:
 
 
 def _trend_blocks(trend: CapacityTrend) -> Iterator[Block]:
-    table = TableBuilder(trend.pools)
+    table = TableBuilder(trend.ranked_pools)
     table.add(_POOL, pool_name)
     table.add(Column("nodes", CellKind.NUMBER), lambda pool: change_phrase(pool.nodes_before, pool.nodes_after))
     for resource in MAIN_RESOURCES:
         table.add(Column(f"{resource} requested"), partial(_share_trend, resource))
+    for resource in sorted({pool.fullest for pool in trend.pools}.difference(MAIN_RESOURCES)):
+        table.add(Column(column_title(resource)), partial(share_change_text, resource))
     yield Table(table.columns, table.rows, "pool", _POOL_ROWS)
-    changed = [(pool, workload) for pool in trend.pools for workload in pool.workloads]
+    changed = [(pool, workload) for pool in trend.ranked_pools for workload in pool.workloads]
     if not changed:
         yield FactList.from_pairs([("workloads", "no requests have changed")])
         return
@@ -208,9 +209,8 @@ def _trend_blocks(trend: CapacityTrend) -> Iterator[Block]:
 
 
 def _share_trend(resource: str, pool: PoolTrend) -> str:
-    before = pool.before.get(resource, Load(0, 0))
-    after = pool.after.get(resource, Load(0, 0))
-    shares = change_phrase(*(f"{load.share:.0%}" if load.allocatable else "none" for load in (before, after)))
+    before, after = pool.loads(resource)
+    shares = share_change_text(resource, pool)
     added = after.requested - before.requested
     return f"{shares} ({difference_text(resource, added)})" if added else shares
 

@@ -15,6 +15,8 @@ from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 MAIN_RESOURCES: Final = ("cpu", "memory")
 _LITTLE_ROOM: Final = 10
 """In percent of a pool's requests."""
+_HIGH_SHARE: Final = 0.9
+LIMITS_DOC = doc("The limits of its Karpenter NodePool as `allocatable`, and its nodes' capacity as `requested`.")
 _LOADS = doc("By resource. `pods` are pod slots, and `attachments:DRIVER` is the attach limit of a CSI driver.")
 
 
@@ -61,6 +63,7 @@ class PoolNodeLoss(ReportObject, frozen=True, kw_only=True):
     survives_with_autoscaler: Annotated[bool | None, doc("The result with `--autoscale`, if it was previewed.")] = None
     new_nodes: Annotated[int, doc("The most nodes that the autoscaler adds, if the pool survives with them.")] = 0
     autoscaler: Annotated[str, doc("The autoscaler that adds them.")] = ""
+    doubt: Annotated[Caveat | None, doc("What the input lacks, if `survives` is null for that reason.")] = None
 
 
 class LargestPod(ReportObject, frozen=True, kw_only=True):
@@ -91,6 +94,7 @@ class PoolOverview(ReportObject, frozen=True, kw_only=True):
     placeholders: Annotated[dict[str, int], doc("The part of `resources` that placeholder pods would give up.")] = {}
     pods_without_requests: Annotated[int, doc("Its pods that request neither cpu nor memory.")] = 0
     pods_without_cpu_request: Annotated[int, doc("Its pods that request no cpu.")] = 0
+    limits: Annotated[dict[str, Load], LIMITS_DOC] = {}
 
     @property
     def fullest(self) -> str:
@@ -108,7 +112,14 @@ class PoolOverview(ReportObject, frozen=True, kw_only=True):
     @property
     def is_nearly_full(self) -> bool:
         """Whether the pool has little usable room."""
+        if self.load_share >= _HIGH_SHARE:
+            return True
         return self.room is not None and self.room.percent is not None and self.room.percent < _LITTLE_ROOM
+
+    @property
+    def needs_room(self) -> bool:
+        """Whether the pool is about to run out. Gaps too small for its pods do not matter if nothing in it grows."""
+        return self.is_nearly_full and (self.growth is not None or self.load_share >= _HIGH_SHARE)
 
     @property
     def lacks_spare_node(self) -> bool:
@@ -117,9 +128,9 @@ class PoolOverview(ReportObject, frozen=True, kw_only=True):
 
 
 def _urgency(pool: PoolOverview) -> tuple[bool, bool, float, int]:
-    """Among pools that are at most half full, the one that runs the most matters most."""
+    """Rank a pool. Among those that are at most half full, the one that runs the most matters most."""
     cpu = pool.resources["cpu"].requested if "cpu" in pool.resources else 0
-    return pool.is_nearly_full, pool.lacks_spare_node, max(pool.load_share, 1 / 2), cpu
+    return pool.needs_room, pool.lacks_spare_node, max(pool.load_share, 1 / 2), cpu
 
 
 class WorkloadTrend(ReportObject, frozen=True, kw_only=True):
@@ -130,14 +141,34 @@ class WorkloadTrend(ReportObject, frozen=True, kw_only=True):
     after: Annotated[dict[str, int], doc("Now, by resource.")]
 
 
-class PoolTrend(ReportObject, frozen=True, kw_only=True):
-    """One pool in an earlier snapshot and now."""
+class ComparedPool(ReportObject, frozen=True, kw_only=True):
+    """One pool at two times."""
 
-    pool: Annotated[str, doc("As in `pools`. It may exist only on one side.")]
-    nodes_before: Annotated[int, doc("Its schedulable nodes in the earlier snapshot.")]
-    nodes_after: Annotated[int, doc("Its schedulable nodes now.")]
+    pool: Annotated[str, doc("Its name in the overview. It may exist only on one side.")]
+    nodes_before: Annotated[int, doc("Its schedulable nodes at the earlier time.")]
+    nodes_after: Annotated[int, doc("Its schedulable nodes at the later time.")]
     before: Annotated[dict[str, Load], _LOADS]
     after: Annotated[dict[str, Load], _LOADS]
+
+    @property
+    def fullest(self) -> str:
+        """The resource of which the largest share is requested at the later time."""
+        return max(self.after, key=lambda name: self.after[name].share, default="cpu")
+
+    def loads(self, resource: str) -> tuple[Load, Load]:
+        """Return a resource at both times."""
+        return self.before.get(resource, Load(0, 0)), self.after.get(resource, Load(0, 0))
+
+    def shift(self, resource: str) -> float:
+        """Return how far the requests or the size have moved, as a fraction of the larger size."""
+        before, after = self.loads(resource)
+        moved = max(abs(after.requested - before.requested), abs(after.allocatable - before.allocatable))
+        return moved / max(before.allocatable, after.allocatable, 1)
+
+
+class PoolTrend(ComparedPool, frozen=True, kw_only=True):
+    """One pool in an earlier snapshot and now."""
+
     workloads: Annotated[list[WorkloadTrend], doc("The workloads whose requests in it changed, the most first.")]
 
 
@@ -146,6 +177,11 @@ class CapacityTrend(ReportObject, frozen=True, kw_only=True):
 
     source: Annotated[str, doc("That snapshot.")]
     pools: Annotated[list[PoolTrend], doc("The pools of both, by name.")]
+
+    @property
+    def ranked_pools(self) -> list[PoolTrend]:
+        """The pools, with the one that has changed the most first."""
+        return sorted(self.pools, key=lambda pool: -max(map(pool.shift, (*MAIN_RESOURCES, pool.fullest))))
 
 
 class CapacityOverview(DiagnosedReport, frozen=True, kw_only=True):
@@ -168,7 +204,13 @@ class CapacityOverview(DiagnosedReport, frozen=True, kw_only=True):
     @property
     def ranked_pools(self) -> list[PoolOverview]:
         """The pools, with the one that most needs attention first."""
-        return sorted(self.pools, key=_urgency, reverse=True)
+        return sorted(self.pools, key=lambda pool: (self.stops_growth(pool), _urgency(pool)), reverse=True)
+
+    def stops_growth(self, pool: PoolOverview) -> bool:
+        """Return whether no growth fits, and the workload that is blocked first runs in a pool."""
+        if not (self.growth and self.growth.limit and pool.growth and pool.growth.limit):
+            return False
+        return not self.growth.percent and self.growth.limit.first.workload in pool.growth.limit.workloads
 
     @property
     def changes_fit(self) -> bool:

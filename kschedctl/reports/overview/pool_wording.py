@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from kschedctl.objects.phrases import as_sentence, plural
+from typing import Final
+
+from kschedctl.objects.phrases import as_sentence, change_phrase, plural
 from kschedctl.objects.units import format_total
 from kschedctl.reports.diagnostic.subject import short_name
-from kschedctl.reports.overview.model import Growth, PoolOverview, PoolTrend, UsableRoom
+from kschedctl.reports.overview.model import ComparedPool, Growth, PoolNodeLoss, PoolOverview, UsableRoom
 from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 from kschedctl.whatif.changes.utilization import PODS
 from kschedctl.whatif.growth.pools import ATTACHMENTS
 
+_MAX_ROOM_PERCENT: Final = 200
+"""A higher figure says more about the few requests that a pool has than about its room."""
 
-def pool_name(pool: PoolOverview | PoolTrend) -> str:
+
+def pool_name(pool: PoolOverview | ComparedPool) -> str:
     """Name a pool in a table."""
     return pool.pool or UNNAMED_POOL
 
@@ -57,7 +62,7 @@ def room_text(room: UsableRoom | None) -> str:
     if not room.amount:
         return "none"
     amount = amount_text(room.resource, room.amount)
-    return amount if room.percent is None else f"{amount} (+{room.percent}%)"
+    return amount if room.percent is None or room.percent > _MAX_ROOM_PERCENT else f"{amount} (+{room.percent}%)"
 
 
 def largest_pod_text(pool: PoolOverview) -> str:
@@ -98,32 +103,51 @@ def loss_clause(pool: PoolOverview) -> str:
     return "has pods that cannot move if their node is lost"
 
 
-def loss_cell(pool: PoolOverview) -> str:
-    """Sum up the worst node loss for a table."""
-    loss = pool.node_loss
+def loss_cell(loss: PoolNodeLoss | None, node_count: int) -> str:
+    """Sum up the worst node loss of a pool for a table."""
     if loss is None or loss.survives is None:
         return "unknown"
     if loss.new_nodes:
         return "needs new node"
     if loss.survives:
         return "survives"
-    if pool.nodes == 1:
+    if node_count == 1:
         return "no node left"
     return "lacks capacity" if loss.lacks_capacity else "pods can't move"
 
 
-def loss_sentence(pool: PoolOverview, *, with_reason: bool = False) -> str:
+def loss_sentence(pool: str, loss: PoolNodeLoss | None, *, with_reason: bool = False) -> str:
     """Say what the worst node loss leaves pending, and what the autoscaler changes. Empty if nothing is pending."""
-    loss = pool.node_loss
     if loss is None or loss.first is None:
         return ""
     workloads = short_name(loss.first.workload)
     if others := loss.workloads[1:]:
         workloads += f" and {plural(len(others), 'other workload')}"
-    node = f"{loss.failing_nodes[0]} (pool {pool.pool})" if pool.pool else loss.failing_nodes[0]
+    node = f"{loss.failing_nodes[0]} (pool {pool})" if pool else loss.failing_nodes[0]
     text = f"losing {node} {'may leave' if loss.depends_on_order else 'leaves'} {workloads} short of pods"
     if loss.survives_with_autoscaler:
         text += f" until {loss.autoscaler} adds {plural(loss.new_nodes, 'node')}"
     elif loss.survives_with_autoscaler is False:
         text += ", even with --autoscale"
     return as_sentence(f"{text}: {loss.first.cause.reason}" if with_reason and loss.first.cause.reason else text)
+
+
+def column_title(resource: str) -> str:
+    """Name a resource briefly, as `gpu` for `nvidia.com/gpu`."""
+    return PODS if resource == PODS else resource_title(resource).rpartition("/")[2]
+
+
+def share_change_text(resource: str, pool: ComparedPool) -> str:
+    """Word how full a pool is at two times, as in `69% to 85%`. Empty if it never has the resource."""
+    if resource not in pool.before | pool.after:
+        return ""
+    return change_phrase(*(f"{load.share:.0%}" if load.allocatable else "none" for load in pool.loads(resource)))
+
+
+def limit_clause(pool: PoolOverview) -> str:
+    """Say how far the closest limit of its NodePool lets a pool grow."""
+    resource, limit = min(pool.limits.items(), key=lambda item: item[1].allocatable / item[1].requested)
+    maximum = amount_text(resource, limit.allocatable)
+    if limit.requested >= limit.allocatable:
+        return f"NodePool {pool.pool} has reached its limit of {maximum}"
+    return f"NodePool {pool.pool} may grow from {format_total(resource, limit.requested)} to {maximum}"

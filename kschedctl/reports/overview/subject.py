@@ -4,65 +4,123 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
+from typing import Final
+
+from msgspec.structs import replace
 
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.model import NextStep
-from kschedctl.reports.diagnostic.subject import ScreenSubject, predicted_state, short_name
+from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.follow_up import follow_up_command
-from kschedctl.reports.model import Blocked
-from kschedctl.reports.overview.model import MAIN_RESOURCES, CapacityOverview, CapacityTrend, Growth, PoolOverview
+from kschedctl.reports.model import Blocked, Caveat
+from kschedctl.reports.overview.model import (
+    MAIN_RESOURCES,
+    CapacityOverview,
+    CapacityTrend,
+    Growth,
+    PoolOverview,
+)
 from kschedctl.reports.overview.pool_wording import (
     fullness_clause,
     largest_pod_text,
+    limit_clause,
     loss_clause,
     loss_sentence,
     pool_name,
+    resource_title,
     room_clause,
 )
 from kschedctl.whatif.changes.utilization import PODS
 from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE
 
+_IDLE_SHARE: Final = 0.3
+
+
+def overview_answer(report: CapacityOverview) -> Answer:
+    """Return the causes and fixes. The tables of `--since` show what has changed, so no sentence repeats that."""
+    answer = Answer.of(report)
+    if report.since and any(pool.workloads for pool in report.since.pools):
+        return replace(answer, caveats=[caveat for caveat in answer.caveats if caveat.code != "since-changed"])
+    return answer
+
 
 def overview_subject(report: CapacityOverview) -> ScreenSubject:
-    """Lead with the pool that most needs attention."""
+    """Lead with the pool that most needs attention, or with the one that has changed the most."""
     if not report.pools:
         text = "No node takes ordinary pods: each is cordoned, not ready or in the control plane"
         return ScreenSubject(result=text, question="how much more fits", failure=text)
-    pool = report.ranked_pools[0]
-    summary = _pool_summary(report, pool)
-    fullness = fullness_clause(pool, _title(report, pool))
+    pool = _leading_pool(report)
+    lead = _lead_clause(report, pool)
     outlook = [f"{_title(report, pool)} {room_clause(pool.room)}, and {loss_clause(pool)}."] if pool.room else []
-    result = summary
-    warnings = list(_warnings(report))
-    evidence = [] if report.verdict == "no" else list(_evidence(report, pool))
+    result = _pool_summary(report, pool)
+    failure = f"{lead}, but not all new pods would run"
+    evidence = list(_evidence(report, pool))
+    warnings = list(_pending_warnings(report))
+    if not report.since:
+        warnings += [*_pool_warnings(report, pool), *_warnings(report)]
     if report.simulated_answer() != "yes":
         result = "No growth fits" if report.changes_fit else "The changes do not fit"
-        trend = [f"Since {report.since.source}, {_trend_clause(report.since)}."] if report.since else []
-        warnings = [*outlook, *trend, *warnings]
+        failure = result
     elif report.since:
-        result = f"{fullness}, and the cluster's {_trend_clause(report.since)} since {report.since.source}"
+        result = f"{lead}, and the cluster's {_trend_clause(report.since)} since {report.since.source}"
         evidence = outlook
-        warnings = list(_pending_warnings(report))
     elif report.namespace and report.growth:
+        evidence = [*_limit_evidence(report.growth), f"{result}."]
         result = _growth_clause(report, report.growth)
-        evidence = [*_limit_evidence(report.growth), f"{summary}."]
+    elif all(other.resources and other.load_share < _IDLE_SHARE for other in report.pools):
+        result = _idle_clause(report)
+        evidence = [f"{_pool_summary(report, pool)}.", *evidence]
+    if report.verdict == "no" or report.simulated_answer() != "yes":
+        evidence = []
+        warnings = [*outlook, *warnings]
 
     def state(entry: Blocked) -> str:
-        if report.changes_fit and report.simulated_answer() == "no":
-            return f"{fullness}, and {short_name(entry.workload)} cannot grow"
-        return f"After the changes, {predicted_state(entry)}"
+        if not report.changes_fit or (report.changes and report.simulated_answer() != "no"):
+            return f"After the changes, {predicted_state(entry)}"
+        is_rescued = any(fix.kinds == ["autoscale"] for fix in report.fixes)
+        return f"{lead}, and {short_name(entry.workload)} {'grows only on new nodes' if is_rescued else 'cannot grow'}"
 
     return ScreenSubject(
         result=result,
         question="how much more fits",
-        failure=result if report.simulated_answer() == "no" else "",
+        failure=failure,
         state=state,
         evidence=evidence,
         warnings=warnings,
-        is_qualified=pool.is_nearly_full or bool(report.pending_pods) or bool(loss_sentence(pool)),
+        is_qualified=pool.is_nearly_full or bool(report.pending_pods) or _fails_node_loss(pool),
+        minor_doubts=VERSION_DOUBTS,
         steps=[] if report.fixes else list(_steps(report, pool)),
     )
+
+
+def _leading_pool(report: CapacityOverview) -> PoolOverview:
+    most_urgent = report.ranked_pools[0]
+    if report.since is None or report.stops_growth(most_urgent):
+        return most_urgent
+    pools = {pool.pool: pool for pool in report.pools}
+    changed = (trend.pool for trend in report.since.ranked_pools if trend.before != trend.after)
+    return next((pools[name] for name in changed if name in pools), most_urgent)
+
+
+def _lead_clause(report: CapacityOverview, pool: PoolOverview) -> str:
+    """Say how full a pool is, and how full it was in the earlier snapshot if that differs."""
+    title = _title(report, pool)
+    for trend in report.since.pools if report.since else ():
+        before, after = (f"{load.share:.0%}" for load in trend.loads(trend.fullest))
+        if trend.pool == pool.pool and trend.nodes_before and before != after:
+            return f"{title} went from {before} to {after} full ({resource_title(trend.fullest)})"
+    return fullness_clause(pool, title)
+
+
+def _idle_clause(report: CapacityOverview) -> str:
+    shares = []
+    for resource in MAIN_RESOURCES:
+        loads = [pool.resources[resource] for pool in report.pools if resource in pool.resources]
+        share = sum(load.requested for load in loads) / max(sum(load.allocatable for load in loads), 1)
+        shares.append(f"{share:.0%} of its {resource}")
+    return f"The cluster is mostly free: pods request {' and '.join(shares)}"
 
 
 def _title(report: CapacityOverview, pool: PoolOverview) -> str:
@@ -73,11 +131,34 @@ def _title(report: CapacityOverview, pool: PoolOverview) -> str:
 
 def _pool_summary(report: CapacityOverview, pool: PoolOverview) -> str:
     fullness = fullness_clause(pool, _title(report, pool))
-    return f"{fullness}, {room_clause(pool.room)}, and {loss_clause(pool)}" if pool.room else fullness
+    if pool.room is None:
+        return fullness
+    if pool.node_loss and pool.node_loss.doubt:  # a warning says what is missing
+        return f"{fullness}, and {room_clause(pool.room)}"
+    return f"{fullness}, {room_clause(pool.room)}, and {loss_clause(pool)}"
+
+
+def _fails_node_loss(pool: PoolOverview) -> bool:
+    return pool.node_loss is not None and pool.node_loss.first is not None
+
+
+def _loss_doubt(report: CapacityOverview) -> Caveat | None:
+    return next(filter(None, (pool.node_loss.doubt for pool in report.ranked_pools if pool.node_loss)), None)
+
+
+def _pool_warnings(report: CapacityOverview, leading: PoolOverview) -> Iterator[str]:
+    """Say how far Karpenter may grow the leading pool, and name one more pool that is about to run out."""
+    if leading.limits:
+        yield as_sentence(limit_clause(leading))
+    others = [pool for pool in report.ranked_pools if pool is not leading and pool.needs_room]
+    for pool in others[:1]:
+        fullness = fullness_clause(pool, _title(report, pool))
+        yield f"{fullness}, and {limit_clause(pool)}." if pool.limits else f"{fullness}."
 
 
 def _evidence(report: CapacityOverview, pool: PoolOverview) -> Iterator[str]:
-    if report.growth is not None:
+    # That a few small workloads could grow without limit says nothing about the cluster.
+    if report.growth is not None and (report.growth.limit or report.growing_share >= MIN_GROWING_SHARE):
         yield " ".join([f"{_growth_clause(report, report.growth)}.", *_limit_evidence(report.growth)])
     if pool.largest_pod:
         place = f" in {pool_name(pool)}" if report.pools[1:] else ""
@@ -111,11 +192,14 @@ def _pending_warnings(report: CapacityOverview) -> Iterator[str]:
 
 def _warnings(report: CapacityOverview) -> Iterator[str]:
     """Name the first node loss that fails, and the pods that make the pools look fuller or emptier than they are."""
-    yield from _pending_warnings(report)
-    failing = filter(loss_sentence, report.ranked_pools)
+    if doubt := _loss_doubt(report):
+        yield as_sentence(f"the result of a node loss is unknown, because {doubt.reason}")
+    failing = filter(_fails_node_loss, report.ranked_pools)
     if report.verdict != "no" and (pool := next(failing, None)):
         is_rescued = pool.node_loss is not None and pool.node_loss.survives_with_autoscaler
-        yield loss_sentence(pool, with_reason=not (is_rescued or pool.lacks_spare_node or pool.nodes == 1))
+        yield loss_sentence(
+            pool.pool, pool.node_loss, with_reason=not (is_rescued or pool.lacks_spare_node or pool.nodes == 1)
+        )
     if count := sum(pool.placeholders.get(PODS, 0) for pool in report.pools):
         yield f"The requests of {plural(count, 'placeholder pod')} count as room."
     if without_cpu := sum(pool.pods_without_cpu_request for pool in report.pools):
@@ -136,10 +220,12 @@ def _steps(report: CapacityOverview, pool: PoolOverview) -> Iterator[NextStep]:
         yield NextStep.untested("List the pods that do not fit", command(["simulate"]))
     elif pool.lacks_spare_node and not is_rescued and report.verdict != "no":
         yield NextStep.untested("List the workloads at risk, and their fixes", command(["check"]))
-    elif limit and limit.first.cause.type in SHORTAGES and (pool.is_nearly_full or report.verdict == "no"):
+    elif limit and limit.first.cause.type in SHORTAGES and (pool.is_nearly_full or report.simulated_answer() == "no"):
         selection = f"namespace/{report.namespace}=" if report.namespace else ""
         growth = ["--grow", f"{selection}{limit.percent}%"]
         yield NextStep.untested("If you need more growth, find the nodes", command(["plan"], further_changes=growth))
+    elif (doubt := _loss_doubt(report)) and (step := untested_step(doubt.next_step, doubt.commands, report.cluster)):
+        yield step
 
 
 def _trend_clause(trend: CapacityTrend) -> str:

@@ -7,6 +7,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.well_known import INSTANCE_TYPE
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.free_capacity.build import node_capacities_before_after
 from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation
@@ -58,7 +60,7 @@ def plan_report(
         cost=round(node_plan.cost, 6),
         max_cost=max_cost,
         bound=round_lower_bound(node_plan.lower_bound, has_prices=catalog.priced),
-        nodes=_added_node_reports(node_plan, catalog),
+        nodes=_added_node_reports(node_plan, catalog, has_own_types=not catalog_path),
         not_bought=[
             UselessShape(
                 shape=catalog.shapes[purchase_option.node_type_index].name,
@@ -94,6 +96,7 @@ def plan_report(
         ),
         trials=node_plan.trials,
         all_tried=node_plan.search_finished,
+        tight_cost=node_plan.tight_cost and round(node_plan.tight_cost, 6),
     )
 
 
@@ -109,7 +112,9 @@ def _without_nodes(usage: Utilization, excluded_nodes: set[str]) -> Utilization:
     )
 
 
-def _added_node_reports(node_plan: NodePlanResult, catalog: NodeTypeCatalog) -> list[BoughtNodes]:
+def _added_node_reports(
+    node_plan: NodePlanResult, catalog: NodeTypeCatalog, *, has_own_types: bool
+) -> list[BoughtNodes]:
     existing_nodes = {node.name for node in node_plan.simulation.utilization_before.nodes}
     after = node_plan.simulation.utilization_after
     new_nodes = [node for node in after.nodes if node.name not in existing_nodes]
@@ -124,7 +129,14 @@ def _added_node_reports(node_plan: NodePlanResult, catalog: NodeTypeCatalog) -> 
         node_usages = [usage_by_node[node.name] for node in nodes]
         node_zone = next((node.metadata.first_label(ZONE_KEYS) or "" for node in nodes), "")
         report = bought_nodes(node_type.name, purchase_option.zone, node_count, node_type.price, node_usages)
-        added_node_reports.append(replace(report, node_zone=node_zone, pool=node_type.pool))
+        report = replace(report, node_zone=node_zone, pool=node_type.pool)
+        if nodes and node_type.like:
+            report = replace(report, pool=node_type.pool or node_pool(nodes[0]) or "")
+        if nodes and has_own_types:
+            report = replace(
+                report, instance_type=nodes[0].metadata.labels.get(INSTANCE_TYPE, ""), like=node_type.like
+            )
+        added_node_reports.append(report)
     return added_node_reports
 
 

@@ -19,11 +19,13 @@ from kschedctl.reports.model import (
     SimulatedAnswer,
     failure,
 )
+from kschedctl.reports.overview.model import LIMITS_DOC, ComparedPool, PoolNodeLoss
 from kschedctl.reports.plan_safety import SAFE_PLAN_DOC, PlanSafety
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.simulate.model import (
     ClosedNode,
     EvictedVictim,
+    Load,
     NotCreatedGroup,
     PendingGroup,
     ResourceLoad,
@@ -47,7 +49,28 @@ class BoughtNodes(ReportObject, frozen=True):
     full: Annotated[list[str], doc("Their most utilized resources.")]
     stranded: Annotated[dict[str, float], doc("The unused fraction of each other resource.")]
     node_zone: Annotated[str, doc("The zone that they are in, whatever sets it. Empty if they have none.")] = ""
-    pool: Annotated[str, doc("The existing pool that nodes from a catalog join, if any.")] = ""
+    pool: Annotated[str, doc("The existing pool that the nodes join, if any.")] = ""
+    instance_type: Annotated[str, doc("Without a catalog, the instance type of the copied node, if it has one.")] = ""
+    like: Annotated[str, doc("Without a catalog, the copied node.")] = ""
+
+
+class PlannedPool(ComparedPool, frozen=True, kw_only=True):
+    """One pool today and after a plan."""
+
+    node_loss: Annotated[PoolNodeLoss | None, doc("Its worst node loss afterward. Tried only with `grow`.")] = None
+    limits: Annotated[dict[str, Load], LIMITS_DOC] = {}
+
+
+class GrowthCoverage(ReportObject, frozen=True, kw_only=True):
+    """How much of the cluster's load the change `grow` applies to."""
+
+    percent: Annotated[float, doc("The growth.")]
+    workloads: Annotated[int, doc("The number of workloads that grow.")]
+    share: Annotated[float, doc("Their fraction of today's cpu requests in all pools.")]
+    fixed: Annotated[list[NamedObject], doc("The other workloads that request cpu, the largest first.")]
+    if_all_grow: Annotated[
+        list[PlannedPool], doc("The pools if all requests rose that much. Estimated from their usable room.")
+    ]
 
 
 class UselessShape(ReportObject, frozen=True):
@@ -157,6 +180,9 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     trials: Annotated[int, doc("Number of node combinations simulated.")]
     all_tried: Annotated[bool, doc("Whether the search finished before its limit.")]
     replacement: Annotated[PoolReplacement | None, doc("The result of `--replace-pool`. Null without it.")] = None
+    pools: Annotated[list[PlannedPool], doc("The pools that a successful plan for new pods changes, by name.")] = []
+    growth: Annotated[GrowthCoverage | None, doc("Null unless the only change is growth of all workloads.")] = None
+    tight_cost: Annotated[float | None, doc("The cost of a cheaper plan that fails in some orders of events.")] = None
     safety: PlanSafety = field(default_factory=PlanSafety)
     safe_plan: Annotated[NodePlan | None, SAFE_PLAN_DOC] = None
 

@@ -10,13 +10,23 @@ from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.diagnostic.model import NextStep
-from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state, short_name
+from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
+from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.header import already_pending_warnings
 from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.next_steps import failure_step
 from kschedctl.reports.node_names import failure_phrase
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, UselessShape
+from kschedctl.reports.plan.pools import (
+    coverage_sentences,
+    estimate_clause,
+    estimated_growth,
+    fullness_after,
+    pool_warnings,
+    pools_without_spare_node,
+    purchase_text,
+)
 from kschedctl.reports.plan.warnings import preemption_warnings
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
@@ -46,7 +56,14 @@ def plan_subject(report: NodePlan) -> ScreenSubject:
         failure="No plan found",
         state=lambda entry: f"Even with new nodes, {state_in_plan(report, entry)}",
         evidence=[] if report.verdict == "no" else list(_success_evidence(report)),
-        warnings=[*_warnings(report), *preemption_warnings(report.evictions)],
+        warnings=[
+            *coverage_sentences(report),
+            *pool_warnings(report),
+            *_warnings(report),
+            *preemption_warnings(report.evictions),
+        ],
+        is_qualified=any(pool_warnings(report)) or estimated_growth(report) is not None,
+        minor_doubts=[*VERSION_DOUBTS, "replicas-not-applied"] if estimated_growth(report) else VERSION_DOUBTS,
         steps=list(_steps(report)),
     )
     return with_new_nodes_subject(subject, report.cluster)
@@ -74,13 +91,21 @@ def _result(report: NodePlan) -> str:
         return f"No plan found that survives the loss of {failure_phrase(report.failed, report.rooms)}"
     if unscheduled_count := report.pods - report.placed:
         return f"{unscheduled_count} of {pods} cannot be scheduled even with new nodes"
+    if growth := estimated_growth(report):
+        return f"{estimate_clause(growth)}; {fullness_after(growth.if_all_grow)}"
+    if report.growth and report.pools and report.possible and not report.cluster.scale_up:
+        action = f"Add {purchase_text(report)}" if report.nodes else "No new nodes needed"
+        fullness = fullness_after(report.pools, {added.pool for added in report.nodes})
+        return f"{action} for {report.growth.percent:g}% growth; {fullness}"
     if not report.nodes:
         return f"{'No nodes to add by hand' if report.cluster.scale_up else 'No new nodes needed'}: {pods} scheduled"
     if not report.possible:
         return f"Scheduling {pods} takes {added}, over the limit of {format_price(report.max_cost or 0)}"
     if report.failed_without and not report.pending_without:
-        return f"Add {added} to survive the loss of {failure_phrase(report.failed_without, report.rooms)}"
-    return f"Add {added} to schedule {pods}"
+        return (
+            f"Add {purchase_text(report)} to survive the loss of {failure_phrase(report.failed_without, report.rooms)}"
+        )
+    return f"Add {purchase_text(report)} to schedule {pods}"
 
 
 def _added_nodes_text(report: NodePlan) -> str:
@@ -91,6 +116,14 @@ def _added_nodes_text(report: NodePlan) -> str:
 def _success_evidence(report: NodePlan) -> Iterator[str]:
     """Say why the plan needs nodes, and how close to the optimum it is."""
     if not report.nodes:
+        return
+    if report.tight_cost is not None:
+        tight = (
+            f"nodes for {format_price(report.tight_cost)} per hour"
+            if report.priced and report.tight_cost
+            else plural(round(report.tight_cost), "new node")
+        )
+        yield f"This plan held in every simulated run; with {tight}, it depends on timing."
         return
     for entry in blocked_of_groups((), report.pending_without)[:1]:
         pods = plural(sum(group.count for group in report.pending_without), "pod")
@@ -111,13 +144,16 @@ def _warnings(report: NodePlan) -> Iterator[str]:
         yield "The nodes below were tried, and are not enough."
     elif report.nodes and report.placed < report.pods:
         yield f"The other pods need {_added_nodes_text(report)}."
-    elif report.nodes and not report.priced:
+    elif report.nodes and report.catalogue and not report.priced:
         yield "No prices were given, so the plan has the fewest nodes, and then the smallest."
     yield from already_pending_warnings(report.cluster)
 
 
 def _steps(report: NodePlan) -> Iterator[NextStep]:
     if report.possible:
+        if not report.nodes and any(pools_without_spare_node(report)):
+            command = follow_up_command(["check"], report.cluster, has_changes=True)
+            yield NextStep.untested("List the workloads at risk after the growth, and their fixes", command)
         return
     if report.max_cost is not None and report.cost > report.max_cost:
         yield cost_limit_step(report.cost)

@@ -9,7 +9,11 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod_requests import parse_quantities, to_resource_units
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.products.placeholder_pods import is_placeholder
 from kschedctl.scheduler.cache.arrays import Ints
@@ -150,3 +154,18 @@ def largest_fitting_pod(cluster: ClusterState, nodes: Collection[str]) -> tuple[
     return max(
         candidates.items(), key=lambda item: sorted(item[1][name] / sizes[name] for name in resources), default=None
     )
+
+
+def node_pool_limits(cluster: ClusterState, nodes: Sequence[str]) -> dict[str, ResourceUsage]:
+    """Return the limits of the Karpenter NodePool of some nodes, each with the capacity that counts against it."""
+    name = cluster.nodes.objects[cluster.nodes.row_of[nodes[0]]].metadata.labels.get(NODE_POOL)
+    node_pool = cluster.objects.find(NodePool, name) if name else None
+    if node_pool is None:
+        return {}
+    present = (node for row, node in enumerate(cluster.nodes.objects) if cluster.present.mask[row])
+    sizes = [node.status.capacity for node in present if node.metadata.labels.get(NODE_POOL) == name]
+    limits = {}
+    for resource, limit in parse_quantities(node_pool.spec.limits).items():
+        if used := sum(to_resource_units(resource, parse_quantity(size.get(resource, 0))) for size in sizes):
+            limits[resource] = ResourceUsage(used, to_resource_units(resource, limit))
+    return limits

@@ -15,14 +15,13 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.instance_types.labels import ClusterLabels, zone_from_labels
+from kschedctl.autoscaling.instance_types.labels import zone_from_labels
 from kschedctl.autoscaling.results import NoScaleUpCode
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import plural
-from kschedctl.objects.well_known import ARCH, HOSTNAME
+from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cache.arrays import Floats, Ints
-from kschedctl.scheduler.cache.resource_index import CPU, EPHEMERAL_STORAGE, MEMORY
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
@@ -34,8 +33,10 @@ from kschedctl.whatif.node_planning.column_generation import pattern_lower_bound
 from kschedctl.whatif.node_planning.evolutionary_search import EvolutionarySearch
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lower_bound, meets_requirements
 from kschedctl.whatif.node_planning.mix_trials import MixSimulator, MixTrial
+from kschedctl.whatif.node_planning.order_margin import SimulatedMix, with_order_margin
 from kschedctl.whatif.node_planning.packing_problem import SampleCluster
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
+from kschedctl.whatif.node_planning.type_preferences import fewest_types, node_size_ranks
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.release import Release
@@ -84,17 +85,6 @@ def find_cheapest_mix(
         InputError: An object is invalid.
     """
     return _MixSearch(base_session, options, requirements, observer, decision_inspector).run()
-
-
-def _fewest_types(problem: PackingProblem) -> list[int | None]:
-    """Return limits that leave only the first types needed to fit every pod, since one pool is easiest to grow."""
-    fits = np.array([problem.most[:, problem.shape == shape].any(axis=1) for shape in range(len(problem.limit))])
-    limits: list[int | None] = [0] * len(problem.limit)
-    while fits.any():
-        shape = int((fits @ problem.count).argmax())
-        limits[shape] = problem.limit[shape]
-        fits = fits & ~fits[shape]
-    return limits
 
 
 def _pods_only_for_new_nodes(result: SimulationResult, pods_by_class: Sequence[Sequence[TrackedPod]]) -> Ints:
@@ -164,27 +154,16 @@ class _MixSearch:
             self._required_coverage = packing_problem.most[counts > 0] / counts[counts > 0, None]
         else:
             self._required_coverage = self._full_problem.coverage()
-        self._limits = _fewest_types(packing_problem) if requirements.questions else packing_problem.limit
+        self._limits = fewest_types(packing_problem) if requirements.questions else packing_problem.limit
         self._flat_price = float(packing_problem.price[0]) if len(set(packing_problem.price)) == 1 else 0.0
-        size_ranks = self._node_size_ranks(packing_problem.room)
+        size_ranks = node_size_ranks(
+            self._sample_cluster.nodes, packing_problem.room, base_session.cluster.nodes.objects
+        )
         self._price_by_column = packing_problem.price + self._flat_price * _SIZE_TIE_BREAK * size_ranks
 
     def _key(self, tracked_pod: TrackedPod) -> object:
         """Identify a pod across trials. In a drain or a failure, which replica is left over depends on the mix."""
         return tracked_pod.workload if self._requirements.questions else tracked_pod.name
-
-    def _node_size_ranks(self, node_capacity: Floats) -> Floats:
-        """Rank nodes from 0 to 1 by size. New architectures rank last, because images may not run on them."""
-        known_architectures = ClusterLabels(self._base_session.cluster.nodes.objects).architectures or ("amd64",)
-        architectures = [node.metadata.labels.get(ARCH, known_architectures[0]) for node in self._sample_cluster.nodes]
-        is_new_architecture = np.array([architecture not in known_architectures for architecture in architectures])
-        # One core weighs as much as 8Gi of memory, and any device as much as 16 cores.
-        node_size = (
-            node_capacity[:, CPU] / 1000
-            + node_capacity[:, MEMORY] / 2**33
-            + 16 * node_capacity[:, EPHEMERAL_STORAGE + 1 : -1].clip(0, 8).sum(axis=1)
-        )
-        return np.asarray((node_size / node_size.max(initial=1) + is_new_architecture) / 2)
 
     def run(self) -> NodePlanResult:
         solvers = () if self._requirements.questions else (pattern_lower_bound, cost_lower_bound)
@@ -196,8 +175,13 @@ class _MixSearch:
         except _OutOfTrialsError:
             search_finished = False
         trial = self._cached_trial(self._best_mix)
-        simulation_result = self._best_simulation
-        cost = float(self._full_problem.price @ self._best_mix)
+        cheapest = SimulatedMix(self._best_mix, trial, self._best_simulation)
+        firm = None
+        if self._requirements.wants_all_orders and not (trial.unscheduled or trial.blocker):
+            firm = with_order_margin(cheapest, self._mixes, self._larger_mixes, self._price_by_column)
+        mix, trial, simulation_result = firm or cheapest
+        cost = float(self._full_problem.price @ mix)
+        tight_cost = float(self._full_problem.price @ cheapest.mix)
         has_unplaceable_pods = any(self._key(pod) in self._unplaceable_keys for pod in trial.unscheduled)
         is_open = not (has_unplaceable_pods or self._requirements.questions)
         may_have_plan = is_open and (lower_bounds or self._autoscales)
@@ -212,7 +196,7 @@ class _MixSearch:
         baseline_trial = self._cached_trial(np.zeros_like(self._best_mix))
         return NodePlanResult(
             columns=self._sample_cluster.columns,
-            mix=tuple(self._best_mix.tolist()),
+            mix=tuple(mix.tolist()),
             cost=cost,
             # A plan below the bound has freed capacity in a way that the relaxation does not know.
             lower_bound=None
@@ -228,6 +212,8 @@ class _MixSearch:
             unusable_nodes=self._sample_cluster.unusable_nodes(trial.pods),
             unscheduled_without_new_nodes=baseline_trial.unscheduled,
             failed_domains_without_new_nodes=baseline_trial.failed,
+            holds_in_all_orders=firm is not None,
+            tight_cost=tight_cost if tight_cost < cost else None,
         )
 
     def _search(self, relaxed_solution: Ints, cost_bound: float) -> None:
@@ -287,7 +273,8 @@ class _MixSearch:
         cost_limit = self._price_by_column @ self._best_mix if self._is_solved else inf
         round_count = 0
         while self._price_by_column @ node_mix < cost_limit and (deficit := self._deficit(node_mix)) != _NO_DEFICIT:
-            larger_mixes = islice(self._larger_mixes(node_mix, 1 + round_count // 3), max_attempts)
+            additions = self._larger_mixes(node_mix, self._cached_trial(node_mix), 1 + round_count // 3)
+            larger_mixes = islice(additions, max_attempts)
             affordable_mixes = (mix for mix in larger_mixes if self._price_by_column @ mix < cost_limit)
             improved_mix = next((mix for mix in affordable_mixes if self._deficit(mix) < deficit), None)
             if improved_mix is None:
@@ -295,9 +282,8 @@ class _MixSearch:
             node_mix = improved_mix
             round_count = round_count + 1
 
-    def _larger_mixes(self, node_mix: Ints, demand_factor: int) -> Iterator[Ints]:
+    def _larger_mixes(self, node_mix: Ints, mix_trial: MixTrial, demand_factor: int = 1) -> Iterator[Ints]:
         """Yield ever more generous additions for the pods that a mix leaves unscheduled."""
-        mix_trial = self._cached_trial(node_mix)
         unscheduled = mix_trial.worst_case_unscheduled
         problem = self._packing_problem([pod for pod in unscheduled if not pod.blocked_by_quota])
         problem = replace(problem, count=problem.count * demand_factor)

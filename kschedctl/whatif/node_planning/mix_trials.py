@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
+from math import inf
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -17,7 +18,8 @@ from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.phases import with_new_nodes
 from kschedctl.whatif.node_planning.packing_problem import NodeTypeInZone
 from kschedctl.whatif.node_planning.requirements import PlanRequirements
-from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.orders import Course, OrderComparison, Question, attempts, can_repeat, compare_orders
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.simulate import SimulationResult, simulate
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
@@ -60,6 +62,9 @@ class MixSimulator:
         self._requirements = requirements
         self._columns = columns
         self._headroom_changes = headroom_changes
+        self._tolerance = FailureTolerance(
+            requirements.survive_nodes, requirements.survive_zones, requirements.fail_mode
+        )
 
     def simulate(
         self, node_mix: Ints, decision_inspector: DecisionInspector | None = None
@@ -94,13 +99,27 @@ class MixSimulator:
             rollout = result.stuck_rollouts[0]
             blocker = f"the rollout of {rollout.workload} is stuck: {rollout.stuck}"
             return trial_with(blocker=blocker), result
-        tolerance = FailureTolerance(requirements.survive_nodes, requirements.survive_zones, requirements.fail_mode)
-        if fatal_failures := list(tolerance.fatal_failures(result.simulator)):
+        if fatal_failures := list(self._tolerance.fatal_failures(result.simulator)):
             first = fatal_failures[0]
             worst = max(fatal_failures, key=lambda failure: len(failure.pending))
             stranded_pods = [pod for failure in fatal_failures for pod in failure.pending]
             return trial_with(stranded_pods, worst.pending, first.failed, first.skip_reason), result
         return trial_with(), result
+
+    def failing_order(self, planned: SimulationResult) -> OrderComparison | None:
+        """Repeat a successful mix in other orders of events, until one fails."""
+        session = self._base_session
+        for question in order_trials(session, self._options, planned, self._tolerance):
+            comparison = compare_orders(question, session, self._options, planned.spec, None, counts_failures=False)
+            if comparison is not None:
+                return comparison
+        return None
+
+    def pending_in_order(self, comparison: OrderComparison, planned: SimulationResult) -> float:
+        """Count the pods that a mix leaves pending in the order in which another mix has failed."""
+        orders = [comparison.failure.order]
+        (attempt,) = attempts(comparison.question, self._base_session, self._options, planned.spec, orders)
+        return len(attempt.result.pending) if attempt.result else inf
 
     def _ask_questions(self, node_additions: Sequence[Change]) -> tuple[MixTrial, SimulationResult]:
         requirements = self._requirements
@@ -115,3 +134,15 @@ class MixSimulator:
         pods = [pod for result_pods in pods_by_result for pod in result_pods]
         held_back = sum(result.held_back + len(result.not_created) for result in results)
         return MixTrial(pods, pods, pods, max(pods_by_result, key=len), held_back=held_back), results[0]
+
+
+def order_trials(
+    session: Session, options: SchedulingOptions, planned: SimulationResult, failure_tolerance: FailureTolerance
+) -> list[Question]:
+    """Return what to try in other orders. The cheapest plan is tight by design."""
+    if not can_repeat(session, options, planned.spec):
+        return []
+    survived: list[FatalFailure] = []
+    next(failure_tolerance.fatal_failures(planned.simulator, on_survived=survived.append), None)
+    main = Question(passed=Course.of(planned, passes=True) if planned.succeeds else None)
+    return [main, *failure_tolerance.tight_trials(survived)]

@@ -35,6 +35,7 @@ class PlanRequirements(Struct, frozen=True):
             added before the changes of `spec`, and the search uses as few of the types as it can.
         first_results: The results of the `questions`, or else of `spec`, without new nodes, if they are known.
         keeps_margin: Stop at the first mix with which the `questions` succeed, even if a smaller one would do.
+        wants_all_orders: Add nodes until the mix also holds in other orders of events.
     """
 
     spec: SimulationSpec
@@ -48,6 +49,7 @@ class PlanRequirements(Struct, frozen=True):
     questions: Sequence[Question] = ()
     first_results: Sequence[SimulationResult] = ()
     keeps_margin: bool = False
+    wants_all_orders: bool = False
 
 
 class NodePlanResult(Struct, frozen=True):
@@ -69,6 +71,8 @@ class NodePlanResult(Struct, frozen=True):
         unscheduled_without_new_nodes: The pods left unscheduled without new nodes.
         failed_domains_without_new_nodes: The nodes or zones whose failure leaves them unscheduled. Empty if no
             failure is needed.
+        holds_in_all_orders: Whether the mix is known to hold in every order of events that is worth trying.
+        tight_cost: The cost of a cheaper mix that holds only in some orders, if one was found.
     """
 
     columns: Sequence[NodeTypeInZone]
@@ -85,6 +89,8 @@ class NodePlanResult(Struct, frozen=True):
     unusable_nodes: Sequence[str] = ()
     unscheduled_without_new_nodes: Sequence[TrackedPod] = ()
     failed_domains_without_new_nodes: tuple[str, ...] = ()
+    holds_in_all_orders: bool = False
+    tight_cost: float | None = None
 
     @property
     def meets_requirements(self) -> bool:

@@ -1,0 +1,131 @@
+"""The words for the pools after a plan that adds nodes: what it buys, how full they are, and what has not grown."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
+from functools import partial
+
+from kschedctl.objects.phrases import change_phrase, plural
+from kschedctl.objects.units import format_total
+from kschedctl.reports.diagnostic.subject import short_name
+from kschedctl.reports.overview.model import MAIN_RESOURCES
+from kschedctl.reports.overview.pool_wording import (
+    amount_text,
+    column_title,
+    loss_cell,
+    loss_sentence,
+    pool_name,
+    resource_title,
+    share_change_text,
+)
+from kschedctl.reports.plan.model import GrowthCoverage, NodePlan, PlannedPool
+from kschedctl.reports.prices import format_price
+from kschedctl.reports.sentences import join_names
+from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
+from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE
+
+
+def purchase_text(report: NodePlan) -> str:
+    """Word the new nodes, as in `2 m6i.large nodes (0.20 per hour) to pool general`."""
+    by_pool: Counter[str] = Counter()
+    for added in report.nodes:
+        by_pool[added.pool] += added.count
+    first = report.nodes[0]
+    text = plural(by_pool.total(), "node")
+    if len({added.instance_type or added.shape for added in report.nodes}) == 1:
+        if first.like and not first.instance_type:
+            text += f" like {first.like}"
+        else:
+            text = plural(by_pool.total(), f"{first.instance_type or first.shape} node")
+    if report.priced:
+        text += f" ({format_price(report.cost)} per hour)"
+    if "" in by_pool:
+        return text
+    if len(by_pool) == 1:
+        return f"{text} to pool {first.pool}"
+    return f"{text}, {join_names([f'{count} to pool {pool}' for pool, count in by_pool.most_common()])},"
+
+
+def _ranked(pools: Sequence[PlannedPool]) -> list[PlannedPool]:
+    """Put the pools that get nodes first, and then the fullest."""
+    return sorted(pools, key=lambda pool: (pool.nodes_after <= pool.nodes_before, -pool.after[pool.fullest].share))
+
+
+def fullness_after(pools: Sequence[PlannedPool], named_pools: Collection[str] = ()) -> str:
+    """Say how full the pool that matters most ends up. The sentence already has the `named_pools`."""
+    pool = _ranked(pools)[0]
+    subject = f"pool {pool.pool} is" if pool.pool else "the workers are"
+    if pool.pool and list(named_pools) == [pool.pool]:
+        subject = "the pool is"
+    return f"{subject} then {pool.after[pool.fullest].share:.0%} full ({resource_title(pool.fullest)})"
+
+
+def estimated_growth(report: NodePlan) -> GrowthCoverage | None:
+    """Return the growth if so little of the load has grown that "no new nodes" would mislead."""
+    growth = report.growth
+    if growth is None or report.nodes or report.cluster.scale_up:
+        return None
+    return growth if growth.if_all_grow and growth.share < MIN_GROWING_SHARE else None
+
+
+def estimate_clause(growth: GrowthCoverage) -> str:
+    """Say how many nodes it takes if all requests grow, and not only the replicas that follow the load."""
+    count = sum(pool.nodes_after - pool.nodes_before for pool in growth.if_all_grow)
+    nodes = f"about {plural(count, 'new node')}" if count else "no new nodes"
+    return f"{growth.percent:g}% more of all requests would need {nodes}"
+
+
+def coverage_sentences(report: NodePlan) -> Iterator[str]:
+    """Say which part of the load has grown."""
+    growth = report.growth
+    if growth is None:
+        return
+    share = f"{growth.share:.0%}" if growth.share >= 0.01 else "under 1%"
+    grown = f"{plural(growth.workloads, 'workload')} with {share} of the requested cpu"
+    if estimated_growth(report):
+        yield "That is an estimate from each pool's present mix of pods."
+        if growth.workloads:
+            yield f"Replicas grow only in {grown}, and those fit today's nodes."
+        yield f"To simulate a workload of a fixed size, use --grow NAMESPACE/KIND/NAME={growth.percent:g}%."
+    elif growth.fixed:
+        yield f"Replicas grow in {grown}, but not in {join_names(list(map(short_name, growth.fixed)), 2)}."
+        if growth.share < MIN_GROWING_SHARE:
+            yield f"{estimate_clause(growth)}."
+
+
+def pools_without_spare_node(report: NodePlan) -> Iterator[PlannedPool]:
+    """Yield the pools that end up too full to lose a node, unless an autoscaler makes up for it."""
+    for pool in _ranked(report.pools):
+        if pool.node_loss and pool.node_loss.lacks_capacity and not pool.node_loss.survives_with_autoscaler:
+            yield pool
+
+
+def pool_warnings(report: NodePlan) -> Iterator[str]:
+    """Name the NodePool limits that the new nodes exceed, and the first pool that has no node to spare."""
+    for pool in report.pools:
+        for resource, limit in pool.limits.items():
+            if pool.nodes_after > pool.nodes_before and limit.requested > limit.allocatable:
+                amounts = (
+                    f"from {format_total(resource, limit.allocatable)} to {amount_text(resource, limit.requested)}"
+                )
+                yield f"The limit of NodePool {pool.pool} must rise {amounts}."
+    if tight := next(pools_without_spare_node(report), None):
+        subject = f"Pool {tight.pool}" if tight.pool else "The cluster"
+        yield f"{subject} then has no spare node. {loss_sentence('', tight.node_loss)}"
+
+
+def pool_tables(report: NodePlan) -> Iterator[Table]:
+    """Tabulate the pools that change, today and afterward."""
+    estimate = estimated_growth(report)
+    pools = _ranked(estimate.if_all_grow if estimate else report.pools)
+    if not pools:
+        return
+    table = TableBuilder(pools)
+    table.add(Column("pool", CellKind.NAME_CUT), pool_name)
+    table.add(Column("nodes", CellKind.NUMBER), lambda pool: change_phrase(pool.nodes_before, pool.nodes_after))
+    for resource in dict.fromkeys([*MAIN_RESOURCES, *(pool.fullest for pool in pools)]):
+        table.add(Column(column_title(resource)), partial(share_change_text, resource))
+    if any(pool.node_loss for pool in pools):
+        table.add(Column("node loss then"), lambda pool: loss_cell(pool.node_loss, pool.nodes_after))
+    yield Table(table.columns, table.rows, row_noun="pool")

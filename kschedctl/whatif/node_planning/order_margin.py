@@ -1,0 +1,78 @@
+"""Add nodes to the cheapest mix until it holds in every order of events that is tried.
+
+The search packs the pods tightly in one order, so its best mix often fails in another. Repeating each of its trials
+would multiply their cost. Only the result is repeated, and gets nodes for the pods that another order leaves over.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import islice
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from kschedctl.scheduler.cache.arrays import Floats, Ints
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.node_planning.mix_trials import MixSimulator, MixTrial
+from kschedctl.whatif.simulate import SimulationResult
+
+_MAX_ROUNDS: Final = 8
+_ADDITIONS_PER_ROUND: Final = 4
+_MAX_REMOVAL_TRIALS: Final = 6
+
+
+class SimulatedMix(NamedTuple):
+    """A mix, with its trial and simulation in the order of the input."""
+
+    mix: Ints
+    trial: MixTrial
+    result: SimulationResult
+
+
+def with_order_margin(
+    cheapest: SimulatedMix,
+    mixes: MixSimulator,
+    larger_mixes: Callable[[Ints, MixTrial], Iterator[Ints]],
+    prices: Floats,
+) -> SimulatedMix | None:
+    """Return a mix that holds in all orders, or None if more nodes do not bring that about.
+
+    `larger_mixes` yields additions for the pods that a trial leaves unscheduled, the cheapest first.
+    """
+    current = cheapest
+    for _ in range(_MAX_ROUNDS):
+        comparison = mixes.failing_order(current.result)
+        if comparison is None:
+            return current if current is cheapest else _without_spare_nodes(current, cheapest.mix, mixes, prices)
+        failure = comparison.failure.result
+        left_over: Sequence[TrackedPod] = failure.pending if failure else ()
+        if not left_over:
+            return None
+        failed_trial = MixTrial([], [], worst_case_unscheduled=left_over)
+        for mix in islice(larger_mixes(current.mix, failed_trial), _ADDITIONS_PER_ROUND):
+            larger = _passing(mix, mixes)
+            if larger and mixes.pending_in_order(comparison, larger.result) < len(left_over):
+                current = larger
+                break
+        else:
+            return None
+    return None
+
+
+def _passing(mix: Ints, mixes: MixSimulator) -> SimulatedMix | None:
+    trial, result = mixes.simulate(mix)
+    return None if trial.unscheduled or trial.blocker else SimulatedMix(mix, trial, result)
+
+
+def _without_spare_nodes(firm: SimulatedMix, cheapest: Ints, mixes: MixSimulator, prices: Floats) -> SimulatedMix:
+    """Drop the nodes that later additions have made unnecessary, the most expensive first."""
+    columns = sorted(np.flatnonzero(firm.mix), key=lambda column: -prices[column])
+    for column in columns[:_MAX_REMOVAL_TRIALS]:
+        mix = firm.mix - (np.arange(len(prices)) == column)
+        if prices @ mix < prices @ cheapest or np.array_equal(mix, cheapest):
+            continue
+        smaller = _passing(mix, mixes)
+        if smaller and mixes.failing_order(smaller.result) is None:
+            firm = smaller
+    return firm
