@@ -159,6 +159,7 @@ def _plan(
         question.fail_mode,
         first_results=[] if question.headroom else first_results,
         wants_all_orders=True,
+        max_cost=question.max_cost,
     )
     node_plan = find_cheapest_mix(cluster.session, prepared.scheduling, requirements, inspector.inspect, observer)
     planned = node_plan.simulation

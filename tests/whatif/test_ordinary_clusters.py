@@ -1,5 +1,8 @@
 """The overview and `check` tell load from what is not: single replicas, fixed stores and placeholders."""
 
+import json
+from pathlib import Path
+
 import pytest
 
 from tests.support import cli
@@ -186,3 +189,25 @@ def test_margin_is_not_lost_if_timing_decides_before_and_after(new_host, is_lost
     (scenario,) = Case("gate", cluster, release).report()["scenarios"]
 
     assert bool(scenario["impact"]["lostMargins"]) == is_lost
+
+
+def two_pools(web_cpu):
+    """Return a pool that is nearly full but does not grow, and one that runs `web`."""
+    cluster = [labeled(m.node(name), {"pool": "apps" if name in "cd" else "addons"}) for name in "abcd"]
+    web = app("web", "c", "d", cpu=web_cpu, pod={"nodeSelector": {"pool": "apps"}})
+    return [*cluster, *singles(a=[3800], b=[3800]), *web]
+
+
+def test_headline_names_the_pool_of_the_workload_that_cannot_grow():
+    case = Case("capacity --no-fixes", two_pools(2500))
+
+    assert case.report()["verdict"] == "no"
+    assert "Pool apps" in cli.run(*case.arguments, "-q").stdout
+
+
+def test_since_leads_with_the_pool_that_has_changed():
+    Path("earlier.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": two_pools(400)}))
+    case = Case("capacity --since earlier.json", two_pools(1000))
+
+    assert [len(pool["workloads"]) for pool in case.report()["since"]["pools"]] == [0, 1]
+    assert "Pool apps went from 10% to 25%" in cli.run(*case.arguments, "-q").stdout

@@ -139,6 +139,8 @@ def column_title(resource: str) -> str:
 
 def share_change_text(resource: str, pool: ComparedPool) -> str:
     """Word how full a pool is at two times, as in `69% to 85%`. Empty if it never has the resource."""
+    if not pool.before and resource in pool.after:
+        return f"{pool.after[resource].share:.0%}"
     if resource not in pool.before | pool.after:
         return ""
     return change_phrase(*(f"{load.share:.0%}" if load.allocatable else "none" for load in pool.loads(resource)))

@@ -22,7 +22,7 @@ from kschedctl.reports.header import already_pending_facts, header_line
 from kschedctl.reports.key_figures import plan_key_figures
 from kschedctl.reports.plan import replacement
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, PoolReplacement
-from kschedctl.reports.plan.pools import pool_tables
+from kschedctl.reports.plan.pools import is_about_pools, pool_tables, purchase_table
 from kschedctl.reports.plan.subject import plan_answer, plan_subject
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.scale_up.document import (
@@ -55,6 +55,7 @@ def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
     report = report.safe_plan or report
     if report.replacement is not None:
         return _replacement_document(report, report.replacement, context)
+    nodes_table = purchase_table if is_about_pools(report) else _added_nodes_table
     report_document = ReportDocument(
         header_line=header_line(report, context.now),
         nodes=report.rooms,
@@ -63,7 +64,7 @@ def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
         key_figures=[*plan_key_figures(report), *scale_up_figures(report.cluster)],
         blocks=list(_blocks(report)),
         screen_blocks=[
-            *([_added_nodes_table(report, shows_usage=not report.pools)] if report.nodes else []),
+            *([nodes_table(report)] if report.nodes else []),
             *pool_tables(report),
             FactList.from_pairs(_note_rows(report)),
         ],
@@ -114,7 +115,7 @@ def _build_charts(report: NodePlan) -> list[Chart]:
 def _blocks(report: NodePlan) -> Iterator[Block]:
     yield from scale_up_blocks(report.cluster)
     if report.nodes:
-        yield _added_nodes_table(report, shows_usage=True)
+        yield _added_nodes_table(report)
     yield from pool_tables(report)
     yield FactList.from_pairs([*_note_rows(report), *_background_rows(report), *already_pending_facts(report.cluster)])
     if unplaceable_groups := [group for group in report.homeless if not group.already_pending]:
@@ -129,7 +130,7 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
     )
 
 
-def _added_nodes_table(report: NodePlan, *, shows_usage: bool) -> Table:
+def _added_nodes_table(report: NodePlan) -> Table:
     has_zones = any(added_nodes.zone or added_nodes.node_zone for added_nodes in report.nodes)
     has_pools = any(added_nodes.pool for added_nodes in report.nodes)
     columns = [
@@ -138,7 +139,9 @@ def _added_nodes_table(report: NodePlan, *, shows_usage: bool) -> Table:
         *([Column("pool", CellKind.NAME_CUT)] if has_pools else []),
         *([Column("zone", CellKind.NAME)] if has_zones else []),
         *([Column("hourly", CellKind.NUMBER)] if report.priced else []),
-        *([Column("pods", CellKind.NUMBER), Column("limited by"), Column("unused")] if shows_usage else []),
+        Column("pods", CellKind.NUMBER),
+        Column("limited by"),
+        Column("unused"),
     ]
 
     def added_nodes_row(added_nodes: BoughtNodes) -> Row:
@@ -150,8 +153,7 @@ def _added_nodes_table(report: NodePlan, *, shows_usage: bool) -> Table:
         cells += [added_nodes.pool or "<new>"] if has_pools else []
         cells += [added_nodes.zone or added_nodes.node_zone or "<none>"] if has_zones else []
         cells += [format_price(added_nodes.cost)] if report.priced else []
-        cells += [added_nodes.pods, ", ".join(added_nodes.full), unused_text] if shows_usage else []
-        return Row(cells)
+        return Row([*cells, added_nodes.pods, ", ".join(added_nodes.full), unused_text])
 
     rows = [added_nodes_row(added_nodes) for added_nodes in report.nodes]
     return Table(columns, rows, row_noun="node type")

@@ -9,6 +9,7 @@ from functools import partial
 from kschedctl.objects.phrases import change_phrase, plural
 from kschedctl.objects.units import format_total
 from kschedctl.reports.diagnostic.subject import short_name
+from kschedctl.reports.grouping import grouped
 from kschedctl.reports.overview.model import MAIN_RESOURCES
 from kschedctl.reports.overview.pool_wording import (
     amount_text,
@@ -19,7 +20,7 @@ from kschedctl.reports.overview.pool_wording import (
     resource_title,
     share_change_text,
 )
-from kschedctl.reports.plan.model import GrowthCoverage, NodePlan, PlannedPool
+from kschedctl.reports.plan.model import BoughtNodes, GrowthCoverage, NodePlan, PlannedPool
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
@@ -102,24 +103,52 @@ def pools_without_spare_node(report: NodePlan) -> Iterator[PlannedPool]:
 
 
 def pool_warnings(report: NodePlan) -> Iterator[str]:
-    """Name the NodePool limits that the new nodes exceed, and the first pool that has no node to spare."""
+    """Name the NodePool limits that the new nodes exceed, or else the first pool that has no node to spare."""
+    raised = []
     for pool in report.pools:
         for resource, limit in pool.limits.items():
             if pool.nodes_after > pool.nodes_before and limit.requested > limit.allocatable:
-                amounts = (
-                    f"from {format_total(resource, limit.allocatable)} to {amount_text(resource, limit.requested)}"
-                )
-                yield f"The limit of NodePool {pool.pool} must rise {amounts}."
-    if tight := next(pools_without_spare_node(report), None):
+                present = format_total(resource, limit.allocatable)
+                raised.append(f"{pool.pool} from {present} to {amount_text(resource, limit.requested)}")
+    if raised:
+        yield f"First raise the NodePool limit of {', and of '.join(raised)}."
+    elif tight := next(pools_without_spare_node(report), None):
         subject = f"Pool {tight.pool}" if tight.pool else "The cluster"
         yield f"{subject} then has no spare node. {loss_sentence('', tight.node_loss)}"
+
+
+def is_about_pools(report: NodePlan) -> bool:
+    """Return whether a plan fills or enlarges existing pools, and does not just list machines to buy."""
+    return report.growth is not None or (bool(report.pools) and all(pool.nodes_before for pool in report.pools))
+
+
+def purchase_table(report: NodePlan) -> Table:
+    """Tabulate the new nodes with one row for each type in a pool, so that a screen holds them all."""
+
+    def zones_text(same: Sequence[BoughtNodes]) -> str:
+        if len(same) == 1:
+            return same[0].node_zone
+        if len({added.count for added in same}) == 1:
+            return f"{same[0].count} each in {', '.join(added.node_zone for added in same)}"
+        return ", ".join(f"{added.count} in {added.node_zone}" for added in same)
+
+    table = TableBuilder(list(grouped(report.nodes, lambda added: (added.pool, added.shape))))
+    table.add(Column("add", CellKind.NUMBER), lambda same: sum(added.count for added in same))
+    table.add(Column("node type", CellKind.NAME_CUT), lambda same: same[0].instance_type or same[0].shape)
+    if any(added.pool for added in report.nodes):
+        table.add(Column("pool", CellKind.NAME_CUT), lambda same: same[0].pool or "<new>")
+    if report.priced:
+        table.add(Column("hourly", CellKind.NUMBER), lambda same: format_price(sum(added.cost for added in same)))
+    if any(added.node_zone for added in report.nodes):
+        table.add(Column("zone"), zones_text)
+    return Table(table.columns, table.rows, row_noun="node type")
 
 
 def pool_tables(report: NodePlan) -> Iterator[Table]:
     """Tabulate the pools that change, today and afterward."""
     estimate = estimated_growth(report)
     pools = _ranked(estimate.if_all_grow if estimate else report.pools)
-    if not pools:
+    if not is_about_pools(report) or not pools:
         return
     table = TableBuilder(pools)
     table.add(Column("pool", CellKind.NAME_CUT), pool_name)

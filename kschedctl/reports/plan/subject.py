@@ -119,11 +119,12 @@ def _success_evidence(report: NodePlan) -> Iterator[str]:
         return
     if report.tight_cost is not None:
         tight = (
-            f"nodes for {format_price(report.tight_cost)} per hour"
-            if report.priced and report.tight_cost
-            else plural(round(report.tight_cost), "new node")
+            f"{format_price(report.tight_cost)} per hour"
+            if report.priced
+            else plural(round(report.tight_cost), "node")
         )
-        yield f"This plan held in every simulated run; with {tight}, it depends on timing."
+        alternative = f"a plan for {tight}" if report.tight_cost else "today's nodes alone"
+        yield f"This held in every simulated run; {alternative} did not."
         return
     for entry in blocked_of_groups((), report.pending_without)[:1]:
         pods = plural(sum(group.count for group in report.pending_without), "pod")

@@ -32,12 +32,11 @@ from kschedctl.whatif.node_planning import mix_proposals
 from kschedctl.whatif.node_planning.column_generation import pattern_lower_bound
 from kschedctl.whatif.node_planning.evolutionary_search import EvolutionarySearch
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lower_bound, meets_requirements
-from kschedctl.whatif.node_planning.mix_trials import MixSimulator, MixTrial
+from kschedctl.whatif.node_planning.mix_trials import MixSimulator, MixTrial, pods_only_for_new_nodes
 from kschedctl.whatif.node_planning.order_margin import SimulatedMix, with_order_margin
 from kschedctl.whatif.node_planning.packing_problem import SampleCluster
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.node_planning.type_preferences import fewest_types, node_size_ranks
-from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.release import Release
 
@@ -85,13 +84,6 @@ def find_cheapest_mix(
         InputError: An object is invalid.
     """
     return _MixSearch(base_session, options, requirements, observer, decision_inspector).run()
-
-
-def _pods_only_for_new_nodes(result: SimulationResult, pods_by_class: Sequence[Sequence[TrackedPod]]) -> Ints:
-    """Count each class's pods, int64 (C,), of the workloads that got no node and whose rollout would free none."""
-    exempt = {pod.workload for pod in result.tasks if pod.placed} | {rollout.workload for rollout in result.rollouts}
-    waiting = {pod for pod in result.tasks if pod.workload not in exempt}
-    return np.array([len(waiting.intersection(pods)) for pods in pods_by_class], np.int64)
 
 
 class _MixSearch:
@@ -150,7 +142,7 @@ class _MixSearch:
         if self._autoscales:  # the relaxation does not know their nodes, so it rules nothing out
             self._required_coverage: Floats = np.zeros((0, len(zones)))
         elif requirements.questions:  # it does not know drains and failures, so only some pods count
-            counts = _pods_only_for_new_nodes(self._best_simulation, pods_by_class) * long_running_mask
+            counts = pods_only_for_new_nodes(self._best_simulation, pods_by_class) * long_running_mask
             self._required_coverage = packing_problem.most[counts > 0] / counts[counts > 0, None]
         else:
             self._required_coverage = self._full_problem.coverage()
@@ -176,9 +168,7 @@ class _MixSearch:
             search_finished = False
         trial = self._cached_trial(self._best_mix)
         cheapest = SimulatedMix(self._best_mix, trial, self._best_simulation)
-        firm = None
-        if self._requirements.wants_all_orders and not (trial.unscheduled or trial.blocker):
-            firm = with_order_margin(cheapest, self._mixes, self._larger_mixes, self._price_by_column)
+        firm = self._firm_mix(cheapest)
         mix, trial, simulation_result = firm or cheapest
         cost = float(self._full_problem.price @ mix)
         tight_cost = float(self._full_problem.price @ cheapest.mix)
@@ -215,6 +205,14 @@ class _MixSearch:
             holds_in_all_orders=firm is not None,
             tight_cost=tight_cost if tight_cost < cost else None,
         )
+
+    def _firm_mix(self, cheapest: SimulatedMix) -> SimulatedMix | None:
+        """Return a mix that holds in all orders, if one is wanted and affordable."""
+        if not self._requirements.wants_all_orders or cheapest.trial.unscheduled or cheapest.trial.blocker:
+            return None
+        firm = with_order_margin(cheapest, self._mixes, self._larger_mixes, self._price_by_column)
+        max_cost = self._requirements.max_cost
+        return firm if firm and (max_cost is None or self._full_problem.price @ firm.mix <= max_cost) else None
 
     def _search(self, relaxed_solution: Ints, cost_bound: float) -> None:
         if self._is_solved:

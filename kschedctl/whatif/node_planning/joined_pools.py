@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.instance_types.estimates import allocatable_of
 from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod_requests import pod_requests
@@ -21,6 +22,7 @@ from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.well_known import ARCH
 from kschedctl.observer import Observer
+from kschedctl.products.accelerators import names_accelerator
 from kschedctl.products.node_types import RESERVATIONS
 from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.scheduler.cache.mutation.platform_admission import detect_platform
@@ -82,15 +84,19 @@ def with_joined_pools(
     pools = _joinable_pools(result, file)
     offers = list(catalog.shapes)
     if main_pool := _main_pool(pools):
-        in_main_pool = {node_type.name: main_pool.offer(node_type) for node_type in plain}
-        offers = [in_main_pool.get(node_type.name) or node_type for node_type in offers]
+        joined = {}
+        for node_type in plain:
+            home = _accelerator_pool(node_type, pools) or main_pool
+            joined[node_type.name] = home.offer(node_type)
+        offers = [joined.get(node_type.name) or node_type for node_type in offers]
     unmet = _unmet_demands(result, offers, for_failures=for_failures)
     for pool in pools:
         demands = [demand for demand in unmet if any(map(demand.is_own, pool.members))]
         for offer in pool.offers_for(plain, demands) if demands and pool is not main_pool else ():
             # A limit counts all nodes of a type, so such a type is offered only once.
             offers = [other for other in offers if offer.limit is None or other.name != offer.name]
-            offers.append(offer)
+            if offer not in offers:
+                offers.append(offer)
     places = {node_type.name: place for node_type, place in zip(catalog.shapes, catalog.places, strict=False)}
     return replace(catalog, shapes=tuple(offers), places=tuple(places[offer.name] for offer in offers))
 
@@ -131,9 +137,20 @@ def _is_worker(node: Node) -> bool:
     return CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels) and not is_fargate_node(node)
 
 
+def _is_managed(pool: _JoinablePool) -> bool:
+    return NODE_POOL in pool.members[0].metadata.labels or detect_platform(pool.members).name in RESERVATIONS
+
+
+def _accelerator_pool(node_type: NodeType, pools: Sequence[_JoinablePool]) -> _JoinablePool | None:
+    """Return the largest pool that has a type's accelerator. In the main pool, ordinary pods would fill its nodes."""
+    accelerators = set(filter(names_accelerator, allocatable_of(node_type.template) if node_type.template else ()))
+    matching = [pool for pool in pools if not accelerators.isdisjoint(allocatable_of(pool.members[0]))]
+    return max(matching, key=lambda pool: len(pool.members), default=None)
+
+
 def _main_pool(pools: Sequence[_JoinablePool]) -> _JoinablePool | None:
     """Return the largest pool of a managed platform that has no taints."""
-    managed = [pool for pool in pools if detect_platform(pool.members).name in RESERVATIONS]
+    managed = [pool for pool in pools if _is_managed(pool)]
     open_pools = [pool for pool in managed if not any(map(lasting_taints, pool.members))]
     return max(open_pools, key=lambda pool: len(pool.members), default=None)
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 from math import inf
 
+import numpy as np
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -146,3 +147,10 @@ def order_trials(
     next(failure_tolerance.fatal_failures(planned.simulator, on_survived=survived.append), None)
     main = Question(passed=Course.of(planned, passes=True) if planned.succeeds else None)
     return [main, *failure_tolerance.tight_trials(survived)]
+
+
+def pods_only_for_new_nodes(result: SimulationResult, pods_by_class: Sequence[Sequence[TrackedPod]]) -> Ints:
+    """Count each class's pods, int64 (C,), of the workloads that got no node and whose rollout would free none."""
+    exempt = {pod.workload for pod in result.tasks if pod.placed} | {rollout.workload for rollout in result.rollouts}
+    waiting = {pod for pod in result.tasks if pod.workload not in exempt}
+    return np.array([len(waiting.intersection(pods)) for pods in pods_by_class], np.int64)

@@ -19,7 +19,7 @@ from kschedctl.whatif.simulate import SimulationResult
 
 _MAX_ROUNDS: Final = 8
 _ADDITIONS_PER_ROUND: Final = 4
-_MAX_REMOVAL_TRIALS: Final = 6
+_MAX_SAVING_TRIALS: Final = 16
 
 
 class SimulatedMix(NamedTuple):
@@ -44,7 +44,7 @@ def with_order_margin(
     for _ in range(_MAX_ROUNDS):
         comparison = mixes.failing_order(current.result)
         if comparison is None:
-            return current if current is cheapest else _without_spare_nodes(current, cheapest.mix, mixes, prices)
+            return current if current is cheapest else _trimmed(current, cheapest.mix, mixes, prices)
         failure = comparison.failure.result
         left_over: Sequence[TrackedPod] = failure.pending if failure else ()
         if not left_over:
@@ -65,14 +65,17 @@ def _passing(mix: Ints, mixes: MixSimulator) -> SimulatedMix | None:
     return None if trial.unscheduled or trial.blocker else SimulatedMix(mix, trial, result)
 
 
-def _without_spare_nodes(firm: SimulatedMix, cheapest: Ints, mixes: MixSimulator, prices: Floats) -> SimulatedMix:
+def _trimmed(firm: SimulatedMix, cheapest: Ints, mixes: MixSimulator, prices: Floats) -> SimulatedMix:
     """Drop the nodes that later additions have made unnecessary, the most expensive first."""
     columns = sorted(np.flatnonzero(firm.mix), key=lambda column: -prices[column])
-    for column in columns[:_MAX_REMOVAL_TRIALS]:
-        mix = firm.mix - (np.arange(len(prices)) == column)
-        if prices @ mix < prices @ cheapest or np.array_equal(mix, cheapest):
-            continue
-        smaller = _passing(mix, mixes)
+    for _ in range(_MAX_SAVING_TRIALS):
+        if not columns:
+            break
+        mix = firm.mix - (np.arange(len(prices)) == columns[0])
+        is_worth_trying = mix.min() >= 0 and prices @ mix >= prices @ cheapest and not np.array_equal(mix, cheapest)
+        smaller = _passing(mix, mixes) if is_worth_trying else None
         if smaller and mixes.failing_order(smaller.result) is None:
             firm = smaller
+        else:
+            del columns[0]
     return firm

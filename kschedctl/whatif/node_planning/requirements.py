@@ -36,6 +36,7 @@ class PlanRequirements(Struct, frozen=True):
         first_results: The results of the `questions`, or else of `spec`, without new nodes, if they are known.
         keeps_margin: Stop at the first mix with which the `questions` succeed, even if a smaller one would do.
         wants_all_orders: Add nodes until the mix also holds in other orders of events.
+        max_cost: The cost above which the mix does without those additional nodes, if any.
     """
 
     spec: SimulationSpec
@@ -50,6 +51,7 @@ class PlanRequirements(Struct, frozen=True):
     first_results: Sequence[SimulationResult] = ()
     keeps_margin: bool = False
     wants_all_orders: bool = False
+    max_cost: float | None = None
 
 
 class NodePlanResult(Struct, frozen=True):

@@ -1,0 +1,58 @@
+"""A plan for new pods holds in every order, and says what it buys and what becomes of each pool."""
+
+import pytest
+
+from tests.support import manifests as m
+from tests.support.autoscaled_nodes import karpenter
+from tests.support.cases import Case, labeled
+from tests.support.check_clusters import app, nodes
+from tests.support.findings import unknown_codes
+from tests.support.own_formats import catalogue
+
+pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
+
+NODES = [labeled(m.node(name), {"pool": "main", "node.kubernetes.io/instance-type": "m5"}) for name in "ab"]
+
+
+@pytest.mark.all_orders
+@pytest.mark.parametrize(
+    ("cpu", "orders", "cost", "tight_cost"), [(4000, 10, 1, 0), (4000, 1, 0, None), (8000, 10, 0, None)]
+)
+def test_plan_gets_a_node_for_a_pod_that_another_order_leaves_over(cpu, orders, cost, tight_cost):
+    release = [m.deployment("large", 1, m.pod_spec(3500)), m.deployment("small", 1, m.pod_spec(1000))]
+    report = Case(f"plan --orders {orders}", [m.node("big", cpu=cpu), m.node("little", cpu=1500)], release).report()
+
+    assert (report["cost"], report["tightCost"]) == (cost, tight_cost)
+    assert "order-dependent" not in unknown_codes(report)
+
+
+@pytest.mark.parametrize(("percent", "requested", "survives"), [(50, 9000, False), (100, 12000, False)])
+def test_plan_reports_the_type_the_pool_and_its_state(percent, requested, survives):
+    report = Case(f"plan --grow {percent}%", [*NODES, *app("web", *"ab" * 3, cpu=1000)]).report()
+
+    (added,) = report["nodes"]
+    (pool,) = report["pools"]
+    assert (added["count"], added["instanceType"], added["pool"]) == (1, "m5", "main")
+    assert pool["before"]["cpu"] == {"requested": 6000, "allocatable": 8000}
+    assert pool["after"]["cpu"] == {"requested": requested, "allocatable": 12000}
+    assert pool["nodeLoss"]["survives"] is survives
+
+
+@pytest.mark.parametrize(("percent", "node_count"), [(100, 2), (150, 3)])
+def test_growth_of_single_replicas_is_estimated(percent, node_count):
+    singles = [*app("one", "a", cpu=2000), *app("two", "b", cpu=2000)]
+    growth = Case(f"plan --grow {percent}%", [*NODES, *singles]).report()["growth"]
+
+    assert growth["share"] == 0
+    assert [pool["nodesAfter"] for pool in growth["ifAllGrow"]] == [node_count]
+
+
+def test_catalogue_type_joins_a_karpenter_pool(ask):
+    cluster = nodes()
+    cluster += [*karpenter(cluster, None), *app("web", "a1", "a2", "b1", "b2", cpu=3000)]
+    shape = {"name": "new", "node": {"status": {"allocatable": {"cpu": "4", "memory": "16Gi", "pods": "50"}}}}
+    _, report = ask("plan --grow 25% -c c.json --catalogue k.json", c=cluster, k=catalogue("a1") | {"shapes": [shape]})
+
+    (added,) = report["nodes"]
+    assert added["pool"]
+    assert added["nodeZone"]
