@@ -16,10 +16,10 @@ from kschedctl.admission.rejection import RuleViolation
 from kschedctl.admission.validation.value_types import fields_of_type
 from kschedctl.apiserver.apply_method import ApplyMethod
 from kschedctl.apiserver.request import AdmissionRequest
+from kschedctl.apiserver.state import AdmissionInputs
 from kschedctl.objects.meta import FieldOwnership
 from kschedctl.sources.field_managers import KeyedPath, path_digest, value_digest
 from kschedctl.sources.line_map import FieldPath, path_text
-from kschedctl.workloads.manifest_set import ManifestSet
 
 _NAME: Final = ("name",)
 LIST_KEYS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
@@ -59,10 +59,15 @@ class _ManifestField(NamedTuple):
     is_known: bool = True
 
 
-def apply_violations(request: AdmissionRequest, method: ApplyMethod, release: ManifestSet) -> Iterator[RuleViolation]:
+def apply_violations(
+    request: AdmissionRequest, method: ApplyMethod, inputs: AdmissionInputs
+) -> Iterator[RuleViolation]:
     """Yield why the deploy tool cannot apply a manifest, or may not be able to."""
     document = request.document or {}
+    release = inputs.release
     fields = _fields_of(document)
+    if inputs.has_newer_api:  # any field may be valid there, and the version has its own finding
+        fields = [field._replace(is_known=True) for field in fields]
     if method.is_server_side:
         yield from _repeated_keys(fields, method)
         yield from _unknown_fields(fields, method)

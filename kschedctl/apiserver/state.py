@@ -90,6 +90,7 @@ class AdmissionInputs(Memoizing, frozen=True):
         release: The manifests that the question applies.
         assumes_admitted: Whether pods that are valid count as admitted earlier, before the rules that refuse them.
         ask_server: Sends a new pod as a dry run, given the objects that have changed since the cluster was read.
+        has_newer_api: Whether the API server is newer than all supported versions, so that it may have more fields.
     """
 
     cluster: KnownCluster
@@ -102,6 +103,7 @@ class AdmissionInputs(Memoizing, frozen=True):
     release: ManifestSet = ManifestSet()
     assumes_admitted: bool = False
     ask_server: Callable[[AdmissionRequest, Sequence[ObjectName]], tuple[DryRunAnswer, DryRunPod | None]] | None = None
+    has_newer_api: bool = False
 
     @property
     def platform(self) -> Platform:

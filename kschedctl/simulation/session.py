@@ -41,6 +41,7 @@ from kschedctl.scheduler.cycle.schedule_one import Scheduler
 from kschedctl.scheduler.extenders.transport import Transport
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
 from kschedctl.scheduler.framework.versions import FeatureGates
+from kschedctl.scheduler.framework.versions.supported import is_newer_than_supported
 from kschedctl.simulation.kubelet import Kubelet
 from kschedctl.simulation.quota import QuotaLedger
 from kschedctl.workloads.readiness import Revision, unready_pods_by_revision
@@ -394,7 +395,10 @@ def admission_inputs_for(
     """Return what admission knows about a cluster whose API server has the scheduler's version and gates."""
     scheduler_names = frozenset(profile.scheduler_name for profile in configuration.profiles)
     gates = _admission_gates(configuration.gates)
-    return AdmissionInputs(cluster, gates, configuration.version.minor, mutator, scheduler_names)
+    version = configuration.version
+    return AdmissionInputs(
+        cluster, gates, version.minor, mutator, scheduler_names, has_newer_api=is_newer_than_supported(version)
+    )
 
 
 def _admission_gates(gates: FeatureGates) -> AdmissionGates:

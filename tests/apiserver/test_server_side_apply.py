@@ -104,6 +104,22 @@ def test_resource_chooses_the_kind_of_apply(kind, spec, expected):
     assert gate([web(marks)], [resource, web(marks, **REPEATED)]) == expected
 
 
+@pytest.mark.parametrize(
+    ("version", "field", "expected"),
+    [
+        ("1.35", {"workloadRef": {"name": "train", "podGroup": "workers"}}, {"pod-groups-dropped"}),
+        ("1.99", {"securityContext": {"newerField": 1}}, {"unknown-version"}),
+        ("1.35", {"securityContext": {"newerField": 1}}, REJECTED),
+    ],
+)
+def test_field_that_the_version_may_have_is_not_rejected(version, field, expected):
+    release = web()
+    release["spec"]["template"]["spec"] |= field
+    arguments = ("gate", "-f", write("head.json", [release]), "--kubernetes-version", version)
+
+    assert open_findings([web(managed("kubectl", "Apply"))], *arguments) == expected
+
+
 def test_flaw_of_the_base_revision_raises_no_doubt():
     assert gate([web(HELM, **REPEATED)], [web(image="app:2", **REPEATED)], [web(**REPEATED)]) == PASSES
     assert gate([web(HELM)], [web(**REPEATED)], [web()]) == MAY_FAIL

@@ -59,7 +59,7 @@ class ObjectValidation(AdmissionPlugin):
             from kschedctl.apiserver.client_side_apply import patch_order_doubts
             from kschedctl.apiserver.server_side_apply import apply_violations
 
-            yield from apply_violations(request, request.method, self.inputs.release)
+            yield from apply_violations(request, request.method, self.inputs)
             if request.method.is_server_side is False and not request.may_recreate:
                 yield from patch_order_doubts(request.document or {}, request.old_object, self.inputs.release)
 

@@ -45,6 +45,11 @@ def get_version(minor: str) -> Version:
     return {version.minor: version for version in SUPPORTED}[minor]
 
 
+def is_newer_than_supported(version: Version) -> bool:
+    """Return whether a version only stands in for a later one."""
+    return bool(version.asked) and version.minor == NEWEST.minor
+
+
 def is_version(text: str) -> bool:
     """Return whether a text names a version of Kubernetes, known or not."""
     return _match_version(text) is not None
