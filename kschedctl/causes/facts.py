@@ -232,6 +232,7 @@ class PodFacts(Struct, frozen=True, dict=True):
         later_steps: The steps of a release that wait for it.
         is_outdated: Whether the question has just changed its template.
         is_extra_replica: Whether it is one more pod for a workload of the cluster.
+        is_update: Whether it is from a manifest that updates a workload of the cluster.
         is_settled: Whether the controllers have done all that they can.
     """
 
@@ -244,6 +245,7 @@ class PodFacts(Struct, frozen=True, dict=True):
     later_steps: Iterable[ReleaseStep] = ()
     is_outdated: bool = False
     is_extra_replica: bool = False
+    is_update: bool = False
     is_settled: bool = False
 
     @cached_property

@@ -152,7 +152,7 @@ def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
     are_terminating = all(record.pod.is_terminating for record in pods)
     if facts.is_settled and (are_terminating or max_unavailable):
         return cause  # the rollout has removed what it may
-    if max_unavailable and not are_terminating and not _rollout_ends(facts, key):
+    if max_unavailable and not are_terminating and _is_rollout_stuck(facts, key):
         return cause
     subject = f"old pods {listed(names, 2)} are" if pods[1:] else f"old pod {names[0]} is"
     old_pods = OldPods(
@@ -168,18 +168,24 @@ def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
         max_surge=max_surge,
         max_unavailable=max_unavailable,
     )
-    strategy = _strategy_remark(old_pods, workload)
+    strategy = _strategy_remark(old_pods, workload, is_simulated=_pod_exists(facts))
     if _outlasts_rollout(cause):
         return cause.with_remarks(old_pods, replace(strategy, text="", hint=""))
     return cause.with_remarks(_with_reason(strategy, old_pods, facts), old_pods)
 
 
-def _rollout_ends(facts: PodFacts, key: WorkloadKey) -> bool:
-    """Let the rollout of an existing pod go on. A manifest's pod meets old pods only if its rollout gets stuck."""
+def _pod_exists(facts: PodFacts) -> bool:
+    return facts.session.find(facts.pod.namespace, facts.pod.name) is not None
+
+
+def _is_rollout_stuck(facts: PodFacts, key: WorkloadKey) -> bool:
+    """Return whether a simulation shows that the pod's rollout does not end.
+
+    The rollout of an update was simulated before, and its pod meets old pods only if that got stuck.
+    """
     from kschedctl.whatif.stalled_rollouts import rollout_ends  # slow to import
 
-    exists = facts.session.find(facts.pod.namespace, facts.pod.name) is not None
-    return exists and rollout_ends(facts.session, key)
+    return not rollout_ends(facts.session, key) if _pod_exists(facts) else facts.is_update
 
 
 def _outlasts_rollout(cause: BlockCause) -> bool:
@@ -219,14 +225,18 @@ def _no_removal_text(workload: Workload | None) -> str:
     return f"the rollout removes no old pod until a new one is ready, because maxUnavailable is {value}"
 
 
-def _strategy_remark(old: OldPods, workload: Workload | None) -> Remark:
+def _strategy_remark(old: OldPods, workload: Workload | None, *, is_simulated: bool) -> Remark:
     """Say what the workload's update strategy does about its old pods."""
     target = f"{old.workload.kind.lower()}/{old.workload.name}"
     watch = (kubectl_command("rollout", "status", target, namespace=old.workload.namespace),)
     if old.are_terminating:
         return Remark("Terminating", "", "Wait for the old pod to terminate", commands=watch)
     if old.max_unavailable:
-        text = f"the rollout removes {old.max_unavailable} of {old.replicas} replicas first, and then completes"
+        replicas = f"{old.max_unavailable} of {old.replicas} replicas"
+        if not is_simulated:
+            text = f"the rollout may remove {replicas} first, so this may be temporary"
+            return Remark("Strategy", text, "Watch whether the rollout continues", commands=watch)
+        text = f"the rollout removes {replicas} first, and then completes"
         return Remark("Strategy", text, "Wait for the rollout to finish", commands=watch)
     text = _no_removal_text(workload) if old.max_unavailable == 0 else ""
     if old.workload.kind == "Deployment" and len(old.pods) == 1:

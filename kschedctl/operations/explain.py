@@ -288,6 +288,7 @@ def _with_cause(
         ),
         records=cluster.records.of_unbound_pod(source) if source and is_pending else (),
         is_extra_replica=request.is_from_cluster and not is_pending,
+        is_update=request.is_update,
     )
     cause = diagnose(facts)
     return replace(report, cause=cause_report(cause), predecessors=predecessors_report(cause)), cause
