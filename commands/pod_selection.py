@@ -194,7 +194,9 @@ def select_after_changes(
 
 def _evicted_reports(cluster: Cluster, references: Sequence[str], namespace: str | None) -> dict[str, Explanation]:
     """Explain those of the named pods that were evicted."""
-    if not (references and cluster.input.cached(may_have_evictions)):
+    if not references:
+        return {}
+    if not cluster.input.cached(may_have_evictions):
         return {}
     from kschedctl.operations.evicted_pods import explain_evicted  # few inputs have an eviction
 

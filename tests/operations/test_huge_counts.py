@@ -99,7 +99,7 @@ def test_billion_replica_workload_fills_nodes_and_counts_the_rest(run, workload,
 def test_text_output_reports_full_pending_pod_count(run):
     Path("w.json").write_text(json.dumps(WORKLOADS[0]))
     output = run_bounded(run, "simulate", "-f", "w.json", "-c", "cluster.json").out
-    assert "999,999,996 pods of d/w would stay pending" in output
+    assert "d/w would have 999,999,996 pods pending" in output
     assert "d/Deployment/w 1000000000 4 999999996" in " ".join(output.split())
     wide = run_bounded(run, "simulate", "-f", "w.json", "-c", "cluster.json", "-o", "wide").out
     assert "and 999,999,000 more" in " ".join(wide.split())
@@ -111,7 +111,7 @@ def test_replicas_of_another_scheduler_are_counted_separately(run):
     spec = WORKLOADS[0]["spec"] | {"template": other}
     Path("w.json").write_text(json.dumps(WORKLOADS[0] | {"spec": spec}))
     output = run_bounded(run, "simulate", "-f", "w.json", "-c", "cluster.json").out
-    assert "1,000,000,000 pods of d/w would be left to another scheduler" in " ".join(output.split())
+    assert "d/w would have 1,000,000,000 pods left to another scheduler" in " ".join(output.split())
 
 
 @pytest.mark.slow

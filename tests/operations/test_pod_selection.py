@@ -73,12 +73,16 @@ def caveats_of(done):
         ),
     ],
 )
-def test_report_says_only_one_replica_was_evaluated(asked, verb, candidate, pods):
+def test_report_says_how_many_replicas_were_evaluated(asked, verb, candidate, pods):
     result = asked(verb, [candidate])
-    assert "✓ A pod of shop/api " in text_of(result)
-    assert f"Only one of its {pods} pods was evaluated" in text_of(result)
-    assert "kschedctl simulate -f pod.yaml -c cluster.yaml" in text_of(result)
-    assert "A pod of shop/api" in asked(verb, [candidate], (), "-q").out
+    if verb == "explain":
+        headline = "Both pods of shop/api fit" if pods == 2 else f"All {pods} pods of shop/api fit"
+    else:
+        headline = "A pod of shop/api"
+        assert f"Only one of its {pods} pods was evaluated" in text_of(result)
+        assert "kschedctl simulate -f pod.yaml -c cluster.yaml" in text_of(result)
+    assert f"✓ {headline} " in text_of(result)
+    assert headline in asked(verb, [candidate], (), "-q").out
     report = json.loads(asked(verb, [candidate], (), "-o", "json").out)
     assert report["pod"]["workload"] == {
         "kind": candidate["kind"],
@@ -114,7 +118,8 @@ def test_cronjob_is_reported_without_replica_count(asked, verb):
 )
 def test_existing_workload_is_evaluated_as_one_more_replica(asked, verb, reference):
     output = text_of(asked(verb, [], [workload(replicas=5)], reference, "-n", "shop", "-o", "wide"))
-    assert "✓ One more pod of shop/api " in output
+    assert output.startswith("✓ ")
+    assert {"explain": "One more would go to n1", "preempt": "One more pod of shop/api "}[verb] in output
     assert "To see how many fit: kschedctl capacity deployment/api -n shop -c cluster.yaml" in output
 
 
@@ -296,10 +301,17 @@ def test_pending_pod_waits_for_missing_pod_group(asked):
     assert 'waiting for pods\'s pod group "train-w" to appear in scheduling queue' in text_of(result)
 
 
-@pytest.mark.parametrize("verb", VERBS)
-def test_bound_pod_is_evaluated_as_if_recreated(asked, verb):
+@pytest.mark.parametrize(
+    ("verb", "expected"),
+    [
+        ("explain", "runs on n1, and would move to n2 if it were recreated"),
+        ("preempt", "runs on n1 If it were recreated now, it would fit on n2"),
+    ],
+    ids=VERBS,
+)
+def test_bound_pod_is_evaluated_as_if_recreated(asked, verb, expected):
     output = text_of(asked(verb, [], [pod("web", "n1")], "pod/web"))
-    assert "It runs on n1 now, and was evaluated as if it were recreated" in output
+    assert expected in output
     assert "spec.nodeName" not in output
 
 
@@ -404,7 +416,6 @@ OWNED["metadata"]["ownerReferences"] = [
             id="one that selects none",
         ),
         pytest.param("svc/api", [SERVICE], "Service default/api not found", "", id="no service"),
-        pytest.param("node/n1", [], "node/n1: a Node has no pods of its own", "pod/NAME", id="a node"),
         pytest.param(
             "deploy/api",
             [workload()],
@@ -437,3 +448,11 @@ def test_unresolvable_pod_reference_fails_with_hint(asked, verb, reference, clus
     output = " ".join(result.err.split())
     assert message in output
     assert hint in output
+
+
+def test_only_explain_accepts_a_node(asked):
+    assert json.loads(asked("explain", [], [], "node/n1", "-o", "json").out)["kind"] == "NodeExplanation"
+    result = asked("preempt", [], [], "node/n1")
+    assert (result.code, result.out) == (2, "")
+    assert "node/n1: a Node has no pods of its own" in result.err
+    assert "pod/NAME" in result.err

@@ -36,10 +36,11 @@ def predicted_state(entry: Blocked) -> str:
     if entry.stage == "create" and entry.workload.kind == "Pod":
         return f"{name} cannot be created"
     if entry.stage == "schedule" and entry.pods and entry.workload.kind != "Pod":
-        if entry.pods > 1 and entry.cause.code != "other-scheduler":
+        if entry.pods > 1:
+            state = "left to another scheduler" if entry.cause.code == "other-scheduler" else "pending"
             # A reason speaks of "it" and "its", so the subject must be singular.
-            return f"{name} would have {entry.pods:,} pods pending"
-        name = f"1 pod of {name}" if entry.pods == 1 else name
+            return f"{name} would have {entry.pods:,} pods {state}"
+        name = f"1 pod of {name}"
     if entry.cause.code == "other-scheduler":
         return f"{name} would be left to another scheduler"
     return f"{name} {_PREDICATES[entry.stage]}"
