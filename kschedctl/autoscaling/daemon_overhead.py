@@ -17,6 +17,8 @@ def overhead_shortage(cluster: ClusterState, node: str, requests: Mapping[str, i
     allocatable = node_allocatable(cluster.nodes.objects[row])
     pods = [cluster.pods.records[pod] for pod in cluster.usage.pods[row]]
     for resource, amount in requests.items():
+        if amount + sum(pod.pod_class.requests.get(resource, 0) for pod in pods) <= allocatable.get(resource, 0):
+            continue
         taken = {
             f"{pod.namespace}/{owner.name}": pod.pod_class.requests.get(resource, 0)
             for pod in pods

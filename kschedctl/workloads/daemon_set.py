@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Container, Iterable
+from functools import lru_cache
 
 from msgspec.structs import replace
 
@@ -83,8 +84,13 @@ def daemon_pod_spec(daemon_set: DaemonSet) -> PodSpec:
 
 def with_daemon_tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
     """Return the spec's tolerations plus those that the DaemonSet controller adds."""
-    tolerations = list(spec.tolerations)
-    automatic_tolerations = _AUTOMATIC_TOLERATIONS + (_HOST_NETWORK_TOLERATIONS if spec.host_network else ())
+    return _daemon_tolerations(tuple(spec.tolerations), host_network=bool(spec.host_network))
+
+
+@lru_cache(maxsize=256)  # every new node asks again for each DaemonSet
+def _daemon_tolerations(own: tuple[Toleration, ...], *, host_network: bool) -> tuple[Toleration, ...]:
+    tolerations = list(own)
+    automatic_tolerations = _AUTOMATIC_TOLERATIONS + (_HOST_NETWORK_TOLERATIONS if host_network else ())
     for condition, effect in automatic_tolerations:
         toleration = Toleration(key=f"node.kubernetes.io/{condition}", operator="Exists", effect=effect)
         matching_indexes = [i for i, t in enumerate(tolerations) if replace(t, toleration_seconds=None) == toleration]

@@ -35,19 +35,30 @@ class PodAttachments(Struct, frozen=True):
 NO_ATTACHMENTS = PodAttachments()
 
 
+class ClassAttachments:
+    """What is known about the volumes of each pod class. It stays valid when nodes are added or removed."""
+
+    def __init__(self) -> None:
+        self.may_attach: Mask = np.zeros(0, bool)
+        self.attachments: dict[tuple[int, CountedPlugins], PodAttachments] = {}
+
+
 class AttachedVolumes:
     """The unique volumes of the pods on N nodes."""
 
     def __init__(
-        self, cluster: ClusterState, catalog: StorageCatalog, counted_plugins: Sequence[CountedPlugins]
+        self,
+        cluster: ClusterState,
+        catalog: StorageCatalog,
+        counted_plugins: Sequence[CountedPlugins],
+        by_class: ClassAttachments | None = None,
     ) -> None:
         """Read the assigned pods. `counted_plugins` lists the in-tree plugins that count toward limits on each row."""
         self._cluster = cluster
         self._catalog = catalog
         self._counted_plugins = counted_plugins
-        self._attachments_by_class: dict[tuple[int, CountedPlugins], PodAttachments] = {}
+        self._by_class = by_class or ClassAttachments()
         self._volume_attachments = [_volume_attachment_drivers(name, catalog) for name in cluster.nodes.names]
-        self._may_attach = np.zeros(0, bool)
         self._rebuild()
 
     def _rebuild(self) -> None:
@@ -77,10 +88,12 @@ class AttachedVolumes:
     def may_attach(self, pods: Ints) -> Mask:
         """Return which of the pods have a volume that could count, ids int64 (k,) -> bool (k,)."""
         pod_table = self._cluster.pods
-        new_class_flags = [may_attach(pod_class.pod) for pod_class in pod_table.classes.since(len(self._may_attach))]
+        new_class_flags = [
+            may_attach(pod_class.pod) for pod_class in pod_table.classes.since(len(self._by_class.may_attach))
+        ]
         if new_class_flags:
-            self._may_attach = np.append(self._may_attach, new_class_flags)
-        return self._may_attach[pod_table.pod_class[pods]]
+            self._by_class.may_attach = np.append(self._by_class.may_attach, new_class_flags)
+        return self._by_class.may_attach[pod_table.pod_class[pods]]
 
     def pod_attachments(self, pod: int, row: int) -> PodAttachments:
         """Return the volumes that a pod attaches on a node, ignoring missing PVCs."""
@@ -89,12 +102,12 @@ class AttachedVolumes:
     def _cached_attachments(self, pod_record: PodRecord, row: int) -> PodAttachments:
         pod_class = pod_record.pod_class
         counted_plugins = self._counted_plugins[row]
-        attachments = self._attachments_by_class.get((pod_class.index, counted_plugins))
+        attachments = self._by_class.attachments.get((pod_class.index, counted_plugins))
         if attachments is None:
             attachments = _pod_attachments(pod_record, self._catalog, counted_plugins)
             # A generic ephemeral volume's PVC is named after the pod, so it differs between equivalent pods.
             if all(volume.ephemeral is None for volume in pod_class.spec.volumes):
-                self._attachments_by_class[pod_class.index, counted_plugins] = attachments
+                self._by_class.attachments[pod_class.index, counted_plugins] = attachments
         return attachments
 
     def attached_counts(self, driver: str) -> Ints:

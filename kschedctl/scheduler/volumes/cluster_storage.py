@@ -11,7 +11,7 @@ from kschedctl.scheduler.cache.arrays import Mask
 from kschedctl.scheduler.cache.node_labels import NodeLabels
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.volumes.assumed_bindings import AssumedBindings, BindingPlan
-from kschedctl.scheduler.volumes.attached_volumes import AttachedVolumes
+from kschedctl.scheduler.volumes.attached_volumes import AttachedVolumes, ClassAttachments
 from kschedctl.scheduler.volumes.binding import VolumeBinder
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
 from kschedctl.scheduler.volumes.csi_nodes import CountedPlugins, CsiNodeColumns
@@ -31,7 +31,8 @@ class ClusterStorage:
         self.assumed = AssumedBindings()
         self._cluster = cluster
         self._volume_users = VolumeUsers(cluster.pods)
-        self._columns = _NodeStorageColumns(cluster, self.catalog, self.assumed)
+        self._by_class = ClassAttachments()
+        self._columns = _NodeStorageColumns(cluster, self.catalog, self.assumed, self._by_class)
 
     @classmethod
     def of(cls, cluster: ClusterState) -> ClusterStorage:
@@ -73,19 +74,26 @@ class ClusterStorage:
     def _current_columns(self) -> _NodeStorageColumns:
         """The columns for the current rows."""
         if self._columns.change_log is not self._cluster.changes:
-            self._columns = _NodeStorageColumns(self._cluster, self.catalog, self.assumed)
+            self._columns = _NodeStorageColumns(self._cluster, self.catalog, self.assumed, self._by_class)
         return self._columns
 
 
 class _NodeStorageColumns:
     """Per-row data, valid until rows are renumbered. The binder is also rebuilt when labels change."""
 
-    def __init__(self, cluster: ClusterState, catalog: StorageCatalog, assumed_bindings: AssumedBindings) -> None:
+    def __init__(
+        self,
+        cluster: ClusterState,
+        catalog: StorageCatalog,
+        assumed_bindings: AssumedBindings,
+        by_class: ClassAttachments,
+    ) -> None:
         self.change_log = cluster.changes
         self._binder: tuple[NodeLabels, VolumeBinder] | None = None
         self._cluster = cluster
         self._catalog = catalog
         self._assumed_bindings = assumed_bindings
+        self._by_class = by_class
         self._attached_volumes: dict[bool, AttachedVolumes] = {}
         self._nodes_by_plugins: dict[bool, dict[CountedPlugins, Mask]] = {}
 
@@ -105,7 +113,7 @@ class _NodeStorageColumns:
         attached_volumes = self._attached_volumes.get(portworx_by_annotation)
         if attached_volumes is None:
             counted_plugins = self.csi_nodes.counted_plugins(portworx_by_annotation=portworx_by_annotation)
-            attached_volumes = AttachedVolumes(self._cluster, self._catalog, counted_plugins)
+            attached_volumes = AttachedVolumes(self._cluster, self._catalog, counted_plugins, self._by_class)
             self._attached_volumes[portworx_by_annotation] = attached_volumes
         return attached_volumes
 
