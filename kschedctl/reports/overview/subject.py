@@ -64,7 +64,7 @@ def overview_subject(report: CapacityOverview) -> ScreenSubject:
         result = "No growth fits" if report.changes_fit else "The changes do not fit"
         failure = result
     elif report.since:
-        result = f"{lead}, and the cluster's {_trend_clause(report.since)} since {report.since.source}"
+        result = f"{lead}, and total {_trend_clause(report.since)} since {report.since.source}"
         evidence = outlook
     elif report.namespace and report.growth:
         evidence = [*_limit_evidence(report.growth), f"{result}."]
@@ -239,6 +239,6 @@ def _trend_clause(trend: CapacityTrend) -> str:
         relative_changes[resource] = after / before - 1 if before else 0.0
     resource, change = max(relative_changes.items(), key=lambda pair: abs(pair[1]))
     if not change:
-        return "cpu and memory requests are unchanged in total"
+        return "cpu and memory requests are unchanged"
     extent = f"{abs(change):.0%}" if abs(change) >= 0.01 else "less than 1%"
     return f"{resource} requests {'rose' if change > 0 else 'fell'} {extent}"
