@@ -18,6 +18,7 @@ from kschedctl.operations.risk_causes import blocked_by_growth
 from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.gate.model import ScenarioVerdict
 from kschedctl.reports.model import Blocked, Caveat, failure
+from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.simulate import SimulationResult
@@ -64,6 +65,10 @@ def blocked_in_scenario(
         for entry in reversed(blocked)
         if entry.during and stages.get(entry.workload, entry.stage) != entry.stage
     }
+    unstarted = {entry.workload for entry in entries if entry.stage is Stage.START}
+    for entry in blocked:
+        if entry.during and entry.stage is Stage.EVICT and entry.workload in unstarted:
+            further.setdefault(entry.workload, entry)
     traced = [*blocked_workloads(entries, settled), *blocked_workloads(further.values(), settled)]
     return list(map(blocked_report, traced))
 

@@ -115,7 +115,7 @@ def _mark_volumes_safe(blocker: ScaleDownReason, _: ScaleDownReport, api_state: 
             operation = add_op({SAFE_LOCAL_VOLUMES: volumes}, *_POD_ANNOTATIONS)
         yield ChangeStep(
             FixKind.SETTING,
-            f"If {key.full_name} may lose the data in {blocker.value}, mark that as safe to evict",
+            f"If {key.full_name} may lose the contents of volume {blocker.value}, mark that as safe to evict",
             changes=(JsonPatch(str(key), [operation]),),
             consequence="That restarts its pods.",
         )

@@ -33,7 +33,7 @@ from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import BlockCode, Stage
-from kschedctl.whatif.missing_pods import ready_and_desired
+from kschedctl.whatif.missing_pods import lacks_ready_pods, ready_and_desired
 from kschedctl.whatif.shortfalls import Shortfall, find_shortfalls, next_pod
 from kschedctl.whatif.unexplained_waits import unexplained_waits
 from kschedctl.workloads import WorkloadKey
@@ -359,7 +359,7 @@ class StuckWorkloads:
         workload = shortfall.workload
         if not (shortfall.is_certain or shortfall.is_transient):
             words = shortfall.reason.wording or Wording(shortfall.reason.text)
-            finding = waiting_finding(workload, words, lacks_pods=shortfall.count > 0)
+            finding = waiting_finding(workload, words, lacks_pods=lacks_ready_pods(self._records, shortfall))
             summary = with_caveats(summary, caveat_of(finding, cluster.allowed_caveats))
         pods = [pod for shortfall in shortfalls for pod in shortfall.pods if not pod.is_terminating]
         pod = pod_summary(

@@ -11,6 +11,7 @@ from functools import cached_property
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -31,7 +32,7 @@ from kschedctl.simulation.records import (
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.slow_starts import unstarted_wording
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
-from kschedctl.simulation.start_wording import attached_elsewhere_wording, unbound_claim_wording
+from kschedctl.simulation.start_wording import attached_elsewhere_wording, joining_advice, unbound_claim_wording
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready, revision_of
 
@@ -185,6 +186,11 @@ def _unbound_claim_reason(pod: Pod, claim: str) -> BlockReason:
 
 def _attach_reason(conflict: AttachConflict, record: Record | None) -> BlockReason:
     is_rollout = are_revisions(conflict.pod, conflict.holder)
+    wording = attached_elsewhere_wording(
+        conflict.claim, conflict.node, conflict.holder.full_name, conflict.holder_node, is_rollout=is_rollout
+    )
+    if not is_rollout and (advice := joining_advice(conflict)):
+        wording = replace(wording, advice=advice)
     return BlockReason(
         Stage.START,
         BlockCode.NOT_STARTED,
@@ -192,7 +198,5 @@ def _attach_reason(conflict: AttachConflict, record: Record | None) -> BlockReas
         record.text if record else str(conflict),
         settings=(Setting(path="/spec/strategy"),) if is_rollout else (),
         rule=MULTI_ATTACH_RULE,
-        wording=attached_elsewhere_wording(
-            conflict.claim, conflict.node, conflict.holder.full_name, conflict.holder_node, is_rollout=is_rollout
-        ),
+        wording=wording,
     )

@@ -10,6 +10,7 @@ from kschedctl.objects.wording import Wording, describe_command, quotation
 from kschedctl.products.start_failures import start_failure_of
 
 if TYPE_CHECKING:
+    from kschedctl.scheduler.volumes.multi_attach import AttachConflict
     from kschedctl.simulation.records import Record
 
 _NO_IMAGE: Final = ("the kubelet cannot pull {image}", "Check the image name, registry access and imagePullSecrets")
@@ -74,3 +75,20 @@ def attached_elsewhere_wording(claim: str, node: str, holder: str, holder_node: 
         (conflict, "The old pod stays until the new one is ready."),
         "At the cost of an outage, set the Deployment's strategy to Recreate, so that the old pod stops first",
     )
+
+
+def joining_advice(conflict: AttachConflict) -> str:
+    """Advise a pod to join the other workload whose volume it mounts. Return an empty string for replicas.
+
+    Such a pod usually needs the data, as a backup does, so a PVC of its own would only hide the failure.
+    """
+    pod = conflict.pod.pod
+    holder = conflict.holder.pod
+    if pod.metadata.controller is not None and pod.metadata.controller == holder.metadata.controller:
+        return ""
+    advice = f"Run the pod next to {conflict.holder.full_name} with a required pod affinity on kubernetes.io/hostname"
+    # Admission gives every pod tolerations with a time limit, which open no node to it.
+    lasting = (toleration for toleration in holder.spec.tolerations if toleration.toleration_seconds is None)
+    if any(toleration not in pod.spec.tolerations for toleration in lasting):
+        advice += ", and copy that pod's tolerations"
+    return f"{advice}. Use a separate PVC only if it does not need this data"

@@ -169,9 +169,10 @@ class Store:
         """Return the pods that a workload owns or would adopt, sorted by name."""
         return _unfinished_pods(self._pods_by_owner().pods_for(workload))
 
-    def descendant_pods(self, key: WorkloadKey) -> list[Pod]:
+    def descendant_pods(self, key: WorkloadKey, *, finished: bool = False) -> list[Pod]:
         """Return the pods that have an object in their chain of owners, sorted by name."""
-        return _unfinished_pods(self._pods_by_owner().pods_owned_by(key))
+        pods = self._pods_by_owner().pods_owned_by(key)
+        return list(pods) if finished else _unfinished_pods(pods)
 
     def replica_sets_of(self, workload: Workload) -> list[ReplicaSet]:
         """Return the ReplicaSets whose controller has the name of a workload, sorted by name."""

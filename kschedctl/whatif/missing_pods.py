@@ -53,6 +53,12 @@ def ready_and_desired(records: Records, key: WorkloadKey) -> tuple[int, int | No
     return sum(map(is_ready, records.store.descendant_pods(key))), desired
 
 
+def lacks_ready_pods(records: Records, shortfall: Shortfall) -> bool:
+    """Return whether a shortfall leaves its workload with too few pods. In a rollout, old pods may still serve."""
+    ready, desired = ready_and_desired(records, shortfall.workload)
+    return shortfall.count > 0 and (desired is None or ready < desired)
+
+
 def missing_count(records: Records, controller: Workload) -> int:
     """Return how many pods a controller has yet to create. Its status covers pods that the input lacks."""
     if isinstance(controller, CronJob) or (isinstance(controller, Job) and _is_finished(records, controller)):

@@ -50,7 +50,13 @@ from kschedctl.workloads.daemon_set import pinned_node
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import expand_replicas
 from kschedctl.workloads.revisions import outdated_pods
-from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, expand_stateful_set, pod_ordinal
+from kschedctl.workloads.stateful_set import (
+    creates_in_order,
+    desired_ordinals,
+    expand_stateful_set,
+    is_ended_but_not_removed,
+    pod_ordinal,
+)
 from kschedctl.workloads.workload import is_status_outdated, key_of, pod_template
 
 CONTROLLER_STALLED: Final = "control-plane-stalled"
@@ -66,11 +72,12 @@ def find_shortfalls(
     `namespace` and `only` limit them to one namespace or workload. A Job that is asked for counts however long ago
     it failed.
     """
-    pods = records.objects if only is None else records.store.descendant_pods(only)
+    pods = records.objects if only is None else records.store.descendant_pods(only, finished=True)
     unready_pods = [
         obj
         for obj in pods
-        if type(obj) is Pod and not is_ready(obj) and not obj.is_terminal and namespace in (None, obj.namespace)
+        if type(obj) is Pod and not is_ready(obj) and namespace in (None, obj.namespace)
+        if not obj.is_terminal or is_ended_but_not_removed(obj)
     ]
     workloads = [
         workload

@@ -25,6 +25,7 @@ from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import is_same_template
 from kschedctl.workloads.revisions import outdated_pods, superseding_deployment
+from kschedctl.workloads.stateful_set import is_ended_but_not_removed
 from kschedctl.workloads.workload import key_of
 
 
@@ -138,8 +139,8 @@ def shortfalls_of(pods: Sequence[Pod], result: SimulationResult) -> list[Shortfa
 
 
 def _unready_bound_pods(objects: Iterable[TopLevel]) -> list[Pod]:
-    pods = (obj for obj in objects if type(obj) is Pod)
-    return [pod for pod in pods if pod.spec.node_name and not (is_ready(pod) or pod.is_terminal)]
+    pods = (obj for obj in objects if type(obj) is Pod and obj.spec.node_name and not is_ready(obj))
+    return [pod for pod in pods if not pod.is_terminal or is_ended_but_not_removed(pod)]
 
 
 def _has_current_template(pod: Pod, keys: Container[WorkloadKey], result: SimulationResult) -> bool:

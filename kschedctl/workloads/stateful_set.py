@@ -115,3 +115,9 @@ def _new_claim(stateful_set: StatefulSet, template: PersistentVolumeClaim, ordin
         annotations=template.metadata.annotations,
     )
     return replace(template, api_version="v1", kind="PersistentVolumeClaim", metadata=metadata)
+
+
+def is_ended_but_not_removed(pod: Pod) -> bool:
+    """Return whether a deleted StatefulSet pod has ended, but still has the name that its replacement needs."""
+    owner = pod.metadata.controller if pod.is_terminal and pod.is_terminating else None
+    return owner is not None and owner.kind == "StatefulSet"

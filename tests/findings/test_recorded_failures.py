@@ -234,3 +234,12 @@ def test_refusal_names_the_injector_of_a_container(container, injector, tmp_path
     out = capsys.readouterr().out
     assert failure in out
     assert f"{injector} injects it" in out if injector else "injects it" not in out
+
+
+def test_refusal_that_names_no_node_group_is_not_attributed_to_one(run_on):
+    objects = [obj for obj in yaml.safe_load_all((FIXTURES / "cluster-autoscaler.yaml").read_text()) if obj]
+    objects += [s.node("clock", tainted=True), WAITING, DECLINED]
+    _, out = run_on(
+        "simulate", objects, [m.deployment("large", 9, LARGE)], "--autoscale", "-o", "json", "--orders", "1"
+    )
+    assert recorded(out)[0]["reason"].endswith("shop/waiting")

@@ -67,8 +67,11 @@ def pdb_facts(store: Store, pdb: PdbState, blocking: BlockingPdb, blocked: Seque
     """Yield clauses on the pods that a PDB cannot count, or that are not ready."""
     if pdb.needs_scale and not pdb.expected_pods:
         yield from _uncounted_cause(store, pdb)
-    if unready := [pod.name for pod in blocked if not is_ready(pod)]:
-        yield f"{_are_not_ready(unready)}, but still protected"
+    if unready := [pod for pod in blocked if not is_ready(pod)]:
+        states = {status.waiting_reason for pod in unready for status in pod.status.container_statuses}
+        state_names = ", ".join(sorted(filter(None, states)))
+        detail = f" ({state_names})" if state_names else ""
+        yield f"{_are_not_ready([pod.name for pod in unready])}{detail}, but still protected"
         if not pdb.desired_healthy:
             yield "if a PDB needs 0 healthy pods, even an unready pod needs an allowed disruption"
     elif not blocking.pending_pods and (unhealthy := _unhealthy_pods(store, pdb)):

@@ -38,13 +38,19 @@ def missing_claim_fixes(
         yield _wait_for_claim(template_claim, "StatefulSet")
     if not is_from_stateful_set:
         yield from _claim_free_volume(context, claim_use, catalog)
+    instruction = "Create"
+    consequence = "The volume starts empty, and its size of 1Gi is a guess."
+    if (owner := context.pod.metadata.controller) and owner.kind == "Job":
+        # A backup or a migration would succeed on an empty volume without doing its work.
+        instruction = "Only if the Job needs no existing data, create"
+        consequence += " If the PVC was deleted on purpose, delete the Job or recreate it without that volume."
     for storage_class in provisioning_classes(catalog):
         claim = new_claim(claim_use.key.namespace, claim_use.key.name, storage_class.name, None)
         yield ChangeStep(
             FixKind.CLAIM,
-            f"Create PVC {claim.name} with StorageClass {storage_class.name}",
+            f"{instruction} PVC {claim.name} with StorageClass {storage_class.name}",
             (ObjectCreation((claim,)), *provisioning_effects(claim, storage_class)),
-            consequence="The volume starts empty, and its size of 1Gi is a guess.",
+            consequence=consequence,
             dedup_key=f"claim {claim.name}",
         )
     if not provisioning_classes(catalog) and "standard" not in catalog.classes:

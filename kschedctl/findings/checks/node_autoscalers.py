@@ -142,7 +142,8 @@ def disruptions_by_new_settings(settled_cluster: SettledCluster) -> Iterator[Fin
     release = SimulationSpec(
         manifests=spec.manifests, pruned=spec.pruned, release=spec.release, count_excess_pods=True
     )
-    for group in disrupted_by_release(cluster.session, cluster.options, release):
+    shrinks = settled_cluster.further.shrinks
+    for group in disrupted_by_release(cluster.session, cluster.options, release, expects_removals=shrinks):
         nodes = format_names(group.nodes, 4)
         if group.needed_count:
             nodes = f"up to {len(group.nodes) - group.needed_count} of {nodes}"

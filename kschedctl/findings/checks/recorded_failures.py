@@ -269,7 +269,7 @@ def _pod_findings(
             is_refusal = contradiction.stage is Stage.CREATE
             if is_refusal and is_refusal_lifted(record, pod_record, contradictions.records, cluster.session, session):
                 continue
-            if store_after is not None and _is_volume_freed(contradiction, store_after):
+            if store_after is not None and _is_volume_usable(contradiction, nodes, store_after):
                 continue
             if webhook_name := binding_webhook(record.message):
                 failures_by_webhook.setdefault(webhook_name, []).append((contradiction, workload))
@@ -364,11 +364,12 @@ def _binding_findings(
     )
 
 
-def _is_volume_freed(contradiction: Contradiction, store: Store) -> bool:
-    """Return whether all pods that a Multi-Attach error names are gone."""
+def _is_volume_usable(contradiction: Contradiction, nodes: Sequence[str], store: Store) -> bool:
+    """Return whether all pods that a Multi-Attach error names are gone, or on the node of the new pod."""
     record = contradiction.record
     names = named_volume_users(record.message)
-    return bool(names) and not any(store.pod((record.subject.namespace, name)) for name in names)
+    users = (store.pod((record.subject.namespace, name)) for name in names)
+    return bool(names) and all(user is None or user.spec.node_name in nodes for user in users)
 
 
 def _ended_by_defaults(contradiction: Contradiction, pod: Pod, session: Session) -> Finding | None:
@@ -430,6 +431,8 @@ def _finding(
         Stage.SCHEDULE: _unscheduled_clause(contradiction),
         Stage.START: f"{pods_of([scope], 'a pod')} already fails to start",
     }[contradiction.stage]
+    if record.reason == "NotTriggerScaleUp":  # it names no node group, and this one may not have existed then
+        clause = f"the autoscaler has recently declined to add any node for {title_of(record.subject)}"
     recorded = as_sentence(f"{title_of(record.subject)} reports {bounded(record.text, _MAX_QUOTE).rstrip(':')}")
     failure = start_failure_of(record.reason, record.message)
     step = failure.next_step if failure else step

@@ -13,17 +13,21 @@ from kschedctl.findings.checks.waits import WORKLOAD_WAITING, waiting_finding
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import runs_on
 from kschedctl.findings.subjects import DrainedNodes, SettledCluster
+from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.objects.wording import Wording, describe_command
+from kschedctl.simulation.api_state import TERMINATION_GRACE
 from kschedctl.simulation.records import MAX_AGE, Records, created_after, loaded_records
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.untyped_data import mapping_at
-from kschedctl.workloads import WorkloadKey, replica_count
+from kschedctl.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.readiness import revision_of
+from kschedctl.workloads.stateful_set import desired_ordinals, pod_ordinal
 
 if TYPE_CHECKING:
     from kschedctl.whatif.missing_pods import Shortfall
@@ -47,12 +51,40 @@ def pods_that_never_start(settled: SettledCluster) -> Iterator[Finding]:
 @runs_on(SettledCluster)
 def workloads_that_wait(settled: SettledCluster) -> Iterator[Finding]:
     """Doubt a simulation without changes if a workload is not well now, for a reason that is not simulated."""
+    from kschedctl.whatif.missing_pods import lacks_ready_pods
     from kschedctl.whatif.unstarted_pods import doubts_about_present
 
     if settled.result.spec.is_about_present and not settled.is_preparation:
+        records = loaded_records(settled.result.session.autoscaling.loaded)
         for shortfall in doubts_about_present(settled.result):
             words = shortfall.reason.wording or Wording(shortfall.reason.text)
-            yield waiting_finding(shortfall.workload, words, lacks_pods=shortfall.count > 0)
+            yield waiting_finding(shortfall.workload, words, lacks_pods=lacks_ready_pods(records, shortfall))
+
+
+@runs_on(SettledCluster)
+def replicas_stuck_terminating(settled: SettledCluster) -> Iterator[Finding]:
+    """Doubt the release of a StatefulSet whose replica is stuck terminating. The simulation lets that pod go."""
+    result = settled.result
+    if settled.is_preparation or result.spec.changes:  # a change may remove the pod or its finalizer
+        return
+    for manifest in result.spec.manifests:
+        if isinstance(manifest, StatefulSet) and (pod := _overdue_replica(manifest, result)):
+            from kschedctl.whatif.shortfall_wording import terminating_wording  # a healthy cluster does not need it
+
+            node = result.api_state.original.find(Node, pod.spec.node_name)
+            words = terminating_wording(pod, is_node_down=node is not None and node.is_down)
+            yield waiting_finding(workload_key(manifest), words)
+
+
+def _overdue_replica(manifest: StatefulSet, result: SimulationResult) -> Pod | None:
+    key = workload_key(manifest)
+    applied = result.api_state.find(StatefulSet, key.name, key.namespace) or manifest
+    for pod in result.api_state.original.descendant_pods(key, finished=True):
+        if pod.is_terminating and pod_ordinal(pod.name) in desired_ordinals(applied):
+            records = loaded_records(result.session.autoscaling.loaded)
+            if records.is_older(TERMINATION_GRACE, pod.metadata.deletion_timestamp):
+                return pod
+    return None
 
 
 @runs_on(DrainedNodes)
@@ -70,8 +102,8 @@ def replacements_that_do_not_start(drained: DrainedNodes) -> Iterator[Finding]:
 
 
 @runs_on(SettledCluster)
-def scaling_of_unproven_revisions(settled: SettledCluster) -> Iterator[Finding]:
-    """Doubt a scaling that builds on an unproven revision. Its rollout alone is young, and raises no alarm."""
+def changes_to_unproven_revisions(settled: SettledCluster) -> Iterator[Finding]:
+    """Doubt a scaling that builds on an unproven revision, and a release that repeats it once its pod is slow."""
     result = settled.result
     completed = {rollout.workload for rollout in result.rollouts if not rollout.stuck}
     for key, pod in _unproven_pods(result).items() if completed else ():
@@ -79,8 +111,15 @@ def scaling_of_unproven_revisions(settled: SettledCluster) -> Iterator[Finding]:
         applied = result.api_state.ownership.workload(key)
         is_scaled = live is not None and applied is not None and replica_count(live) != replica_count(applied)
         keeps_revision = revision_of(pod) in map(revision_of, result.api_state.descendant_pods(key))
-        if key in completed and is_scaled and keeps_revision:
+        if key in completed and keeps_revision and (is_scaled or _is_released_and_slow(key, pod, result)):
             yield _unproven_finding(key, pod)
+
+
+def _is_released_and_slow(key: WorkloadKey, pod: Pod, result: SimulationResult) -> bool:
+    from kschedctl.simulation.slow_starts import slow_pod_wording  # a healthy cluster does not need it
+
+    records = loaded_records(result.session.autoscaling.loaded)
+    return key in map(workload_key, result.spec.manifests) and slow_pod_wording(records, pod) is not None
 
 
 @runs_on(DrainedNodes)

@@ -213,7 +213,10 @@ def multi_attach(
     conflict: AttachConflict, *, may_resolve: bool = False, workloads: Sequence[WorkloadKey] = ()
 ) -> Finding:
     """Return the finding for a conflict. It has `workloads` if their controllers were simulated."""
+    from kschedctl.simulation.start_wording import attached_elsewhere_wording, joining_advice  # for failures only
+
     is_certain = conflict.is_certain and not may_resolve
+    rollout_step = "" if is_certain and workloads else RECREATE_STEP
     is_in_rollout = are_revisions(conflict.pod, conflict.holder)
     finding = MULTI_ATTACH.finding(
         f"PVC {conflict.pod.namespace}/{conflict.claim} is ReadWriteOnce, but pods on two nodes need it",
@@ -225,13 +228,11 @@ def multi_attach(
         ],
         weight=blocker_if(is_certain),
         blocks=workloads,
-        next_step=RECREATE_STEP if is_in_rollout and not (is_certain and workloads) else "",
+        next_step=rollout_step if is_in_rollout else joining_advice(conflict),
         settings=[Setting(path="/spec/strategy")] if is_in_rollout else (),
     )
     if not (is_in_rollout and is_certain and workloads):
         return finding
-    from kschedctl.simulation.start_wording import attached_elsewhere_wording  # only a failure needs it
-
     words = attached_elsewhere_wording(
         conflict.claim, conflict.node, conflict.holder.full_name, conflict.holder_node, is_rollout=True
     )

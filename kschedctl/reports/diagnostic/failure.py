@@ -76,6 +76,8 @@ def _fixes_for(cause: StatedCause, fixes: Sequence[FixReport]) -> list[FixReport
     workloads = cause.workloads
 
     def concerns_cause(fix: FixReport) -> bool:
+        if fix.kinds == ["pdb"] and {entry.stage for entry in cause.entries} == {"start"}:
+            return False  # it lets a pod be evicted, but not start
         if fix.helps:
             return not workloads.isdisjoint(fix.helps)
         # If workloads with other causes remain too, nothing shows that the fix is for this one.
@@ -143,6 +145,9 @@ def _only_works_around(fix: FixReport, cause: StatedCause) -> bool:
     changed = {change.object for change in fix.changes}
     if entry.root is not None:
         return entry.root.workload not in {*fix.helps, *changed}
+    is_awaited = any(other.root and other.root.workload == entry.workload for other in cause.entries)
+    if is_awaited and not fix.is_complete and entry.workload not in {*fix.helps, *changed}:
+        return True
     return cause.step_comes_first and changed.isdisjoint(setting.object for setting in entry.cause.settings[:1])
 
 

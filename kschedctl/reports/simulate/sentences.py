@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kschedctl.objects.phrases import count_of_total, lower_first, plural
 from kschedctl.objects.units import format_sums
+from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.model import (
@@ -139,6 +140,10 @@ def stuck_rollouts(report: Simulation) -> list[tuple[str, str]]:
 def completed_rollouts(report: Simulation, *, is_brief: bool) -> list[tuple[str, str]]:
     """Describe the rollouts that replace every pod. A brief report only counts several."""
     rollouts = [rollout for rollout in report.rollouts if not (rollout.old or rollout.stuck)]
+    # The simulation has only assumed that the wait of these workloads ends.
+    holds = [caveat for caveat in report.cluster.caveats if caveat.is_open and caveat.stage == "hold"]
+    waiting = {workload for caveat in holds for workload in caveat.objects}
+    rollouts = [rollout for rollout in rollouts if named_workload(rollout.workload) not in waiting]
     if is_brief and len(rollouts) > 1:
         return [("rollout", f"{len(rollouts)} workloads completes")]
     return [("rollout", _rollout_text(rollout)) for rollout in rollouts]

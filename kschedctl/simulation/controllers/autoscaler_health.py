@@ -78,6 +78,20 @@ def autoscaler_outage(api_state: ApiState, autoscaler: AutoscalerName) -> Autosc
     return None
 
 
+def was_down(api_state: ApiState, autoscaler: AutoscalerName) -> bool:
+    """Return whether the input has pods of an autoscaler, and all of them are unscheduled or fail to start."""
+    store = api_state.original
+    keys = map(workload_key, _autoscaler_deployments(store, autoscaler))
+    pods = [pod for key in keys for pod in store.descendant_pods(key)]
+    return bool(pods) and not any(_can_act(api_state, pod) for pod in pods)
+
+
+def _can_act(api_state: ApiState, pod: Pod) -> bool:
+    if not pod.spec.node_name or pod.is_terminating:
+        return False
+    return is_ready(pod) or not _records(api_state).start_failure(pod)
+
+
 def _has_no_groups(api_state: ApiState, deployments: list[Deployment]) -> bool:
     """Return whether Cluster Autoscaler runs without any node group, and the question gives it none."""
     status = autoscaler_objects(api_state.autoscaling).status
@@ -143,8 +157,7 @@ def _is_running(api_state: ApiState, loaded_deployment: Deployment) -> bool:
         return False
     key = workload_key(deployment)
     if pods := api_state.descendant_pods(key):
-        bound_pods = (pod for pod in pods if pod.spec.node_name and not pod.is_terminating)
-        return any(is_ready(pod) or not _records(api_state).start_failure(pod) for pod in bound_pods)
+        return any(_can_act(api_state, pod) for pod in pods)
     # A partial input may have no pods. A simulation for a single pod omits the pending ones, which the input shows.
     return not api_state.original.descendant_pods(key)
 

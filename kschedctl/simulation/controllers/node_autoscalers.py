@@ -32,6 +32,7 @@ from kschedctl.simulation.controllers.autoscaler_health import (
     health_assumptions,
     recorded_launch,
     recorded_refusal,
+    was_down,
     was_refused,
 )
 from kschedctl.simulation.controllers.controller import Controller
@@ -302,9 +303,12 @@ def _overdue_pods(api_state: ApiState, nodes: Sequence[NewNode]) -> Iterator[str
         return
     original_store = api_state.original
     overdue_cutoff = now - _MAX_PROVISION_MINUTES * 60 * 10**9
+    # An outage that the question repairs explains the wait.
+    repaired = {autoscaler for autoscaler in AutoscalerName if nodes and was_down(api_state, autoscaler)}
     overdue_pod_names = [
         pod.full_name
         for new_node in nodes
+        if new_node.autoscaler not in repaired
         if api_state.find(NodePool, new_node.pool) == original_store.find(NodePool, new_node.pool)
         for pod in filter(None, map(original_store.pod, new_node.pods))
         if not pod.spec.node_name

@@ -46,8 +46,13 @@ class DisruptedNodes(Struct):
     needed_count: int = 0
 
 
-def disrupted_by_release(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> list[DisruptedNodes]:
-    """Compare what the autoscalers do before and after a release. Nodes with no pods to evict do not count."""
+def disrupted_by_release(
+    session: Session, options: SchedulingOptions, spec: SimulationSpec, *, expects_removals: bool = False
+) -> list[DisruptedNodes]:
+    """Compare what the autoscalers do before and after a release. Nodes with no pods to evict do not count.
+
+    With `expects_removals`, neither do the nodes whose removal the simulation has confirmed.
+    """
     before = state_after(session, options, SimulationSpec())
     after = state_after(session, options, spec)
     if before is None or after is None:
@@ -59,6 +64,7 @@ def disrupted_by_release(session: Session, options: SchedulingOptions, spec: Sim
         result.node: effect
         for result in new_results
         if result.node in old_results and (effect := _removal(old_results[result.node], result))
+        if not (expects_removals and _is_confirmed_removal(result))
     }
     effects.update(_drifted_nodes(before, after))
     groups: dict[_Effect, DisruptedNodes] = {}
@@ -71,6 +77,10 @@ def disrupted_by_release(session: Session, options: SchedulingOptions, spec: Sim
             group.pods.extend(pods)
             group.needed_count += node in needed_nodes
     return [group for group in groups.values() if group.needed_count < len(group.nodes)]
+
+
+def _is_confirmed_removal(result: NodeScaleDown) -> bool:
+    return not (result.blockers or result.replacement or NOT_SIMULATED in result.assumptions)
 
 
 def _removal(old: NodeScaleDown, new: NodeScaleDown) -> _Effect | None:
