@@ -168,14 +168,14 @@ def test_since_names_the_workloads_behind_a_change():
         (app("web", *"aabb", cpu=2000), "cpu requests fell 50%"),
         (app("web", *"aabb", cpu=999), "cpu requests rose less than 1%"),
         (app("web", *"aabb", cpu=0), "cpu requests rose from 0"),
-        (WEB, "cpu and memory requests are unchanged in total"),
+        (WEB, "cpu and memory requests are unchanged"),
     ],
 )
 def test_headline_states_the_change_since_a_snapshot(earlier_workloads, clause):
     case = Case("capacity --since earlier.json", [*NODES, *WEB], earlier=[*NODES, *earlier_workloads])
     case.report()  # writes the files
 
-    assert f"(cpu), and the cluster's {clause}" in " ".join(cli.run(*case.arguments).stdout.split())
+    assert f"(cpu), and total {clause}" in " ".join(cli.run(*case.arguments).stdout.split())
 
 
 @pytest.mark.slow(keep=1)
