@@ -18,11 +18,14 @@ _IPC_SYSCTLS = {
 }
 
 
-def safe_sysctls(minor: int | None) -> set[str]:
-    """Return the sysctls that need no permission in a minor version of Kubernetes, or in the latest."""
+def safe_sysctls(policy_version: int | None) -> set[str]:
+    """Return the sysctls that a minor version of the Pod Security Standards allows, or the latest.
+
+    A namespace can pin any such version, whichever one is simulated. A kubelet allows those of its own version.
+    """
     safe = {"kernel.shm_rmid_forced"}
     for since, names in _IPV4_SYSCTLS_SINCE.items():
-        if minor is None or since <= minor:
+        if policy_version is None or since <= policy_version:
             safe.update(f"net.ipv4.{name}" for name in names.split())
     return safe
 

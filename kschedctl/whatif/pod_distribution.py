@@ -32,7 +32,7 @@ _MIN_PODS_TOGETHER: Final = {HOSTNAME: 2, ZONE: 3}
 _MIN_KEY_SIMILARITY: Final = 0.85
 
 
-class SpreadRule(Struct, frozen=True):
+class SpreadSetting(Struct, frozen=True):
     """A spread constraint or a preferred anti-affinity term, with its `path` in the pod spec."""
 
     term: TopologySpreadConstraint | PodAffinityTerm
@@ -75,7 +75,7 @@ class PodDistribution(Struct, frozen=True):
     topology_key: str
     counts: dict[str, int]
     domain_by_node: dict[str, str]
-    rule: SpreadRule | None = None
+    rule: SpreadSetting | None = None
 
     @property
     def fullest(self) -> str:
@@ -127,14 +127,14 @@ def domain_of(node: Node, topology_key: str) -> str | None:
     return node.name if topology_key == HOSTNAME else node.metadata.labels.get(topology_key)
 
 
-def spread_rules(pod: Pod) -> Iterator[SpreadRule]:
+def spread_rules(pod: Pod) -> Iterator[SpreadSetting]:
     """Yield a pod's spread constraints, and then its preferred anti-affinity terms."""
     for index, constraint in enumerate(pod.spec.topology_spread_constraints):
-        yield SpreadRule(constraint, ("topologySpreadConstraints", index))
+        yield SpreadSetting(constraint, ("topologySpreadConstraints", index))
     anti_affinity = pod.spec.affinity.pod_anti_affinity if pod.spec.affinity else None
     path = ("affinity", "podAntiAffinity", "preferredDuringSchedulingIgnoredDuringExecution")
     for index, preference in enumerate(anti_affinity.preferred if anti_affinity else ()):
-        yield SpreadRule(preference.pod_affinity_term, (*path, index, "podAffinityTerm"))
+        yield SpreadSetting(preference.pod_affinity_term, (*path, index, "podAffinityTerm"))
 
 
 def has_pod_affinity(pod: Pod) -> bool:
@@ -176,7 +176,7 @@ def _candidate_nodes(store: Store, pods: Sequence[Pod]) -> list[Node]:
     return [node for node in all_nodes if node.name in names]
 
 
-def _counted_pods(store: Store, rule: SpreadRule, pods: Sequence[Pod]) -> Sequence[Pod]:
+def _counted_pods(store: Store, rule: SpreadSetting, pods: Sequence[Pod]) -> Sequence[Pod]:
     """Return the pods that a rule is meant to spread. There are none if it keeps the pods away from other ones."""
     sample = pods[0]
     if (selector := rule.selector) is None:
@@ -203,7 +203,7 @@ def _meant_key(topology_key: str, nodes: Sequence[Node]) -> str:
 
 
 def _distribution(
-    topology_key: str, nodes: Sequence[Node], pods: Sequence[Pod], rule: SpreadRule | None
+    topology_key: str, nodes: Sequence[Node], pods: Sequence[Pod], rule: SpreadSetting | None
 ) -> PodDistribution:
     domain_by_node = {node.name: domain for node in nodes if (domain := domain_of(node, topology_key))}
     counts = Counter(dict.fromkeys(sorted(domain_by_node.values()), 0))

@@ -133,7 +133,7 @@ def _single_changes(prover: FixVerifier):
                 target,
                 (remove_op("spec", "unschedulable"), *(remove_op("spec", "taints", at) for at in places)),
             )
-            yield ChangeStep(FixKind.UNCORDON, item.name, (edit,))
+            yield ChangeStep(FixKind.UNCORDON, item.name, (edit,), cost_factor=_uncordon_cost_factor(cluster, row))
         for at in range(len(item.spec.taints)):
             yield ChangeStep(
                 FixKind.TAINT, f"{item.name} {at}", (ObjectPatch(target, (remove_op("spec", "taints", at),)),)
@@ -173,6 +173,14 @@ def _single_changes(prover: FixVerifier):
             operation = add_with_parents(document, skew, "spec", "topologySpreadConstraints", at, "maxSkew")
             size = 1 + 0.1 * (skew - 1)
             yield ChangeStep(FixKind.SPREAD_RELAX, f"{at} {skew}", (PodPatch((operation,)),), cost_factor=size)
+
+
+def _uncordon_cost_factor(cluster, row: int) -> float:
+    """An uncordon costs more if it undoes a drain that is finished or under way."""
+    pods = [cluster.pods.records[pod_id].pod for pod_id in cluster.usage.pods[row]]
+    if not pods:
+        return 1.75
+    return 2 if any(pod.is_terminating for pod in pods) else 1
 
 
 def _conditions(required: Data | list[Data]) -> int:

@@ -15,7 +15,7 @@ from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.pod import Pod
 from kschedctl.whatif.changes.object_changes import JsonPatch
-from kschedctl.whatif.pod_distribution import PodDistribution, SpreadRule, spread_rules
+from kschedctl.whatif.pod_distribution import PodDistribution, SpreadSetting, spread_rules
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.replica_sets import HASH_LABEL
 
@@ -42,7 +42,7 @@ def rule_changes(
 
 
 def _set_field(
-    workload: Deployment | StatefulSet, rule: SpreadRule, field: str, value: object, instruction: str
+    workload: Deployment | StatefulSet, rule: SpreadSetting, field: str, value: object, instruction: str
 ) -> ChangeStep:
     key = workload_key(workload)
     operation = add_op(value, "spec", "template", "spec", *rule.path, field)
