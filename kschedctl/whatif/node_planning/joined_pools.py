@@ -2,7 +2,8 @@
 
 A price list describes machines. Which pods can use a new machine depends on the labels and taints of its pool. So a
 type is offered in each pool that some pod needs. On a managed platform, where no node exists outside a pool, the other
-pods get the main pool. An entry that has taints or a pool label of its own stays as it is.
+pods get the main pool. Elsewhere, a type without zones gets those of the main Karpenter pool by joining it. An entry
+that has taints or a pool label of its own stays as it is.
 """
 
 from __future__ import annotations
@@ -86,13 +87,17 @@ def with_joined_pools(
     if main_pool := _main_pool(pools):
         joined = {}
         for node_type in plain:
-            home = _accelerator_pool(node_type, pools) or main_pool
-            joined[node_type.name] = home.offer(node_type)
+            if home := _accelerator_pool(node_type, pools):
+                joined[node_type.name] = home.offer(node_type)
+            elif _is_on_managed_platform(main_pool) or not node_type.zones:
+                joined[node_type.name] = main_pool.offer(node_type)
         offers = [joined.get(node_type.name) or node_type for node_type in offers]
     unmet = _unmet_demands(result, offers, for_failures=for_failures)
     for pool in pools:
+        if pool is main_pool and _is_on_managed_platform(pool):
+            continue  # every type has joined it already
         demands = [demand for demand in unmet if any(map(demand.is_own, pool.members))]
-        for offer in pool.offers_for(plain, demands) if demands and pool is not main_pool else ():
+        for offer in pool.offers_for(plain, demands) if demands else ():
             # A limit counts all nodes of a type, so such a type is offered only once.
             offers = [other for other in offers if offer.limit is None or other.name != offer.name]
             if offer not in offers:
@@ -138,7 +143,11 @@ def _is_worker(node: Node) -> bool:
 
 
 def _is_managed(pool: _JoinablePool) -> bool:
-    return NODE_POOL in pool.members[0].metadata.labels or detect_platform(pool.members).name in RESERVATIONS
+    return NODE_POOL in pool.members[0].metadata.labels or _is_on_managed_platform(pool)
+
+
+def _is_on_managed_platform(pool: _JoinablePool) -> bool:
+    return detect_platform(pool.members).name in RESERVATIONS
 
 
 def _accelerator_pool(node_type: NodeType, pools: Sequence[_JoinablePool]) -> _JoinablePool | None:
