@@ -242,4 +242,4 @@ def _spreading_steps(report: Explanation, uneven: UnevenPods) -> list[NextStep]:
     if step is None or uneven.restart is None:
         return edits or ([step] if step else [])
     limits = [] if uneven.restart == "passes" else ["That lowers the skew, but may not remove it."]
-    return [replace(step, proof="tested", limits=limits), *edits]
+    return [NextStep(step.actions, "tested", limits), *edits]

@@ -20,6 +20,7 @@ from kschedctl.reports.document import (
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
 from kschedctl.reports.header import already_pending_facts, header_line
 from kschedctl.reports.key_figures import plan_key_figures
+from kschedctl.reports.lower_bound import lower_bound_text
 from kschedctl.reports.plan import replacement
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, PoolReplacement
 from kschedctl.reports.plan.pools import is_about_pools, pool_tables, purchase_table
@@ -178,6 +179,9 @@ def _note_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
 def _background_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
     if report.all_tried:
         yield "search", f"{plural(report.trials, 'node combination')} simulated"
+    if report.tight_cost is not None and report.bound:  # otherwise, the text below the headline has it
+        bound = lower_bound_text(report.bound, has_prices=report.priced)
+        yield "minimum", f"No plan can beat the lower bound of {bound}"
     if report.nodes:
         yield "order", "Pods were scheduled by priority and manifest order, DaemonSet pods first"
     if report.unusable_nodes:
