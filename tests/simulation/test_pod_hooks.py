@@ -164,6 +164,7 @@ def test_report_names_the_blocker(answer, register, controller, stage, command):
         "rule": "",
         "nextStep": "",
         "unsetIn": "",
+        "unsetContainers": [],
         "wording": None,
     }
 

@@ -61,6 +61,7 @@ _KNOWN_CONTROLLERS: Final = frozenset(
         "GateOwners",
         "HorizontalAutoscaler",
         "KueueController",
+        "NodeReadinessController",
         "PersistentVolumeController",
         "ReleaseController",
         "ServiceLoadBalancer",
