@@ -49,10 +49,11 @@ def missing_request_findings(
     piles = {row: _pile(cluster, row, pods) for row, pods in pods_by_row.items()}
     pile_size, pile_row = max((len(pile), row) for row, pile in piles.items())
     pile_node = cluster.nodes.names[pile_row]
-    if pile_size >= _MIN_PODS_FOR_HEADLINE:
+    # Only pods that run in the real cluster have a usage to measure.
+    is_running = any(pod.pod.source and pod.pod.source.spec.node_name for pod in piles[pile_row])
+    runs_on_only_node = is_running and cluster.nodes.count == 1 and not session.has_autoscaler
+    if pile_size >= _MIN_PODS_FOR_HEADLINE and not runs_on_only_node:
         owners = list(dict.fromkeys(root_owner(pod.pod, cluster.objects) for pod in piles[pile_row]))
-        # Only pods that run in the real cluster have a usage to measure.
-        is_running = any(pod.pod.source and pod.pod.source.spec.node_name for pod in piles[pile_row])
         usage_command = shlex.join(["kubectl", "top", "pods", "--containers", "-n", workloads[0].namespace])
         yield check.finding(
             f"{pile_size:,} pods pile up on {pile_node} because they request no cpu or memory",

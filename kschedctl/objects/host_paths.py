@@ -14,6 +14,7 @@ _SYSTEM_DIRECTORIES: Final = (
     "/run/",
     "/sys/",
     "/usr/share/",
+    "/var/lib/docker/containers/",
     "/var/lib/kubelet/",
     "/var/log/",
     "/var/run/",

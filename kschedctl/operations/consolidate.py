@@ -58,7 +58,7 @@ from kschedctl.whatif.node_planning.consolidation import (
 )
 from kschedctl.whatif.node_planning.consolidation import consolidate as shrink
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog, catalog_for_cluster
-from kschedctl.whatif.node_planning.present_safety import already_failing, present_tolerance
+from kschedctl.whatif.node_planning.present_safety import after_rollouts, already_failing, present_tolerance
 from kschedctl.whatif.node_planning.right_sized_shrink import RightSizedPlan, shrink_right_sized
 from kschedctl.whatif.node_planning.safe_shrink import lost_failure, safe_requirements, without_failing_pools
 from kschedctl.whatif.node_planning.unremovable_nodes import SCALE_DOWN_REASONS, KeepReasonCode
@@ -135,7 +135,7 @@ def _shrink(
     minimum = _search(prepared, planner.requirements, observer)
     report = planner.report(minimum)
     safe_plan = planner.safe_report(minimum, report)
-    if safe_plan is None or (safe_plan.failed and not question.survive_as_today):
+    if safe_plan is None:
         return report
     return safe_plan if question.survive_as_today else replace(report, safe_plan=safe_plan)
 
@@ -191,6 +191,8 @@ class _ShrinkPlanner:
         nodes = [node.name for node in minimum.today.api_state.nodes if pool_or_instance_type(node) in pools]
         if (tolerance := present_tolerance(minimum.today, nodes, self._question.fail_mode)) is None:
             return None
+        if minimum.right_sized:
+            tolerance = after_rollouts(tolerance, minimum.result.simulation.simulator)
         safety = PlanSafety(as_today=True, already_failing=named_workloads(already_failing(tolerance)))
         failure = lost_failure(minimum.result, tolerance, self._prepared.scheduling)
         if failure is None and minimum.right_sized is None:  # resized pods can land elsewhere, which a search tries

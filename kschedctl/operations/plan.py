@@ -11,7 +11,9 @@ The result is a `kschedctl.reports.plan.model.NodePlan`, the model that `-o json
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace as replace_change
 from typing import BinaryIO
 
@@ -48,10 +50,11 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.sources.node_templates import warn_without_pod_limit
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.replace_pool import ReplacePool
+from kschedctl.whatif.growth.pools import copies_within_limits
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.joined_pools import with_joined_pools, without_new_architectures
 from kschedctl.whatif.node_planning.mix_trials import order_trials
-from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog, catalog_for_cluster
+from kschedctl.whatif.node_planning.node_type_catalog import NodeType, NodeTypeCatalog, catalog_for_cluster
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.orders import Course, Question
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
@@ -162,6 +165,13 @@ def _plan(
         max_cost=question.max_cost,
     )
     node_plan = find_cheapest_mix(cluster.session, prepared.scheduling, requirements, inspector.inspect, observer)
+    if type_file is None and (limited := _types_within_pool_limits(cluster, catalog, node_plan)):
+        stricter = replace(requirements, node_types=limited, first_results=[])
+        with suppress(UsageError):  # if the trials run out, the first plan stands and names the limit to raise
+            other = find_cheapest_mix(cluster.session, prepared.scheduling, stricter, inspector.inspect, observer)
+            is_affordable = question.max_cost is None or other.cost <= question.max_cost
+            if other.meets_requirements and other.holds_in_all_orders and is_affordable:
+                node_plan = other
     planned = node_plan.simulation
     if cluster.autoscales and question.headroom and planned.api_state.scale_up.nodes:
         planned.api_state.scale_up.add_assumptions(["--headroom is not kept on the nodes that an autoscaler adds"])
@@ -195,6 +205,17 @@ def _plan(
         supplies_nodes=True,
     )
     return answer(prepared, simulated, build_report)
+
+
+def _types_within_pool_limits(cluster: Cluster, catalog: NodeTypeCatalog, node_plan: NodePlanResult) -> list[NodeType]:
+    """Limit each of the cluster's own types to what its NodePool allows. Return none if the plan keeps to that."""
+    counts = Counter[int]()
+    for column, count in zip(node_plan.columns, node_plan.mix, strict=True):
+        counts[column.node_type_index] += count
+    limits = [copies_within_limits(cluster.session.cluster, node_type.like) for node_type in catalog.shapes]
+    if all(limit is None or counts[index] <= limit for index, limit in enumerate(limits)):
+        return []
+    return [replace(node_type, limit=limit) for node_type, limit in zip(catalog.shapes, limits, strict=True)]
 
 
 def _failure_tolerance(question: PlanQuestion) -> FailureTolerance:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from math import ceil
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -23,6 +24,9 @@ from kschedctl.whatif.growth.pools import MeasuredPool, node_pool_limits, pools_
 from kschedctl.whatif.growth.room import measure_room
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads.workload import WorkloadKey
+
+_PER_NODE_KINDS: Final = ("DaemonSet", "Node")
+"""DaemonSet pods and static pods grow with the nodes, and not with the load."""
 
 
 def with_pools(
@@ -70,7 +74,7 @@ def _coverage(prepared: PreparedSimulation, today: Sequence[MeasuredPool], perce
         percent=percent,
         workloads=len(growing),
         share=round(sum(cpu[key] for key in growing) / max(cpu.total(), 1), 4),
-        fixed=[named(key) for key in largest_first if key not in growing and key.kind not in ("DaemonSet", "Node")],
+        fixed=[named(key) for key in largest_first if key not in growing and key.kind not in _PER_NODE_KINDS],
         if_all_grow=list(filter(None, scaled)),
     )
 
@@ -82,12 +86,19 @@ def _scaled_pool(cluster: ClusterState, pool: MeasuredPool, percent: float) -> P
         return None
     factor = 1 + percent / 100
     reserved = sum((pool.workloads[key] for key in pool.placeholders), Counter[str]())
-    wanted = {name: round(factor * (usage.requested - reserved[name])) for name, usage in pool.usage.items()}
-    usable = pool.usage[room.resource].requested + room.amounts[room.resource]
+    overhead = sum((requests for key, requests in pool.load.items() if key.kind in _PER_NODE_KINDS), Counter[str]())
+    wanted = {
+        name: round(factor * (usage.requested - reserved[name] - overhead[name])) for name, usage in pool.usage.items()
+    }
+    usable = pool.usage[room.resource].requested - overhead[room.resource] + room.amounts[room.resource]
     nodes = len(pool.nodes)
     needed_nodes = max(ceil(nodes * wanted[room.resource] / max(usable, 1)), nodes)
     after = {
-        name: replace(load, requested=wanted[name], allocatable=load.allocatable * needed_nodes // nodes)
+        name: replace(
+            load,
+            requested=wanted[name] + overhead[name] * needed_nodes // nodes,
+            allocatable=load.allocatable * needed_nodes // nodes,
+        )
         for name, load in loads_of(pool.usage).items()
     }
     return PlannedPool(

@@ -241,6 +241,11 @@ def _autoscaler_settings(move: PoolMove, settled: SettledCluster, before: ApiSta
             f"Karpenter chooses the types and the number of nodes in pool {move.pool}",
             next_step="Patch the requirements of its NodePool, and simulate that with drain --autoscale",
         )
+    elif move.added and (maximum := ScaleDownRules(before).max_size(move.members)) and len(move.nodes) > maximum:
+        yield POOL_AUTOSCALED.finding(
+            f"{len(move.nodes)} nodes exceed Cluster Autoscaler's maximum of {maximum} for pool {move.pool}",
+            next_step=f"First raise the maximum size of pool {move.pool} to at least {len(move.nodes)} nodes",
+        )
     elif move.changes_type and _is_autoscaled(move, before):
         yield POOL_AUTOSCALED.finding(
             f"Cluster Autoscaler is simulated with the old node type and size limits of pool {move.pool}",

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Final
 
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import format_total
+from kschedctl.products.accelerators import names_accelerator
 from kschedctl.reports.check.model import workload_title
 from kschedctl.reports.consolidation.model import (
     ClusterSize,
@@ -91,6 +93,9 @@ def _pools_table(pools: Sequence[ResizedPool]) -> Table:
     table.add(Column("nodes", CellKind.NUMBER), _node_counts_text)
     table.add(Column("cpu requested", CellKind.NUMBER), lambda pool: _shares_text(pool, "cpu"))
     table.add(Column("memory requested", CellKind.NUMBER), lambda pool: _shares_text(pool, "memory"))
+    resources = {name for pool in pools for name, share in pool.requested_before.items() if share}
+    for name in sorted(filter(names_accelerator, resources)):
+        table.add(Column(name.rpartition("/")[2], CellKind.NUMBER), partial(_shares_text, resource=name))
     return Table(table.columns, table.rows, row_noun="pool", min_rows=2)
 
 

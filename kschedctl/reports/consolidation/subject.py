@@ -189,7 +189,8 @@ def _without_removals(subject: ScreenSubject, report: Consolidation) -> ScreenSu
 
 
 def _evidence(report: Consolidation) -> Iterator[str]:
-    if report.nodes:
+    is_less_safe = report.safety.as_today and any(loss.kind == "node" for loss in report.no_longer_survives)
+    if report.nodes and not is_less_safe:
         yield from safety_sentences(report.safety)
     if report.safety.minimum or report.safe_plan or report.right_sizing:
         return

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Container, Mapping
 
 from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.reports.cause.build import blocked_report, cause_report
 from kschedctl.reports.overview.model import (
     CapacityTrend,
@@ -105,8 +106,8 @@ def _room_report(room: MeasuredRoom | None) -> UsableRoom | None:
 
 def trend_report(source: str, before: SimulationResult, after: SimulationResult) -> CapacityTrend:
     """Compare the pools of two settled clusters."""
-    old_pools = {pool.name: pool for pool in pools_of(before.session.cluster, before.api_state)}
-    new_pools = {pool.name: pool for pool in pools_of(after.session.cluster, after.api_state)}
+    old_pools = {pool.name: pool for pool in _recorded_pools(before)}
+    new_pools = {pool.name: pool for pool in _recorded_pools(after)}
     trends = []
     for name in sorted(old_pools | new_pools):
         old = old_pools.get(name, MeasuredPool(name, (), {}))
@@ -124,6 +125,18 @@ def trend_report(source: str, before: SimulationResult, after: SimulationResult)
             )
         )
     return CapacityTrend(source=source, pools=trends)
+
+
+def _recorded_pools(settled: SimulationResult) -> list[MeasuredPool]:
+    """Measure a settled cluster, or its input if only a simulated HPA has scaled it, which is not history."""
+    state = settled.api_state
+    if not (settled.spec.changes or settled.spec.manifests or settled.spec.pruned):
+        workloads: list[Deployment | StatefulSet] = [*state.all(Deployment), *state.all(StatefulSet)]
+        for workload in workloads:
+            recorded = state.loaded.find(type(workload), workload.name, workload.namespace)
+            if recorded is not None and recorded.spec.replicas != workload.spec.replicas:
+                return pools_of(settled.base_session.cluster, state.loaded)
+    return pools_of(settled.session.cluster, state)
 
 
 def _workload_trends(old: MeasuredPool, new: MeasuredPool, loads: Mapping[str, Load]) -> list[WorkloadTrend]:

@@ -155,6 +155,16 @@ class ComparedPool(ReportObject, frozen=True, kw_only=True):
         """The resource of which the largest share is requested at the later time."""
         return max(self.after, key=lambda name: self.after[name].share, default="cpu")
 
+    @property
+    def most_changed(self) -> str:
+        """Among cpu, memory and the fullest resource, the one whose requested share has moved the most."""
+
+        def distance(resource: str) -> float:
+            before, after = self.loads(resource)
+            return abs(after.share - before.share)
+
+        return max((self.fullest, *MAIN_RESOURCES), key=distance)
+
     def loads(self, resource: str) -> tuple[Load, Load]:
         """Return a resource at both times."""
         return self.before.get(resource, Load(0, 0)), self.after.get(resource, Load(0, 0))

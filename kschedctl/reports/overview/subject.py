@@ -75,11 +75,16 @@ def overview_subject(report: CapacityOverview) -> ScreenSubject:
     if report.verdict == "no" or report.simulated_answer() != "yes":
         evidence = []
         warnings = [*outlook, *warnings]
+        if _competes_for_room(report):
+            warnings.insert(0, f"That shortage is after simulated growth of {report.growing_workloads} workloads.")
 
     def state(entry: Blocked) -> str:
         if not report.changes_fit or (report.changes and report.simulated_answer() != "no"):
             return f"After the changes, {predicted_state(entry)}"
         is_rescued = any(fix.kinds == ["autoscale"] for fix in report.fixes)
+        if _competes_for_room(report):
+            outcome = "needs a new node" if is_rescued else "does not fit"
+            return f"{lead}; if all workloads grow, {short_name(entry.workload)} {outcome}"
         return f"{lead}, and {short_name(entry.workload)} {'grows only on new nodes' if is_rescued else 'cannot grow'}"
 
     return ScreenSubject(
@@ -95,6 +100,14 @@ def overview_subject(report: CapacityOverview) -> ScreenSubject:
     )
 
 
+def _competes_for_room(report: CapacityOverview) -> bool:
+    """Return whether the first step of growth lacks capacity that other workloads may have taken in that step."""
+    limit = report.growth.limit if report.growth else None
+    if limit is None or not report.changes_fit or report.simulated_answer() != "no":
+        return False
+    return report.growing_workloads > 1 and limit.first.cause.type in SHORTAGES
+
+
 def _leading_pool(report: CapacityOverview) -> PoolOverview:
     most_urgent = report.ranked_pools[0]
     if report.since is None or report.stops_growth(most_urgent):
@@ -108,9 +121,10 @@ def _lead_clause(report: CapacityOverview, pool: PoolOverview) -> str:
     """Say how full a pool is, and how full it was in the earlier snapshot if that differs."""
     title = _title(report, pool)
     for trend in report.since.pools if report.since else ():
-        before, after = (f"{load.share:.0%}" for load in trend.loads(trend.fullest))
+        resource = trend.fullest if pool.is_nearly_full or report.stops_growth(pool) else trend.most_changed
+        before, after = (f"{load.share:.0%}" for load in trend.loads(resource))
         if trend.pool == pool.pool and trend.nodes_before and before != after:
-            return f"{title} went from {before} to {after} full ({resource_title(trend.fullest)})"
+            return f"{title} went from {before} to {after} full ({resource_title(resource)})"
     return fullness_clause(pool, title)
 
 

@@ -66,6 +66,7 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
             warnings=[
                 *map(as_sentence, pool.gives_up),
                 *preemption_warnings(report.evictions),
+                *_swap_warnings(pool),
                 *_minimum_warnings(report, best),
                 *_scope_warnings(pool),
             ],
@@ -107,6 +108,8 @@ def _with_reason_to_keep(subject: ScreenSubject, report: NodePlan, pool: PoolRep
     obstacle = None if rival.fits else rival.obstacle
     if cost is None:
         return replace(subject, evidence=["No other node type fits all pods."])
+    if cost >= best.cost and _cheaper_swap(pool):
+        return replace(subject, evidence=[], is_qualified=True)
     if cost >= best.cost:
         condition = " and survives a node loss as well" if report.safety.as_today else ""
         evidence = [f"No other node type that was compared costs less{condition}."]
@@ -117,6 +120,28 @@ def _with_reason_to_keep(subject: ScreenSubject, report: NodePlan, pool: PoolRep
     warning = f"It could move to about {offer}, but that has a risk ({rival.uncertain})."
     step = NextStep.untested(f"Review the move to {rival.node_type}", _command_for(rival.node_type, report, pool))
     return replace(subject, evidence=[], warnings=[warning, *subject.warnings], steps=[step])
+
+
+def _cheaper_swap(pool: PoolReplacement) -> tuple[float, str] | None:
+    """Return the cost and the type of a node-for-node swap that would be cheapest, and that only just failed.
+
+    An estimated type must pass at the low end of its size, so it can need one more node than an equal, known type.
+    """
+    count = sum(pool.types_before.values())
+    best, *others = pool.options
+    swaps = []
+    for option in others:
+        needs_one_more = option.fits and not option.uncertain and option.count == count + 1
+        if needs_one_more and option.estimated and option.cost:
+            swaps.append((option.cost / option.count * count, option.node_type))
+    return min(swaps) if swaps and min(swaps)[0] < (best.cost or 0) else None
+
+
+def _swap_warnings(pool: PoolReplacement) -> Iterator[str]:
+    if swap := _cheaper_swap(pool):
+        cost, node_type = swap
+        nodes = _nodes_text(sum(pool.types_before.values()), node_type)
+        yield f"A swap to {nodes}{_cost_text(cost)}, is cheaper, but failed a trial with their estimated size."
 
 
 def _with_obstacle(

@@ -156,6 +156,18 @@ def largest_fitting_pod(cluster: ClusterState, nodes: Collection[str]) -> tuple[
     )
 
 
+def copies_within_limits(cluster: ClusterState, node: str) -> int | None:
+    """Return how many more nodes like one its Karpenter NodePool allows, or None if no limit applies."""
+    if node not in cluster.nodes.row_of:
+        return None
+    capacity = cluster.nodes.objects[cluster.nodes.row_of[node]].status.capacity
+    counts = []
+    for resource, limit in node_pool_limits(cluster, [node]).items():
+        if size := to_resource_units(resource, parse_quantity(capacity.get(resource, 0))):
+            counts.append(max(limit.allocatable - limit.requested, 0) // size)
+    return min(counts, default=None)
+
+
 def node_pool_limits(cluster: ClusterState, nodes: Sequence[str]) -> dict[str, ResourceUsage]:
     """Return the limits of the Karpenter NodePool of some nodes, each with the capacity that counts against it."""
     name = cluster.nodes.objects[cluster.nodes.row_of[nodes[0]]].metadata.labels.get(NODE_POOL)

@@ -33,7 +33,7 @@ from kschedctl.whatif.node_planning.column_generation import pattern_lower_bound
 from kschedctl.whatif.node_planning.evolutionary_search import EvolutionarySearch
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lower_bound, meets_requirements
 from kschedctl.whatif.node_planning.mix_trials import MixSimulator, MixTrial, pods_only_for_new_nodes
-from kschedctl.whatif.node_planning.order_margin import SimulatedMix, with_order_margin
+from kschedctl.whatif.node_planning.order_margin import SimulatedMix, with_fewer_nodes, with_order_margin
 from kschedctl.whatif.node_planning.packing_problem import SampleCluster
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.node_planning.type_preferences import fewest_types, node_size_ranks
@@ -211,6 +211,10 @@ class _MixSearch:
         if not self._requirements.wants_all_orders or cheapest.trial.unscheduled or cheapest.trial.blocker:
             return None
         firm = with_order_margin(cheapest, self._mixes, self._larger_mixes, self._price_by_column)
+        if firm and self._flat_price:
+            firm = with_fewer_nodes(
+                firm, int(cheapest.mix.sum()), self._mixes, self._price_by_column, self._full_problem
+            )
         max_cost = self._requirements.max_cost
         return firm if firm and (max_cost is None or self._full_problem.price @ firm.mix <= max_cost) else None
 

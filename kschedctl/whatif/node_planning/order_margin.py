@@ -14,11 +14,14 @@ import numpy as np
 
 from kschedctl.scheduler.cache.arrays import Floats, Ints
 from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.node_planning.lower_bound import PackingProblem
+from kschedctl.whatif.node_planning.mix_proposals import remaining_node_allowance
 from kschedctl.whatif.node_planning.mix_trials import MixSimulator, MixTrial
 from kschedctl.whatif.simulate import SimulationResult
 
 _MAX_ROUNDS: Final = 8
 _ADDITIONS_PER_ROUND: Final = 4
+_MERGES_PER_ROUND: Final = 4
 _MAX_SAVING_TRIALS: Final = 16
 
 
@@ -58,6 +61,29 @@ def with_order_margin(
         else:
             return None
     return None
+
+
+def with_fewer_nodes(
+    firm: SimulatedMix, min_nodes: int, mixes: MixSimulator, sizes: Floats, problem: PackingProblem
+) -> SimulatedMix:
+    """Replace small nodes with fewer large ones. A margin is added in small nodes, even if only the count matters."""
+    while firm.mix.sum() > max(min_nodes, 1):
+        for mix in islice(_merged_mixes(firm.mix, sizes, problem), _MERGES_PER_ROUND):
+            merged = _passing(mix, mixes)
+            if merged and mixes.failing_order(merged.result) is None:
+                firm = merged
+                break
+        else:
+            break
+    return firm
+
+
+def _merged_mixes(mix: Ints, sizes: Floats, problem: PackingProblem) -> Iterator[Ints]:
+    """Yield mixes with one larger node in place of the two smallest, the largest first."""
+    nodes = sorted(np.repeat(np.arange(len(mix)), mix), key=lambda column: sizes[column])
+    for column in np.argsort(-sizes, kind="stable"):
+        if sizes[column] > sizes[nodes[0]] and remaining_node_allowance(problem, mix)[column] > 0:
+            yield np.bincount([column, *nodes[2:]], minlength=len(mix))
 
 
 def _passing(mix: Ints, mixes: MixSimulator) -> SimulatedMix | None:

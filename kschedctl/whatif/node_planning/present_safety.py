@@ -44,6 +44,16 @@ def accepting_present_losses(
     return replace(tolerance, accepted=accepted)
 
 
+def after_rollouts(tolerance: FailureTolerance, rolled_out: Simulator) -> FailureTolerance:
+    """Let the workloads that fail today lose as many pods as they do after some rollouts, with all nodes.
+
+    Any rollout changes how many replicas share a node, so that is no harm of the plan.
+    """
+    later = accepting_present_losses(tolerance, rolled_out).accepted
+    accepted = {key: max(count, later.get(key, 0)) for key, count in tolerance.accepted.items()}
+    return replace(tolerance, accepted=accepted)
+
+
 def already_failing(tolerance: FailureTolerance) -> list[WorkloadKey]:
     """Return the workloads whose losses a requirement accepts."""
     return sorted({workload for _, workload in tolerance.accepted})

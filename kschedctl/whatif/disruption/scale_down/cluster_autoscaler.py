@@ -161,6 +161,12 @@ class ClusterAutoscalerRules:
                 total_text = format_resource_amount(resource, remaining_total)
                 yield ScaleDownBlocker(BlockerCode.MINIMUM_SIZE, "the cluster", limit.flag, total_text, minimum_text)
 
+    def max_size(self, nodes: Sequence[Node]) -> int | None:
+        """Return the total maximum size of the groups of some nodes, or None if a node has no group."""
+        names = {self._group_by_node.get(node.name, "") for node in nodes}
+        groups = self._autoscaler.groups
+        return sum(groups[name].max_size for name in names) if names <= groups.keys() else None
+
     def cost_of_minimums(self, price_by_node: Mapping[str, float]) -> float:
         """Return the least that the groups' minimum sizes keep of some removable nodes."""
         cost = 0.0

@@ -131,6 +131,10 @@ class ScaleDownRules:
         """Return whether a node is known to belong to an autoscaler's pool."""
         return (rules := self._rules_for(node)) is not None and bool(rules.node_pool_name(node))
 
+    def max_size(self, nodes: Sequence[Node]) -> int | None:
+        """Return how many nodes Cluster Autoscaler allows in the groups of some nodes, if it manages them."""
+        return self._cluster_autoscaler.max_size(nodes) if self._cluster_autoscaler else None
+
     def cost_of_minimums(self, price_by_node: Mapping[str, float]) -> float:
         """Return the least that minimum sizes keep of some removable nodes."""
         return self._cluster_autoscaler.cost_of_minimums(price_by_node) if self._cluster_autoscaler else 0.0
