@@ -170,3 +170,11 @@ def test_drain_names_the_state_of_a_protected_pod(state):
     pod = s.pod("web-1", s.LIVE_RS, on="b1", waiting=state, phase="Running", ready=False)
     (entry,) = Case("drain b1", [*BASE, s.LIVE, s.LIVE_RS, pod, m.pdb("web", minAvailable=1)]).report()["blocked"]
     assert (f"not ready ({state})," if state else "not ready,") in entry["cause"]["text"]
+
+
+@pytest.mark.parametrize(("min_available", "is_doubted"), [(1, True), (0, False)])
+def test_drain_doubts_a_young_revision_only_if_a_pdb_counts_on_it(min_available, is_doubted):
+    *others, new_pod = rollout(0)
+    cluster = [*others, patched(new_pod, spec={"nodeName": "b1"}), m.pdb("web", minAvailable=min_available)]
+    caveats = Case("drain a1 --force", cluster).report()["cluster"]["caveats"]
+    assert ("workload-waiting" in [caveat["code"] for caveat in caveats]) == is_doubted

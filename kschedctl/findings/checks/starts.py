@@ -26,10 +26,11 @@ from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.readiness import revision_of
+from kschedctl.workloads.readiness import is_ready, revision_of
 from kschedctl.workloads.stateful_set import desired_ordinals, pod_ordinal
 
 if TYPE_CHECKING:
+    from kschedctl.simulation.disruption_budgets import PdbState
     from kschedctl.whatif.missing_pods import Shortfall
     from kschedctl.whatif.simulate import SimulationResult
 
@@ -130,8 +131,16 @@ def budgets_with_unproven_revisions(drained: DrainedNodes) -> Iterator[Finding]:
     result = drained.result
     evicted = {pod.workload for pod in result.pods if pod.wave}
     for key, pod in _unproven_pods(result).items():
-        if key in evicted and any(pdb.selects(pod) for pdb in DisruptionBudgets(result.api_state).all):
+        pdbs = DisruptionBudgets(result.api_state).all if key in evicted else []
+        if any(pdb.selects(pod) and not _has_spare_ready_pod(pdb, result) for pdb in pdbs):
             yield _unproven_finding(key, pod)
+
+
+def _has_spare_ready_pod(pdb: PdbState, result: SimulationResult) -> bool:
+    """Return whether the pods that are ready in the input let a PDB allow one eviction at a time."""
+    pods = result.api_state.original.pods_in(pdb.source.namespace)
+    ready_pods = [pod for pod in pods if pdb.selects(pod) and is_ready(pod) and not pod.is_terminating]
+    return len(ready_pods) > pdb.desired_healthy
 
 
 def _unproven_pods(result: SimulationResult) -> dict[WorkloadKey, Pod]:
