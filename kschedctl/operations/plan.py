@@ -49,6 +49,7 @@ from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.simulation.modes import FailMode
 from kschedctl.sources.node_templates import warn_without_pod_limit
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
+from kschedctl.whatif.changes.growth import Grow
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.growth.pools import copies_within_limits
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
@@ -161,7 +162,8 @@ def _plan(
         question.most_trials,
         question.fail_mode,
         first_results=[] if question.headroom else first_results,
-        wants_all_orders=True,
+        # Growth comes over time, in an order that no one controls.
+        wants_all_orders=any(isinstance(change, Grow) for change in question.changes),
         max_cost=question.max_cost,
     )
     node_plan = find_cheapest_mix(cluster.session, prepared.scheduling, requirements, inspector.inspect, observer)

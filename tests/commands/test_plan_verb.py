@@ -54,7 +54,7 @@ def test_what_is_printed(run, golden, name, arguments, code):
 @pytest.mark.slow
 def test_planned_nodes_suffice_and_one_fewer_does_not(run, tmp_path):
     """Verify the example of 18 workloads and one node type, which needs 16 nodes including the existing one."""
-    report = json.loads(run("plan", *RELEASE, *ONE, "--orders", "1", "-o", "json").out)
+    report = json.loads(run("plan", *RELEASE, *ONE, "-o", "json").out)
     jsonschema.validate(report, shipped_schema(NodePlan))
     zones = {bought["zone"]: bought["count"] for bought in report["nodes"]}
     assert sum(zones.values()) == 15

@@ -81,9 +81,7 @@ def test_displaced_pods_race_in_every_command(ask, command, expectations):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "command", ["plan --catalogue k.json -f m.json --max-cost 0", "sweep w.json --jobs 1 --orders 10"]
-)
+@pytest.mark.parametrize("command", ["plan --catalogue k.json -f m.json", "sweep w.json --jobs 1 --orders 10"])
 def test_plan_and_sweep_repeat_their_result(ask, command):
     sweep = scenario({"schedulable": "all"}, manifests=["m.json"])
     sweep |= {"kind": "Sweep", "axes": [{"versions": ["1.36"]}]}

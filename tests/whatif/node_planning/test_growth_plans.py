@@ -20,7 +20,9 @@ NODES = [labeled(m.node(name), {"pool": "main", "node.kubernetes.io/instance-typ
 )
 def test_plan_gets_a_node_for_a_pod_that_another_order_leaves_over(cpu, orders, cost, tight_cost):
     release = [m.deployment("large", 1, m.pod_spec(3500)), m.deployment("small", 1, m.pod_spec(1000))]
-    report = Case(f"plan --orders {orders}", [m.node("big", cpu=cpu), m.node("little", cpu=1500)], release).report()
+    report = Case(
+        f"plan --grow 1% --orders {orders}", [m.node("big", cpu=cpu), m.node("little", cpu=1500)], release
+    ).report()
 
     assert (report["cost"], report["tightCost"]) == (cost, tight_cost)
     assert "order-dependent" not in unknown_codes(report)
