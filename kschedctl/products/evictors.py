@@ -72,7 +72,7 @@ EVICTORS: Final = (
     ),
     Evictor(outcome="stopped by the kubelet", status_reasons=("TerminationByKubelet",), source=_CONDITIONS),
     Evictor(
-        outcome="evicted because its node got a NoExecute taint, as a node that is down does",
+        outcome="evicted because its node was down or had another NoExecute taint",
         status_reasons=("DeletionByTaintManager",),
         event_reasons=("TaintManagerEviction",),
         retraction="Cancelling",

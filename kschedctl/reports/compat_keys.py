@@ -76,7 +76,7 @@ def remedy_reports(fixes: Sequence[FixReport]) -> list[RemedyReport]:
     """Return the `remedies` that stand for some fixes."""
     return [
         RemedyReport(
-            changes=fix.steps,
+            changes=[replace(step, consequence=_with_option(step.consequence, fix)) for step in fix.steps],
             complete=fix.is_complete,
             remaining=fix.remaining,
             depends_on_order=fix.depends_on_order,
@@ -85,6 +85,13 @@ def remedy_reports(fixes: Sequence[FixReport]) -> list[RemedyReport]:
         for fix in fixes
         if fix.scope == "question"
     ]
+
+
+def _with_option(consequence: str, fix: FixReport) -> str:
+    """Name the option that a fix was tested with, since the older keys have no list of changes that shows it."""
+    return (
+        join_sentences(consequence, "Pass --autoscale to count new nodes.") if fix.implies_autoscale else consequence
+    )
 
 
 def _suggestion_report(fix: Fix, report: FixReport) -> SuggestionReport:
@@ -106,7 +113,7 @@ def _suggestion_report(fix: Fix, report: FixReport) -> SuggestionReport:
         changes=_change_reports(parts, fix.target, fix.definitions),
         commands=report.steps[0].commands,
         risk=report.risk,
-        consequence=join_sentences(step.effect, ONE_POD_NOTE if is_for_one_pod else ""),
+        consequence=join_sentences(_with_option(step.effect, report), ONE_POD_NOTE if is_for_one_pod else ""),
         remaining=None if is_for_one_pod else result.unscheduled_replicas,
         one_pod_only=is_for_one_pod,
         change_in=step.change_in,

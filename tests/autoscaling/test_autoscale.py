@@ -106,6 +106,15 @@ def test_suggested_patch_raises_every_blocking_node_pool_limit(ask):
     assert ask(f"{SIMULATE} --autoscale", cluster=[node, pool])[0] == 0
 
 
+@pytest.mark.parametrize(("option", "is_named"), [("", True), ("--autoscale", False)])
+def test_remedy_names_the_option_that_the_question_lacks(ask, cluster, option, is_named):
+    _, report = ask(f"{SIMULATE} {option}", cluster=cluster(spare=0), web=web(3))
+    changes = [change for remedy in report["remedies"] for change in remedy["changes"]]
+    assert {"--autoscale" in change["consequence"] for change in changes if change["kind"] == "pool-limit"} == {
+        is_named
+    }
+
+
 def test_higher_limit_is_not_suggested_if_no_node_would_help(ask, cluster):
     _, report = ask(SIMULATE, cluster=cluster(spare=0), web=web(2, nodeSelector={"pool": "gpu"}))
     assert summary(report) == ("does-not-fit", 0)

@@ -110,6 +110,12 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
     placement: Annotated[FixPlacement | None, doc("If it is for one workload: where its pod goes.")] = None
 
     @property
+    def implies_autoscale(self) -> bool:
+        """Whether its trial turned on --autoscale, although none of its steps says so."""
+        counts_new_nodes = any("autoscale" in change.entry for change in self.changes)
+        return counts_new_nodes and all(step.kind != "autoscale" for step in self.steps)
+
+    @property
     def is_complete(self) -> bool:
         """Whether the question passes with it."""
         return self.proof not in ("partial", "one-pod")

@@ -43,9 +43,7 @@ def step_of_fix(fix: FixReport, cluster: ClusterSummary | None) -> NextStep:
 
 def proof_label(fix: FixReport) -> str:
     """Say in a few words how far a fix is tested, and with which option if the question lacks that."""
-    counts_new_nodes = any("autoscale" in change.entry for change in fix.changes)
-    is_own_step = any(step.kind == FixKind.AUTOSCALE for step in fix.steps)
-    return f"{_test_extent(fix)} with --autoscale" if counts_new_nodes and not is_own_step else _test_extent(fix)
+    return f"{_test_extent(fix)} with --autoscale" if fix.implies_autoscale else _test_extent(fix)
 
 
 def _test_extent(fix: FixReport) -> str:
