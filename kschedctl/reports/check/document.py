@@ -77,9 +77,17 @@ def _blocks(report: Check) -> Iterator[Block]:
         yield _pool_table(report)
     if listed := [risk for risk in report.risks if not _is_plain_restart(risk)]:
         yield MediaSpecificBlock(_NON_HTML_DETAIL, lambda: _risk_table(listed))
-    if restarted := dict.fromkeys(short_name(risk.workload) for risk in report.risks if _is_plain_restart(risk)):
-        text = f"by design, until they are rescheduled after a node or zone loss: {', '.join(restarted)}"
-        yield MediaSpecificBlock(_NON_HTML_DETAIL, lambda: FactList.from_pairs([("interrupted", text)]))
+    if restarts := list(filter(_is_plain_restart, report.risks)):
+        yield MediaSpecificBlock(_NON_HTML_DETAIL, lambda: FactList.from_pairs(_restart_rows(restarts)))
+
+
+def _restart_rows(risks: Sequence[WorkloadRisk]) -> Iterator[tuple[str, str]]:
+    """Yield one row for all workloads that are interrupted for the same reason."""
+    for same in grouped(risks, lambda risk: risk.cause.reason or risk.cause.text):
+        workloads = list(dict.fromkeys(short_name(risk.workload) for risk in same))
+        subject = f"each of {', '.join(workloads)}" if workloads[1:] else workloads[0]
+        reason = same[0].cause.reason or same[0].cause.text
+        yield "interrupted", f"by design, {subject} is down until rescheduled after a node or zone loss: {reason}"
 
 
 def _is_plain_restart(risk: WorkloadRisk) -> bool:
