@@ -202,6 +202,11 @@ def _autoscaling_setup(options: SchedulerOptions) -> Callable[[Cluster], Cluster
     )
 
 
+def _fallback_namespace(namespace: str | None, scope: QuestionScope | None) -> str:
+    """Return the namespace to read if cluster-wide lists are forbidden, or an empty string to fail then."""
+    return explicit_namespace(namespace) or (scope.fallback_namespace() if scope else "")
+
+
 def _load_objects(
     cluster: ClusterOptions,
     namespace: str | None,
@@ -233,7 +238,7 @@ def _load_objects(
     connection = _connect(cluster, other_paths)
     options = TakeOptions(
         timeout=cluster.timeout,
-        namespace=explicit_namespace(namespace) or (scope.fallback_namespace() if scope else ""),
+        namespace=_fallback_namespace(namespace, scope),
         given=supplied_kinds,
         keep_annotations=scheduler.plugin_annotations(),
         names=None if scope is None or cluster.earlier_snapshot else scope.name_scope(),

@@ -52,9 +52,9 @@ def loads(monkeypatch):
     namespaces = []
     load = inputs._load_objects
 
-    def record(cluster, namespace, *more, **options):
-        namespaces.append(namespace)
-        return load(cluster, namespace, *more, **options)
+    def record(cluster, namespace, observer, scheduler, other_paths=(), scope=None):
+        namespaces.append(inputs._fallback_namespace(namespace, scope))
+        return load(cluster, namespace, observer, scheduler, other_paths, scope)
 
     monkeypatch.setattr(inputs, "_load_objects", record)
     return namespaces
