@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from kschedctl.errors import UsageError
 from kschedctl.findings.checks.past_preemptions import may_have_evictions
 from kschedctl.objects.core import Namespace
+from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector
@@ -186,7 +187,7 @@ def select_after_changes(
         selection = replace(selection, eviction_note=note, caveats=[note])
     if pending_requests or (stuck and stuck.reports) or resize_requests:
         return selection
-    if Pod in cluster.absent:  # the input is probably not a cluster at all
+    if Pod in cluster.absent or Node in cluster.absent:  # plain files do not say that they are only a part
         cluster.require_nodes()
     hint = _other_namespaces_hint(cluster, namespace)
     return replace(selection, hint=hint, caveats=[*caveats_if_none(cluster, namespace), *selection.caveats])
