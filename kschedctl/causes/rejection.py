@@ -346,8 +346,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         is_near = (self.main.needs or 0) <= 2 * (self.main.max_allocatable or 0)
         if wording is WORDING["TooLarge"] and is_near and self.main.cause.key in _DIVISIBLE_RESOURCES:
             return LastResort((FixKind.REQUEST,), "the pod can do with less")
-        is_on_every_node = all(set(reason.nodes).issubset(self.main.nodes) for reason in self.reasons)
-        if wording is WORDING["Zone"] and is_on_every_node:
+        other_nodes = {node for reason in self.reasons for node in reason.nodes}.difference(self.main.nodes)
+        if wording is WORDING["Zone"] and self.origins.bystanders.issuperset(other_nodes):
             return LastResort((FixKind.SELECTOR_RELAX, FixKind.SELECTOR_DROP), "the pod may run in another zone")
         return None
 
