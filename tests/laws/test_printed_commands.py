@@ -60,7 +60,7 @@ def test_printed_simulation_has_the_same_release_namespace_and_changes(trial, ki
 def test_printed_simulation_keeps_options_that_affect_the_answer(trial, option):
     State(nodes=4).write()
     options = f"-f '{write_release_without_namespace()}' -n shop --remove-node n4 {option}"
-    (command,) = printed_commands(run(command_line(f"explain {options} --no-fixes")).stdout)
+    (command,) = printed_commands(run(command_line(f"preempt {options} --no-fixes")).stdout)
     assert repeat(command).report == ask(f"simulate {options}").report
 
 
@@ -79,7 +79,7 @@ def test_printed_commands_run_and_keep_the_changes(trial, question):
 def test_printed_command_reads_stdin_again(trial, run, monkeypatch, piped_file):
     SPARE.write()
     write_objects("new.json", [large_deployment("new", 2)])
-    question = "explain -f new.json -c cluster.json --no-fixes".replace(piped_file, "-")
+    question = "preempt -f new.json -c cluster.json --no-fixes".replace(piped_file, "-")
     content = Path(piped_file).read_bytes()
     monkeypatch.setenv("COLUMNS", "1000")
     screen = run(*question.split(), stdin=content).out
