@@ -3,6 +3,8 @@
 import gzip
 import json
 
+from kschedctl.kschedctl import __version__
+
 from tests.gallery.clusters import A1, B1, BACKGROUND, ROOT, ask, autoscaled, fixture, scheduler_config
 from tests.support import chains, dumps
 from tests.support import karpenter as k
@@ -143,7 +145,9 @@ def template_without_digest():
 
 _INPUTS = {
     "annotations-dropped": reading(
-        snapshot(takenBy="kschedctl 0.8.0"), "gate --plugin window.py:MaintenanceWindow", **{"window.py": PLUGIN}
+        snapshot(takenBy=f"kschedctl {__version__}"),
+        "gate --plugin window.py:MaintenanceWindow",
+        **{"window.py": PLUGIN},
     ),
     "cluster-field-unknown": ask("gate", [WEB], [m.node("c1") | {"spec": {"taint": [m.POOL_TAINT]}}]),
     "collection-error": ask("gate", [WEB], [{"apiVersion": "v1", "kind": "Status", "code": 403}]),
