@@ -73,8 +73,8 @@ def test_command_return_value_becomes_exit_code(result):
 
 
 TIE = [
-    *(sys.executable, "-m", "kschedctl", "explain", "fixtures/explain-tie/pod.yaml"),
-    *("-c", "fixtures/explain-tie/cluster.yaml"),
+    *(sys.executable, "-m", "kschedctl", "explain", "tests/fixtures/explain-tie/pod.yaml"),
+    *("-c", "tests/fixtures/explain-tie/cluster.yaml"),
 ]
 
 

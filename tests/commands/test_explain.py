@@ -10,6 +10,7 @@ import yaml
 
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.schema import shipped_schema
+from tests.support.fixture_files import fixture_path
 
 ROOT = Path(__file__).parents[2]
 STORED = Path(__file__).parent / "golden"
@@ -36,7 +37,7 @@ EMPTY_LIST |= {"findings": [], "outcome": None, "blocked": [], "fixes": []}
 
 
 def explain_args(fixture, *more):
-    folder = f"fixtures/{fixture}"
+    folder = fixture_path(fixture).relative_to(ROOT)
     return ("explain", f"{folder}/pod.yaml", "-c", f"{folder}/cluster.yaml", *more)
 
 
@@ -223,8 +224,8 @@ def test_namespace_flag_applies_to_pod_without_namespace(run, tmp_path):
 
 
 def test_cluster_file_can_be_set_by_environment_variable(run, monkeypatch):
-    monkeypatch.setenv("KSCHEDCTL_CLUSTER", "fixtures/explain-tie/cluster.yaml")
-    assert run("explain", "fixtures/explain-tie/pod.yaml", "-o", "name").out == "a\n"
+    monkeypatch.setenv("KSCHEDCTL_CLUSTER", "tests/fixtures/explain-tie/cluster.yaml")
+    assert run("explain", "tests/fixtures/explain-tie/pod.yaml", "-o", "name").out == "a\n"
 
 
 DEPLOYMENT = b"""\
@@ -384,7 +385,7 @@ def test_pod_of_another_scheduler_is_reported_and_exits_1(run, tmp_path):
             id="a change of something that is not there",
         ),
         pytest.param(
-            ("explain", "fixtures/explain-tie/pod.yaml", "--kubeconfig", "missing"),
+            ("explain", "tests/fixtures/explain-tie/pod.yaml", "--kubeconfig", "missing"),
             "--cluster",
             id="no cluster",
         ),
@@ -404,28 +405,28 @@ def test_pod_of_another_scheduler_is_reported_and_exits_1(run, tmp_path):
         ),
         pytest.param(explain_args("explain-tie", "--feature-gates", "Nope=true"), "'Nope' is unknown", id="gate"),
         pytest.param(
-            ("explain", "pod/none", "-c", "fixtures/explain-tie/cluster.yaml"),
+            ("explain", "pod/none", "-c", "tests/fixtures/explain-tie/cluster.yaml"),
             "pod default/none not found",
             id="no such pod",
         ),
         pytest.param(
-            ("explain", "pv/a", "-c", "fixtures/explain-tie/cluster.yaml"),
+            ("explain", "pv/a", "-c", "tests/fixtures/explain-tie/cluster.yaml"),
             "a PersistentVolume has no pods of its own",
             id="no pod",
         ),
         pytest.param(
-            ("explain", "missing.yaml", "-c", "fixtures/explain-tie/cluster.yaml"),
+            ("explain", "missing.yaml", "-c", "tests/fixtures/explain-tie/cluster.yaml"),
             "missing.yaml",
             id="no file",
         ),
         pytest.param(
-            ("explain", "fixtures/explain-tie/cluster.yaml", "-c", "fixtures/explain-tie/cluster.yaml"),
+            ("explain", "tests/fixtures/explain-tie/cluster.yaml", "-c", "tests/fixtures/explain-tie/cluster.yaml"),
             "contains no pods, only Node",
             id="a cluster as candidate",
         ),
         pytest.param(explain_args("explain-tie", "-n", "elsewhere"), "does not match -n", id="namespace"),
         pytest.param(
-            explain_args("explain-tie", "--scheduler-config", "fixtures/explain-tie/pod.yaml"),
+            explain_args("explain-tie", "--scheduler-config", "tests/fixtures/explain-tie/pod.yaml"),
             "error",
             id="no config",
         ),
@@ -506,7 +507,7 @@ def test_missing_pvc_is_reported_with_hint(run):
     ],
 )
 def test_exits_0_when_no_pods_are_pending(run, in_the_root, output, text):
-    result = run("explain", "-c", "fixtures/affinity-directions/cluster.yaml", "-o", output)
+    result = run("explain", "-c", "tests/fixtures/affinity-directions/cluster.yaml", "-o", output)
     assert (result.code, result.out) == (0, text)
 
 

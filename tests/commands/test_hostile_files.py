@@ -13,7 +13,7 @@ import pytest
 from tests.support.builders import node, pod
 
 ROOT = Path(__file__).parents[2]
-SHOP = json.loads((ROOT / "fixtures/snapshots/shop.json").read_text())
+SHOP = json.loads((ROOT / "tests/fixtures/snapshots/shop.json").read_text())
 INFO = ("snapshot", "info", "s.json")
 ASK = ("explain", "pod.json", "-c", "s.json")
 

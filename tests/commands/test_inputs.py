@@ -8,7 +8,7 @@ import yaml
 
 from tests.support.builders import node, pod
 
-SHOP = Path(__file__).parents[2] / "fixtures/snapshots/shop.json"
+SHOP = Path(__file__).parents[2] / "tests/fixtures/snapshots/shop.json"
 
 STDIN_TWICE = [
     ("explain", "-", "-c", "-"),

@@ -2,7 +2,7 @@
 
 import pytest
 
-POD = ("explain", "fixtures/explain-tie/pod.yaml", "-c", "fixtures/explain-tie/cluster.yaml")
+POD = ("explain", "tests/fixtures/explain-tie/pod.yaml", "-c", "tests/fixtures/explain-tie/cluster.yaml")
 EVICTION = ("preempt", "fixtures/quickstart/trainer.yaml", "-c", "fixtures/quickstart/cluster.yaml", "-q")
 
 pytestmark = pytest.mark.usefixtures("in_the_root")
@@ -54,7 +54,7 @@ def test_invalid_boolean_or_dry_run_value_is_rejected(run, spelt, message):
 
 
 def test_arguments_after_double_dash_are_not_flags(run):
-    result = run("explain", "-c", "fixtures/explain-tie/cluster.yaml", "--", "-o=json")
+    result = run("explain", "-c", "tests/fixtures/explain-tie/cluster.yaml", "--", "-o=json")
     assert "-o=json: no such file or directory" in result.err
 
 

@@ -13,6 +13,7 @@ from commands.mcp_results import MAX_RESULT_BYTES
 from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
 from tests.support.builders import node, pod
 from tests.support.check_clusters import write
+from tests.support.fixture_files import fixture_path
 from tests.support.mcp_client import connected
 
 ROOT = Path(__file__).parents[2]
@@ -89,7 +90,7 @@ def test_result_equals_the_command_and_its_fixes_pass(assistant, run, cluster, m
     shutil.copy(FIXTURES / f"{cluster}.yaml", "cluster.yaml")
     tool, *flags = command.split()
     if manifest:
-        flags += ["-f", str(FIXTURES / f"{manifest}.yaml")]
+        flags += ["-f", str(fixture_path(f"{manifest}.yaml"))]
         arguments = {"manifests": Path(flags[-1]).read_text()}
     report = json.loads(run(tool, *flags, "-c", "cluster.yaml", "-o", "json").out)
 

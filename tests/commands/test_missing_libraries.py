@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.fixture_files import TEST_DATA
+
 ROOT = Path(__file__).parents[2]
 FIXTURES = ROOT / "fixtures"
 QUICK = ("-c", str(FIXTURES / "quickstart/cluster.yaml"))
@@ -45,7 +47,7 @@ def run(*arguments, cwd):
         pytest.param(("simulate", *QUICK), id="simulate"),
         pytest.param(("drain", "worker-1", *QUICK), id="drain"),
         pytest.param(("capacity", str(FIXTURES / "quickstart/pod.yaml"), *QUICK), id="capacity"),
-        pytest.param(("snapshot", "info", str(FIXTURES / "snapshots/shop.json")), id="snapshot info"),
+        pytest.param(("snapshot", "info", str(TEST_DATA / "snapshots/shop.json")), id="snapshot info"),
         pytest.param(("snapshot", "rbac"), id="snapshot rbac"),
         pytest.param(("config", "view"), id="config view"),
         pytest.param(("completion", "bash"), id="completion"),

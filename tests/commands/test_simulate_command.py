@@ -42,7 +42,7 @@ def test_output_matches_golden_file(run, golden, name, arguments, code):
 
 
 def test_kubelet_rejects_pods_with_node_name_that_do_not_fit(run, golden):
-    folder = "fixtures/named-node"
+    folder = "tests/fixtures/named-node"
     result = run("simulate", "-f", f"{folder}/release.yaml", "-c", f"{folder}/cluster.yaml")
 
     assert (result.code, result.err) == (1, "")
@@ -318,7 +318,7 @@ def test_invalid_replay_flags_exit_2(run, arguments, message):
 def test_workload_in_removed_api_version_is_rejected(run, tmp_path, verb, version):
     path = tmp_path / "old.yaml"
     path.write_text(f"apiVersion: {version}\nkind: Deployment\nmetadata: {{name: web}}\nspec: {{}}\n")
-    result = run(verb, "-f", str(path), "-c", "fixtures/explain-tie/cluster.yaml")
+    result = run(verb, "-f", str(path), "-c", "tests/fixtures/explain-tie/cluster.yaml")
     assert (result.code, result.out) == (2, "")
     assert f'no matches for kind "Deployment" in version "{version}"' in result.err
     assert "Write apiVersion: apps/v1." in result.err

@@ -20,7 +20,7 @@ from tests.support.builders import node
 
 ROOT = Path(__file__).parents[2]
 STORED = Path(__file__).parent / "golden"
-SHOP = ROOT / "fixtures/snapshots/shop.json"
+SHOP = ROOT / "tests/fixtures/snapshots/shop.json"
 PLAIN = ROOT / "fixtures/release-shop/cluster.yaml"
 
 
@@ -115,7 +115,7 @@ class TestInfo:
 
     def test_output_matches_golden_file(self, run, golden, monkeypatch):
         monkeypatch.chdir(ROOT)
-        golden(STORED / "snapshot-info.txt", age(run("snapshot", "info", "fixtures/snapshots/shop.json").out))
+        golden(STORED / "snapshot-info.txt", age(run("snapshot", "info", "tests/fixtures/snapshots/shop.json").out))
 
     def test_quiet_prints_only_the_summary(self, run):
         result = run("snapshot", "info", str(SHOP), "-q")

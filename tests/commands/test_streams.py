@@ -26,7 +26,7 @@ COMMANDS = {
     "config validate": ("config", "validate"),
     "config translate": ("config", "translate", "fixtures/old-configurations/policy.yaml"),
     "snapshot info": ("snapshot", "info", QUICKSTART[1]),
-    "snapshot diff": ("snapshot", "diff", QUICKSTART[1], "fixtures/explain-tie/cluster.yaml"),
+    "snapshot diff": ("snapshot", "diff", QUICKSTART[1], "tests/fixtures/explain-tie/cluster.yaml"),
     "snapshot convert": ("snapshot", "convert", QUICKSTART[1]),
     "list": ("snapshot", "convert", QUICKSTART[1], "--to", "list"),
     "rbac": ("snapshot", "rbac"),

@@ -13,8 +13,8 @@ STORED = Path(__file__).parent / "golden"
 GANG = ("explain", "fixtures/gang/racks.yaml", "-c", "fixtures/gang/cluster.yaml")
 QUICK = ("-c", "fixtures/quickstart/cluster.yaml")
 PODS = ("explain", "fixtures/quickstart/pod.yaml", "fixtures/quickstart/trainer.yaml", *QUICK)
-TIE = ("explain", "fixtures/explain-tie/pod.yaml", "-c", "fixtures/explain-tie/cluster.yaml")
-DEVICES = ("explain", "fixtures/dra-old-and-new/pod.yaml", "-c", "fixtures/dra-old-and-new/cluster.yaml")
+TIE = ("explain", "tests/fixtures/explain-tie/pod.yaml", "-c", "tests/fixtures/explain-tie/cluster.yaml")
+DEVICES = ("explain", "tests/fixtures/dra-old-and-new/pod.yaml", "-c", "tests/fixtures/dra-old-and-new/cluster.yaml")
 RELEASE = ("simulate", "-c", "fixtures/release-shop/cluster.yaml", "-f", "fixtures/release-shop/manifests")
 
 pytestmark = pytest.mark.usefixtures("in_the_root")

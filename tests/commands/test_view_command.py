@@ -118,7 +118,7 @@ def _odd_time(report):
     ("command", "damage", "told"),
     [
         pytest.param(
-            ("snapshot", "info", "fixtures/snapshots/shop.json"), _odd_time, "inconsistent report", id="time"
+            ("snapshot", "info", "tests/fixtures/snapshots/shop.json"), _odd_time, "inconsistent report", id="time"
         ),
         pytest.param(
             ("explain", *VERBS["explain"], "--kubernetes-version", "1.35,1.37"),

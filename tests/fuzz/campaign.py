@@ -25,7 +25,7 @@ from tests.fuzz.seeds import ROOT, Seed, seeds
 from tests.fuzz.served import served, unreadable
 from tests.fuzz.values import Maker, any_kind, encoded
 
-_SNAPSHOT = (ROOT / "fixtures/snapshots/shop.json").read_bytes()
+_SNAPSHOT = (ROOT / "tests/fixtures/snapshots/shop.json").read_bytes()
 
 
 @dataclass(frozen=True, slots=True)

@@ -330,8 +330,8 @@ _SAVED = (
     "config validate old-configurations/v1beta1.yaml",
     "plan --shrink -c plan-shrink/cluster.yaml --trials 5",
     "sweep sweep/sweep.yaml -j 1",
-    "snapshot info snapshots/shop.json",
-    "snapshot diff snapshots/shop.json plan/cluster.yaml",
+    "snapshot info ../tests/fixtures/snapshots/shop.json",
+    "snapshot diff ../tests/fixtures/snapshots/shop.json plan/cluster.yaml",
 )
 
 

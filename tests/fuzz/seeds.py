@@ -13,6 +13,8 @@ from typing import Any
 
 import yaml
 
+from tests.support.fixture_files import find_fixtures
+
 ROOT = Path(__file__).parents[2]
 GOLDEN = ROOT / "kschedctl/conformance/golden"
 _LARGEST_CASE = 20_000
@@ -55,7 +57,7 @@ def _golden() -> Iterator[Seed]:
 
 
 def _fixtures() -> Iterator[Seed]:
-    for path in sorted((ROOT / "fixtures").rglob("cluster.yaml")):
+    for path in find_fixtures("cluster.yaml"):
         cluster = documents(path)
         for other in sorted(path.parent.rglob("*.yaml")):
             if other != path:

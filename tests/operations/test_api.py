@@ -26,10 +26,11 @@ from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
 from kschedctl.whatif.changes.changes import Cordon
 from tests.support.builders import node, pod
+from tests.support.fixture_files import TEST_DATA
 
 FIXTURES = Path(__file__).parents[2] / "fixtures"
-TIE = str(FIXTURES / "explain-tie" / "cluster.yaml")
-ANY = str(FIXTURES / "explain-tie" / "pod.yaml")
+TIE = str(TEST_DATA / "explain-tie" / "cluster.yaml")
+ANY = str(TEST_DATA / "explain-tie" / "pod.yaml")
 
 
 def test_explain_returns_node_ties_and_source_location():

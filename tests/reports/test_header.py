@@ -11,6 +11,7 @@ from kschedctl.operations.explain import explain
 from kschedctl.operations.preempt import preempt
 from kschedctl.reports.header import header_line
 from kschedctl.reports.sentences import format_duration
+from tests.support.fixture_files import TEST_DATA
 
 FIXTURES = Path(__file__).parents[2] / "fixtures"
 POD = str(FIXTURES / "explain-nowhere/pod.yaml")
@@ -19,7 +20,7 @@ TAKEN = datetime(2026, 3, 1, 10, tzinfo=UTC)
 
 @pytest.fixture
 def cluster():
-    return Cluster.load(str(FIXTURES / "snapshots/shop.json"))
+    return Cluster.load(str(TEST_DATA / "snapshots/shop.json"))
 
 
 REPORTS = {

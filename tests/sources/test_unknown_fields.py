@@ -11,6 +11,7 @@ from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.sources.load import load
 from kschedctl.sources.unknown_fields import unknown_fields
 from kschedctl.sources.yaml import read_yaml
+from tests.support.fixture_files import find_fixtures
 from tests.support.sources import NODE, POD, Notes, json_bytes, list_of, pod
 
 ROOT = Path(__file__).parents[2]
@@ -137,7 +138,7 @@ def test_conformance_objects_have_no_unknown_fields():
 
 MANIFESTS = sorted(
     path
-    for path in (ROOT / "fixtures").rglob("*.yaml")
+    for path in find_fixtures("*.yaml")
     if path.parent.name not in ("gate-release", "conformance", "old-configurations")
     and path.name not in ("config.yaml", "scenario.yaml")
 )

@@ -1,7 +1,6 @@
 """Background details for spread and affinity results, in every format."""
 
 import json
-from pathlib import Path
 from typing import Any
 
 import jsonschema
@@ -15,8 +14,8 @@ from kschedctl.reports.explain.plugin_context import cell_text
 from kschedctl.reports.schema import shipped_schema
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.writer_loading import writer_loaders
+from tests.support.fixture_files import TEST_DATA
 
-FIXTURES = Path(__file__).parents[3] / "fixtures"
 WRITERS = writer_loaders("kschedctl.reports.explain.document")
 
 
@@ -25,8 +24,8 @@ def render(answer: Explanation, form: Format) -> str:
 
 
 def explained(scenario: str, pod: str) -> Explanation:
-    cluster = Cluster.load(str(FIXTURES / scenario / "cluster.yaml"))
-    (answer,) = explain(cluster, str(FIXTURES / scenario / f"{pod}.yaml"))
+    cluster = Cluster.load(str(TEST_DATA / scenario / "cluster.yaml"))
+    (answer,) = explain(cluster, str(TEST_DATA / scenario / f"{pod}.yaml"))
     return answer
 
 

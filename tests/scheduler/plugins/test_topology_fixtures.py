@@ -7,8 +7,7 @@ import pytest
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain import explain
 from kschedctl.operations.scheduler import scheduler_of
-
-FIXTURES = Path(__file__).parents[3] / "fixtures"
+from tests.support.fixture_files import TEST_DATA
 
 
 @pytest.mark.slow(keep=2)
@@ -50,8 +49,8 @@ def test_spread_and_affinity_fixtures_give_their_documented_results(
     pod: str, nodes: set[str], note: str | None
 ) -> None:
     scheduler = scheduler_of(version="1.36.5")
-    cluster = Cluster.load(str(FIXTURES / Path(pod).parent / "cluster.yaml"), scheduler=scheduler)
-    (answer,) = explain(cluster, str(FIXTURES / f"{pod}.yaml"))
+    cluster = Cluster.load(str(TEST_DATA / Path(pod).parent / "cluster.yaml"), scheduler=scheduler)
+    (answer,) = explain(cluster, str(TEST_DATA / f"{pod}.yaml"))
 
     assert {node.name for node in answer.nodes if node.feasible} == nodes
     notes = [note for background in answer.background for note in background.notes]

@@ -8,7 +8,7 @@ QUICK = "fixtures/quickstart"
 VERBS = {
     "explain": (f"{QUICK}/pod.yaml", f"{QUICK}/trainer.yaml", "-c", f"{QUICK}/cluster.yaml"),
     "explain --node": (f"{QUICK}/pod.yaml", "--node", "gpu-1", "-c", f"{QUICK}/cluster.yaml"),
-    "explain spread": ("fixtures/spread-zones/hard.yaml", "-c", "fixtures/spread-zones/cluster.yaml"),
+    "explain spread": ("tests/fixtures/spread-zones/hard.yaml", "-c", "tests/fixtures/spread-zones/cluster.yaml"),
     "explain group": ("fixtures/gang/too-big.yaml", "-c", "fixtures/gang/cluster.yaml"),
     "explain racks": (
         "fixtures/gang/racks.yaml",
@@ -17,11 +17,11 @@ VERBS = {
         "--feature-gates",
         "TopologyAwareWorkloadScheduling=true",
     ),
-    "explain refused": ("fixtures/explain-invalid/pod.yaml", "-c", f"{QUICK}/cluster.yaml"),
+    "explain refused": ("tests/fixtures/explain-invalid/pod.yaml", "-c", f"{QUICK}/cluster.yaml"),
     "explain versions": (
-        "fixtures/explain-tie/pod.yaml",
+        "tests/fixtures/explain-tie/pod.yaml",
         "-c",
-        "fixtures/explain-tie/cluster.yaml",
+        "tests/fixtures/explain-tie/cluster.yaml",
         "--kubernetes-version",
         "1.35,1.37",
     ),
@@ -59,8 +59,8 @@ VERBS = {
     "sweep": ("fixtures/sweep/sweep.yaml",),
     "compare": ("fixtures/release-shop/manifests", "-c", SHOP, "--drain", "w1"),
     "gate": ("fixtures/gate-release/tight.yaml",),
-    "snapshot info": ("fixtures/snapshots/shop.json",),
-    "snapshot diff": ("fixtures/snapshots/shop.json", SHOP),
+    "snapshot info": ("tests/fixtures/snapshots/shop.json",),
+    "snapshot diff": ("tests/fixtures/snapshots/shop.json", SHOP),
     "config validate": (),
 }
 """Arguments by example name. Each name starts with its command."""
