@@ -199,3 +199,10 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
     },
 }
 """Module -> function, method or struct -> the test for an old call, and `module:adapter` or `old=new` keywords."""
+
+OLD_SUBCLASS_FIELDS: Final = {
+    "causes.base": {
+        "BlockCause": (("hint_first", "has_all_fixes", "needs_pod_deletion"), "causes:translate_old_fields")
+    },
+}
+"""Module -> base class -> its former fields, and the `module:adapter` for a subclass that still declares one."""

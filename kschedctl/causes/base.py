@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING, Final, Self
+from enum import Enum, auto
+from typing import TYPE_CHECKING, Self
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.causes.naming import kubectl_command
-from kschedctl.objects.json_patch import Operation, pointer, split_pointer
+from kschedctl.causes.restoration_advice import RestorationAdvice, restoration_advice
+from kschedctl.objects.json_patch import Operation, pointer
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.mismatch import Mismatch, mismatch_settings
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.well_known import REGION, ZONE
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
 
@@ -23,12 +23,27 @@ if TYPE_CHECKING:
     from kschedctl.causes.reasons import ReasonGroup
     from kschedctl.causes.steps.step import ChangeStep, LastResort
 
-DELETE_POD_STEP: Final = "Then delete the pending pod, because its StatefulSet does not replace it"
-_RESTORED_FIELDS: Final = ("/metadata/labels/", "/status/allocatable/")
-_KUBELET_CHECKS: Final = {
-    "ephemeral-storage": "localStorageCapacityIsolation is true and the reserved storage is not too high",
-    "pods": "maxPods and podsPerCore are high enough",
-}
+
+class FixOrder(Enum):
+    """The order in which a cause offers its fixes.
+
+    There are three sources. The cause's own `candidates` and the general fixes for the pod, such as a toleration or a
+    smaller request, are tested by simulation. The cause's `hint` is advice in words.
+    """
+
+    TESTED_THEN_HINT = auto()
+    """The cause's candidates and the general fixes come first. The hint is for when none of them passes."""
+    CANDIDATES_THEN_HINT = auto()
+    """The general fixes are not tried, because no other change to the pod or its nodes would help."""
+    HINT_THEN_TESTED = auto()
+    """The hint removes the cause. A tested fix, such as a new node, would only postpone the problem or pay for it."""
+    SAFE_FIX_THEN_HINT = auto()
+    """The hint removes the cause but stops running pods. A safe fix precedes the hint, and other fixes follow it."""
+
+    @property
+    def puts_hint_before_workarounds(self) -> bool:
+        """Whether the hint precedes tested fixes that leave the cause in place."""
+        return self in (FixOrder.HINT_THEN_TESTED, FixOrder.SAFE_FIX_THEN_HINT)
 
 
 class Remark(Struct, frozen=True):
@@ -65,6 +80,11 @@ class Remark(Struct, frozen=True):
     headline_clause: str = ""
 
 
+def last_remark_with_hint(remarks: Sequence[Remark]) -> Remark | None:
+    """Return the remark whose hint counts. A later remark rests on more evidence than an earlier one."""
+    return next((remark for remark in reversed(remarks) if remark.hint), None)
+
+
 class BlockCause(Struct, frozen=True, kw_only=True):
     """Why a workload does not get its pods. A subclass adds its facts as fields, and may change the defaults.
 
@@ -72,13 +92,11 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         code: A stable identifier for scripts.
         owner: The object that has the setting, unless the workload does.
         field: The setting's path in that object, or else in the pod, with dots.
-        is_decisive: Whether other changes, such as more nodes, would only work around it.
-        recurs: Whether the setting would affect other pods too after a fix for these.
-        hint_first: Whether its hint precedes verified fixes, which only postpone the problem or pay for it.
-        is_hint_tested: Whether its hint has passed a simulation, although `--changes` cannot express it.
-        rules_out: The kinds of fix that would only hide it.
-        has_all_fixes: Whether no change to the pod or its nodes is worth trying beside `candidates`.
-        needs_pod_deletion: Whether its hint changes a template whose pending pod is not replaced.
+        is_decisive: Whether the diagnosis has reached the faulty setting, so that other changes would only work
+            around it. A full cluster is not decisive, but a node pool at its limit is.
+        fix_order: The order in which the cause offers its candidates, the general fixes and its hint.
+        rules_out: The kinds of fix (`FixKind`) that would only hide the cause.
+        after_hint: A sentence about what remains to do after the hint, such as deleting the pending pod.
         remarks: Further facts, found after the cause.
         mismatches: The comparisons that failed, the likeliest fault first.
     """
@@ -87,12 +105,9 @@ class BlockCause(Struct, frozen=True, kw_only=True):
     owner: NamedObject | None = None
     field: str = ""
     is_decisive: bool = False
-    recurs: bool = False
-    hint_first: bool = False
-    is_hint_tested: bool = False
+    fix_order: FixOrder = FixOrder.TESTED_THEN_HINT
     rules_out: frozenset[str] = frozenset()
-    has_all_fixes: bool = False
-    needs_pod_deletion: bool = False
+    after_hint: str = ""
     remarks: tuple[Remark, ...] = ()
     mismatches: tuple[Mismatch, ...] = ()
 
@@ -112,9 +127,20 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         return False
 
     @property
-    def hint_stops_pods(self) -> bool:
-        """Whether following `hint` stops running pods, so that a safe fix comes before it."""
+    def recurs(self) -> bool:
+        """Whether the setting would block other pods too after these are fixed. Reports state this for scripts."""
         return False
+
+    def rules_out_more_nodes(self) -> bool:
+        """Return whether more nodes would only work around the cause, or would have the same fault."""
+        from kschedctl.causes.steps.kinds import FixKind  # Only the search for fixes needs the kinds.
+
+        if not self.is_decisive:
+            return False
+        if self.fix_order.puts_hint_before_workarounds:
+            # The user reads the real repair first, so nodes may follow as a stopgap.
+            return FixKind.NEW_NODE in self.rules_out
+        return True
 
     def text(self) -> str:
         """Return the reason that completes a headline such as "shop/web would stay pending: ..."."""
@@ -200,47 +226,23 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         return [*compared, *own] if self.is_comparison else [*own, *compared]
 
     def advice(self) -> str:
-        """Return the hint, or that of the last remark that has one. No hint changes what running pods prove right."""
-        hint = next((remark.hint for remark in reversed(self.remarks) if remark.hint), "") or self.hint()
-        if restoration := self._restoration():
-            return f"{restoration}. Then check the result"
-        return f"{hint}. {DELETE_POD_STEP}" if hint and self.needs_pod_deletion else hint
+        """Return the advice that a report prints: to restore a lost value, or else a remark's hint, or else `hint`."""
+        if restoration := self._restoration_advice():
+            return f"{restoration.instruction}. Then check the result"
+        remark = last_remark_with_hint(self.remarks)
+        hint = remark.hint if remark else self.hint()
+        return f"{hint}. {self.after_hint}" if hint and self.after_hint else hint
 
     def advice_commands(self) -> list[str]:
         """Return the shell commands that go with `advice`."""
-        if self._restoration() and (has := self.mismatches[0].has) and has.object:
-            is_label = has.path.startswith("/metadata/labels/")
-            output = ["--show-labels"] if is_label else ["-o", "jsonpath={.status.allocatable}"]
-            holder = has.object
-            check = kubectl_command("get", holder.kind.lower(), holder.name, *output, namespace=holder.namespace)
-            if not is_label and "/" in split_pointer(has.path)[2]:  # find the pod of the device plugin first
-                return [kubectl_command("get", "pods", "-A", f"--field-selector=spec.nodeName={holder.name}"), check]
-            return [check]
-        remark = next((remark for remark in reversed(self.remarks) if remark.hint), None)
+        if restoration := self._restoration_advice():
+            return restoration.commands
+        remark = last_remark_with_hint(self.remarks)
         return list(remark.commands) if remark else self.hint_commands()
 
-    def _restoration(self) -> str:
-        has = self.mismatches[0].has if self.mismatches and self.is_comparison else None
-        if not (has and has.source and has.object and has.path.startswith(_RESTORED_FIELDS)):
-            return ""
-        kind, name = split_pointer(has.path)[1:3]
-        holder = f"{has.object.kind} {has.object.name}"
-        if kind == "labels" and not has.before and name in (ZONE, REGION):
-            return f"Look up the {name.rpartition('/')[2]} in which {holder} runs, and restore its label {name}"
-        if kind == "labels":
-            return f"Restore the label {name}{f'={has.before}' if has.before else ''} on {holder}"
-        if name.startswith("hugepages-"):
-            return (
-                f"Restore the {name} of {holder} with nr_hugepages under /sys/kernel/mm/hugepages, "
-                "and restart its kubelet"
-            )
-        if "/" in name:
-            return f"Read the log of the device plugin for {name} on {holder}, and restart that plugin's pod"
-        check = _KUBELET_CHECKS.get(name, "kubeReserved and systemReserved are not too high")
-        return (
-            f"Check that {check} in the kubelet configuration of {holder}, "
-            f"and restart the kubelet to restore its allocatable {name}"
-        )
+    def _restoration_advice(self) -> RestorationAdvice | None:
+        """Return how to restore a label or resource, if the cause is that the cluster has lost one."""
+        return restoration_advice(self.mismatches[0]) if self.mismatches and self.is_comparison else None
 
     def with_remarks(self, *remarks: Remark) -> Self:
         """Return a copy with further facts."""

@@ -77,4 +77,4 @@ class BlockedCluster(Struct, frozen=True, dict=True):
         if (replica_set := self.cache[key]) is None:
             return cause
         words = with_rollback(cause.words, cause.workload, replica_set)
-        return replace(cause, reason=replace(cause.reason, wording=words), is_hint_tested=True)
+        return replace(cause, reason=replace(cause.reason, wording=words), tested_rollback=replica_set)

@@ -80,7 +80,7 @@ def lost_zone(attempt: FailedAttempt) -> LostZone | None:
         owner=origin.owner,
         field=origin.field or ".".join(map(str, reason.field_path)),
         is_decisive=bool(pins),
-        needs_pod_deletion=attempt.origins.outlives_template and origin.owner is None,
+        after_hint=attempt.origins.after_template_change if origin.owner is None else "",
         remarks=tuple(_remaining_replicas(attempt)),
         zones=zones,
         origin=origin,

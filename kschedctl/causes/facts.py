@@ -121,6 +121,13 @@ class Origins(Struct, frozen=True):
     bystanders: frozenset[str] = frozenset()
     causes_in_scope: tuple[Cause, ...] = ()
 
+    @property
+    def after_template_change(self) -> str:
+        """What the user must still do after changing the pod template. It is empty if the controller does the rest."""
+        if self.outlives_template:
+            return "Then delete the pending pod, because its StatefulSet does not replace it"
+        return ""
+
     def narrow(self, reasons: Sequence[ReasonGroup]) -> Narrowing:
         """Return where the pod belongs, and what stops it there."""
         return narrow_to_pinned_nodes(reasons) if self.daemon_set else narrow(reasons, self.bystanders)

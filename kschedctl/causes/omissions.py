@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.admission.defaults import default_node
-from kschedctl.causes.base import BlockCause
+from kschedctl.causes.base import BlockCause, FixOrder
 from kschedctl.causes.facts import FailedAttempt
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import pointer
@@ -25,7 +25,7 @@ class InputOmission(BlockCause, frozen=True, kw_only=True):
     """The fault is in the input, so no change to the cluster or to the pod is a fix."""
 
     is_decisive: bool = True
-    has_all_fixes: bool = True
+    fix_order: FixOrder = FixOrder.CANDIDATES_THEN_HINT
 
 
 class MissingNamespaceObject(InputOmission, frozen=True, kw_only=True):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.base import BlockCause, FixOrder, Remark
 from kschedctl.objects.pod import Pod
 from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS
 from kschedctl.scheduler.framework.recorded_message import recorded_scheduler_message
@@ -19,7 +19,7 @@ class SchedulerRefuses(BlockCause, frozen=True, kw_only=True):
     code: str = BlockCode.OTHER_SCHEDULER.value
     field: str = "spec.schedulerName"
     is_decisive: bool = True
-    has_all_fixes: bool = True
+    fix_order: FixOrder = FixOrder.CANDIDATES_THEN_HINT
     scheduler: str
     message: str
 

@@ -91,6 +91,11 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         return next((remark.hint for remark in reversed(self.surroundings) if remark.hint), self.origin.hint)
 
     @property
+    def recurs(self) -> bool:
+        """Whether the setting behind the first obstacle would block other pods too."""
+        return self.origin.recurs
+
+    @property
     def is_comparison(self) -> bool:
         """See `BlockCause.is_comparison`. Some origins lie behind both sides, such as a class's binding mode."""
         is_default_selector = self.owner is not None and self.owner.kind == "Namespace"

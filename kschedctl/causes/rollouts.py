@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.base import BlockCause, FixOrder, Remark
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import domain_noun, kubectl_command, listed
 from kschedctl.causes.steps.edits import ObjectPatch, PodEviction, Reference
@@ -47,7 +47,7 @@ class OldRevision(BlockCause, frozen=True, kw_only=True):
     code: str = "OldRevision"
     field: str = f"metadata.labels.{REVISION_LABEL}"
     is_decisive: bool = True
-    has_all_fixes: bool = True
+    fix_order: FixOrder = FixOrder.CANDIDATES_THEN_HINT
     pod: NamedObject
     stateful_set: str
     node: str

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import asdict, replace
 
-from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.base import BlockCause, FixOrder, Remark
 from kschedctl.causes.facts import Origin, Origins
 from kschedctl.causes.nodes.contradicting_requirements import ContradictingRequirements
 from kschedctl.causes.pods.daemon_sets import DaemonSetRejection
@@ -61,14 +61,14 @@ def _rejection(
     is_default = code == CauseCode.INSUFFICIENT_RESOURCE and origin.owner is not None
     is_shared_fault = any(remark.code == "SharedFault" and remark.reason for remark in surroundings)
     has_candidates = any(remark.candidates for remark in surroundings)
+    hint_removes_cause = (is_default and not has_candidates) or is_shared_fault
     cause = FilterRejection(
         code=code,
         owner=origin.owner,
         field=origin.field or ".".join(map(str, reason.field_path)),
         is_decisive=origin.owner is not None and reason.too_large,
-        recurs=origin.recurs,
-        hint_first=(is_default and not has_candidates) or is_shared_fault,
-        needs_pod_deletion=origins.outlives_template and _changes_template(reason, origin),
+        fix_order=FixOrder.HINT_THEN_TESTED if hint_removes_cause else FixOrder.TESTED_THEN_HINT,
+        after_hint=origins.after_template_change if _changes_template(reason, origin) else "",
         reasons=reasons,
         narrowing=narrowing,
         origins=origins,
@@ -82,7 +82,7 @@ def _most_specific(cause: FilterRejection) -> FilterRejection:
         contradiction = ContradictingRequirements(**asdict(cause))
         if volume := contradiction.misplaced:
             owner = NamedObject(kind="StorageClass", name=volume.immediate_class)
-            return replace(contradiction, owner=owner, field="volumeBindingMode", recurs=True)
+            return replace(contradiction, owner=owner, field="volumeBindingMode")
         return replace(contradiction, is_decisive=contradiction.is_split or bool(cause.origins.daemon_set))
     if cause.origin.is_static_binding:
         return replace(cause, code="StaticBinding", is_decisive=True, rules_out=frozenset({FixKind.STORAGE_CLASS}))

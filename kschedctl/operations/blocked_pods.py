@@ -14,7 +14,7 @@ from kschedctl.advice.patch_target import PatchTarget, patch_target_for_pods
 from kschedctl.advice.question import PodToFix
 from kschedctl.advice.screen import Allows, any_steps, pod_screen
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
-from kschedctl.causes.base import BlockCause
+from kschedctl.causes.base import BlockCause, FixOrder
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.causes.steps.costs import COSTS
 from kschedctl.causes.steps.edits import ObjectCreation, Reference
@@ -58,7 +58,7 @@ class CandidateFinder(Struct, frozen=True):
         """Return the candidates for one pod. The cluster must stay as it was for the `decision`."""
         blocked = self._blocked(session, pod, [as_unbound_pod(pod)])
         own = tuple(cause.candidates()) if cause else ()
-        if cause is not None and cause.has_all_fixes:
+        if cause is not None and cause.fix_order is FixOrder.CANDIDATES_THEN_HINT:
             return replace(blocked, own_steps=own)
         kinds = cause.rules_out if cause else frozenset()
 

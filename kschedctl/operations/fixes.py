@@ -96,7 +96,7 @@ def whole_question(
 def _is_misconfigured(pod: TrackedPod) -> bool:
     """Return whether more nodes would only work around a pod's cause, or would have the same fault."""
     cause = cause_of_pod(pod)
-    return cause is not None and cause.is_decisive and (not cause.hint_first or FixKind.NEW_NODE in cause.rules_out)
+    return cause is not None and cause.rules_out_more_nodes()
 
 
 def _mismatches(pod: TrackedPod) -> Sequence[Mismatch]:

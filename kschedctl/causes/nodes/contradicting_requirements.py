@@ -31,6 +31,11 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
         return None if self.is_split else next((origin for origin in self._origins if origin.immediate_class), None)
 
     @property
+    def recurs(self) -> bool:
+        """Whether other pods would be blocked too, as when a StorageClass keeps misplacing volumes."""
+        return self.misplaced is not None or self.origin.recurs
+
+    @property
     def _fails_alone(self) -> bool:
         """Whether no node at all has the selected label, so that the other requirements are beside the point."""
         is_everywhere = self.origins.bystanders.union(self.main.nodes).issuperset(self.narrowing.all_nodes)

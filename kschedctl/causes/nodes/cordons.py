@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.base import BlockCause, FixOrder, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin
 from kschedctl.causes.naming import NamedNodes, kubectl_command
 from kschedctl.causes.pools.lost_groups import retired_pools
@@ -33,7 +33,7 @@ class DrainDeadlock(BlockCause, frozen=True, kw_only=True):
 
     code: str = "Deadlock"
     is_decisive: bool = True
-    hint_first: bool = True
+    fix_order: FixOrder = FixOrder.HINT_THEN_TESTED
     nodes: list[str]
     pdbs: list[str]
     controller: DrainController | None

@@ -194,8 +194,8 @@ def wrong_effect(attempt: FailedAttempt) -> WrongEffect | None:
         names = [name for name, hard in taints.items() if hard and all(map(partial(is_tolerated, corrected), hard))]
         if names:
             taint = max(taints[names[0]], key=lambda taint: taint.key == key)
-            outlives_template = attempt.origins.outlives_template
-            return WrongEffect(effect=own[0].effect, taint=taint, nodes=names, needs_pod_deletion=outlives_template)
+            after_hint = attempt.origins.after_template_change
+            return WrongEffect(effect=own[0].effect, taint=taint, nodes=names, after_hint=after_hint)
     return None
 
 
@@ -365,11 +365,10 @@ def with_mislabeled_nodes(cause: FilterRejection) -> FilterRejection:
     """Blame the label of nodes that would take the pod, if the selector works for other nodes."""
     if cause.code == CauseCode.NODE_SELECTOR or all(remark.code != "MislabeledNodes" for remark in cause.surroundings):
         return cause
-    outlives_template = cause.origins.outlives_template
     return replace(
         cause,
         code="MislabeledNodes",
         is_decisive=True,
         rules_out=_HIDE_MISLABELING,
-        needs_pod_deletion=outlives_template,
+        after_hint=cause.origins.after_template_change,
     )

@@ -68,7 +68,7 @@ def with_awaited_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
     # Only a weaker rule breaks a cycle, or does without a workload that is retired.
     may_weaken = not running or any(map(_has_pod_affinity, awaited.values()))
     rules_out = cause.rules_out if may_weaken else cause.rules_out | _WEAKER_AFFINITY
-    cause = replace(cause, is_decisive=True, needs_pod_deletion=False, rules_out=rules_out)
+    cause = replace(cause, is_decisive=True, after_hint="", rules_out=rules_out)
     return cause.with_remarks(remark)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import kubectl_command, listed, title
 from kschedctl.objects.apps import Job
@@ -29,7 +29,7 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
 
     code: str = "Deadlock"
     is_decisive: bool = True
-    hint_first: bool = True
+    fix_order: FixOrder = FixOrder.SAFE_FIX_THEN_HINT
     resource: str
     job: WorkloadKey
     amounts: Mapping[WorkloadKey, int]
@@ -38,11 +38,6 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
     def is_certain(self) -> bool:
         """Whether the jobs need all their pods at once. Only its program knows that of a plain Job."""
         return all(job.kind != "Job" for job in self.amounts)
-
-    @property
-    def hint_stops_pods(self) -> bool:
-        """See `BlockCause.hint_stops_pods`."""
-        return True
 
     @property
     def rival(self) -> WorkloadKey:

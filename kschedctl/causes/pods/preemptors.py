@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.refused_fields import containers_by_path, resource_setting
-from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts, pods_by_owner
 from kschedctl.causes.naming import titles
 from kschedctl.causes.owners import in_workload
@@ -48,6 +48,11 @@ class Preempted(BlockCause, frozen=True, kw_only=True):
     def precise_code(self) -> str:
         """See `BlockCause.precise_code`."""
         return "Preempted"
+
+    @property
+    def recurs(self) -> bool:
+        """Whether the preemptor has a setting to correct, without which it would preempt other pods too."""
+        return bool(self.preemption.hint)
 
     def text(self) -> str:
         """See `BlockCause.text`."""
@@ -124,10 +129,10 @@ def with_preemptor(
 def _blamed(cause: BlockCause, preemption: PreemptorsInTheWay) -> BlockCause:
     if cause.is_decisive:  # such as a pool at its limit, whose step is still the one to take
         return cause.with_remarks(replace(preemption, hint=""))
+    keeps_hint = any(remark.hint for remark in cause.remarks)
     return Preempted(
         code=cause.code,
-        recurs=bool(preemption.hint),
-        hint_first=cause.hint_first and any(remark.hint for remark in cause.remarks),
+        fix_order=cause.fix_order if keeps_hint else FixOrder.TESTED_THEN_HINT,
         rules_out=cause.rules_out,
         remarks=cause.remarks,
         preemption=preemption,

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.results import UnusableNode, pool_title
-from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.pools.scale_up import NODE_CHANGES
@@ -40,7 +40,7 @@ class NewNodeUnusable(BlockCause, frozen=True, kw_only=True):
 
     code: str = "NodePool"
     is_decisive: bool = True
-    hint_first: bool = True
+    fix_order: FixOrder = FixOrder.HINT_THEN_TESTED
     rules_out: frozenset[str] = NODE_CHANGES
     autoscaler: str
     pool: str
@@ -119,5 +119,5 @@ def with_outage(cause: BlockCause, facts: PodFacts) -> BlockCause:
             autoscaler=reason.autoscaler,
             deployment=deployment,
         )
-        return replace(cause, hint_first=True, needs_pod_deletion=False).with_remarks(remark)
+        return replace(cause, fix_order=FixOrder.HINT_THEN_TESTED, after_hint="").with_remarks(remark)
     return cause

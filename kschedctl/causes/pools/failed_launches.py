@@ -7,7 +7,7 @@ from textwrap import shorten
 from typing import Final
 
 from kschedctl.autoscaling.results import AutoscalerName, DeadZoneLaunch, NoScaleUpCode, pool_title
-from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.pools.scale_up import NODE_CHANGES
 from kschedctl.causes.steps.kinds import FixKind
@@ -82,7 +82,7 @@ class GroupInBackoff(BlockCause, frozen=True, kw_only=True):
 
     code: str = "NodePool"
     is_decisive: bool = True
-    hint_first: bool = True
+    fix_order: FixOrder = FixOrder.HINT_THEN_TESTED
     rules_out: frozenset[str] = (NODE_CHANGES | {FixKind.DEVICE_PLUGIN}) - {FixKind.NEW_NODE}
     group: str
     error: str
@@ -131,7 +131,7 @@ class PoolLaunchFails(BlockCause, frozen=True, kw_only=True):
 
     code: str = "NodePool"
     is_decisive: bool = True
-    hint_first: bool = True
+    fix_order: FixOrder = FixOrder.HINT_THEN_TESTED
     rules_out: frozenset[str] = NODE_CHANGES | {FixKind.DEVICE_PLUGIN, FixKind.AUTOSCALE}
     autoscaler: AutoscalerName
     pool_name: str

@@ -224,7 +224,7 @@ def _too_small_for_new_nodes(cause: BlockCause, facts: PodFacts) -> NewNodeTooSm
     return NewNodeTooSmall(
         owner=NamedObject(kind="NodePool", name=reason.pool) if is_karpenter else None,
         field="spec.template.spec.requirements" if is_karpenter else "",
-        needs_pod_deletion=facts.symptom.needs_pod_deletion,
+        after_hint=facts.symptom.after_hint,
         reason=reason,
         symptom=cause,
         requests=listed(
@@ -333,7 +333,7 @@ def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
         f"Check that the cloud tags or template of node group {format_names(groups, 2)} declare every label and "
         "resource that the pod needs. Cluster Autoscaler knows an empty group only from those"
     )
-    cause = replace(cause, code="NodePool", is_decisive=True, rules_out=NODE_CHANGES, needs_pod_deletion=False)
+    cause = replace(cause, code="NodePool", is_decisive=True, rules_out=NODE_CHANGES, after_hint="")
     return cause.with_remarks(
         replace(remark, text=quote, hint=hint, reason=remark.text + ", although a node group is empty")
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kschedctl.causes.base import BlockCause, ComparisonCause, Remark, named
+from kschedctl.causes.base import BlockCause, ComparisonCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.steps.kinds import FixKind
@@ -67,7 +67,7 @@ class ReleaseOrder(BlockCause, frozen=True, kw_only=True):
     code: str = "ReleaseOrder"
     field: str = "metadata.annotations"
     is_decisive: bool = True
-    has_all_fixes: bool = True
+    fix_order: FixOrder = FixOrder.CANDIDATES_THEN_HINT
     name: str
     step: ReleaseStep
 

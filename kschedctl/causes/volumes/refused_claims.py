@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, patch_step
@@ -132,7 +132,7 @@ def provisioner_refusal(claim: PersistentVolumeClaim, objects: ObjectStore) -> P
         owner=named(claim),
         field=f"spec.{field}",
         # The input does not show which other class could share a file system.
-        has_all_fixes=field == "accessModes",
+        fix_order=FixOrder.CANDIDATES_THEN_HINT if field == "accessModes" else FixOrder.TESTED_THEN_HINT,
         claim=claim,
         storage_class=storage_class,
         near_volume=next(iter(near_volumes), None),

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockCause, BlockedWorkload, WaitChain, named
+from kschedctl.causes.base import BlockCause, BlockedWorkload, FixOrder, WaitChain, named
 from kschedctl.causes.naming import title
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.phrases import as_clause
@@ -37,7 +37,7 @@ def cause_report(cause: BlockCause) -> RootCause:
         settings=cause.settings(),
         key=cause.key(),
         facts=facts,
-        next_step_first=cause.hint_first,
+        next_step_first=cause.fix_order.puts_hint_before_workarounds,
     )
 
 
@@ -80,6 +80,8 @@ def _joined(reason: str, evidence: Sequence[str]) -> str:
 
 
 def _cause_in_words(cause: BlockCause) -> BlockedCause:
+    from kschedctl.causes.stages.base import StageCause  # Only a failure needs this import.
+
     reason = cause.text()
     evidence = cause.evidence()
     return BlockedCause(
@@ -94,10 +96,10 @@ def _cause_in_words(cause: BlockCause) -> BlockedCause:
         next_step=cause.advice(),
         commands=cause.advice_commands(),
         alternative=cause.alternative(),
-        next_step_tested=cause.is_hint_tested,
-        next_step_stops_pods=cause.hint_stops_pods,
+        next_step_tested=isinstance(cause, StageCause) and cause.tested_rollback is not None,
+        next_step_stops_pods=cause.fix_order is FixOrder.SAFE_FIX_THEN_HINT,
         stated_changes=cause.stated_changes(),
-        next_step_first=cause.hint_first,
+        next_step_first=cause.fix_order.puts_hint_before_workarounds,
     )
 
 
