@@ -3,8 +3,7 @@
 import gzip
 import json
 
-from kschedctl.kschedctl import __version__
-
+from kschedctl import __version__
 from tests.gallery.clusters import A1, B1, BACKGROUND, ROOT, ask, autoscaled, fixture, scheduler_config
 from tests.support import chains, dumps
 from tests.support import karpenter as k
