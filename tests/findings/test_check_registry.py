@@ -12,7 +12,7 @@ from kschedctl.findings.registry import all_checks
 
 ROOT = Path(__file__).parents[2]
 SOURCES = [path for package in ("kschedctl", "commands") for path in (ROOT / package).rglob("*.py")]
-TABLE = "| Id | Weight | Stage | Meaning |\n|---|---|---|---|\n"
+TABLE = "| Id | `weight` | `stage` | Meaning |\n|---|---|---|---|\n"
 
 
 def calls(path, name):

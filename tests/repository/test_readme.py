@@ -3,6 +3,7 @@
 import json
 import re
 import shlex
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,7 @@ from jsonschema import Draft202012Validator
 from tests.support import cli
 
 ROOT = Path(__file__).parents[2]
-FOLDERS = ("docs", "fixtures/plugins", "kschedctl")
+FOLDERS = ("docs", "fixtures", "kschedctl")
 PAGES = sorted(
     [
         *ROOT.glob("*.md"),
@@ -21,11 +22,18 @@ PAGES = sorted(
     ]
 )
 GUIDES = [ROOT / "docs/getting-started.md", ROOT / "docs/troubleshooting.md", *sorted(ROOT.glob("docs/guides/*.md"))]
+REPAIR_GUIDES = ("draining-nodes", "fixes", "pending-pods", "rollouts", "running-pods", "what-changed")
+WORKED_EXAMPLES = [
+    ROOT / "README.md",
+    ROOT / "docs/getting-started.md",
+    *(ROOT / f"docs/guides/{name}.md" for name in REPAIR_GUIDES),
+]
 CLI_REFERENCE = ROOT / "docs/reference/cli.md"
 BLOCK = re.compile(r"^```(?P<language>\w*)\n(?P<body>.*?)^```$", re.MULTILINE | re.DOTALL)
 FILE_HEADER = re.compile(r"# ([\w/-]+\.(?:yaml|py))\n")
 FILE_ARGUMENT = re.compile(r".*(\.(yaml|json|gz|html)|/)")
 OPTION = re.compile(r"(?<![\w-])--[a-z][a-z-]*")
+UNESCAPED_NEWLINE = re.compile(r"(?<!\\)\n")
 TRUNCATED = "..."
 
 
@@ -88,7 +96,8 @@ def run_block(block):
     elif block["language"] == "console":
         command, *shown = lines
         output = run(command.removeprefix("$ ")).splitlines()
-        return "\n".join(["```console", command, *excerpt(output, shown), "```"])
+        command_as_written = UNESCAPED_NEWLINE.split(block["body"])[0]
+        return "\n".join(["```console", command_as_written, *excerpt(output, shown), "```"])
     else:
         for line in filter(is_runnable, lines):
             run(line)
@@ -113,6 +122,16 @@ def test_examples_run_as_shown(page, golden, in_tmp_path, monkeypatch):
 def test_guide_shows_a_command_with_its_output(page):
     examples = [block["body"].splitlines() for block in BLOCK.finditer(read(page)) if block["language"] == "console"]
     assert any(command.startswith("$ kschedctl ") and set(shown) - {TRUNCATED} for command, *shown in examples)
+
+
+@for_each(WORKED_EXAMPLES)
+def test_each_tested_fix_is_shown_uncut_and_then_passes(page):
+    """Keep `--regenerate` from recording a repair that has stopped working."""
+    screens = [block["body"] for block in BLOCK.finditer(read(page)) if block["language"] == "console"]
+    repaired = [after for before, after in pairwise([*screens, ""]) if "Next step (tested)" in before]
+    assert repaired
+    assert all("\n✓ " in screen for screen in repaired)
+    assert not any(TRUNCATED in screen.splitlines() for screen in screens)
 
 
 @for_each([page for page in PAGES if BLOCK.search(read(page)) and page != CLI_REFERENCE])
