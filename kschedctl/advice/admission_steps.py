@@ -68,8 +68,10 @@ def switch_steps(settings: Iterable[Setting]) -> Iterator[ChangeStep]:
 def quota_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     """Raise the quotas that reject pods to what those pods need."""
     steps: dict[str, ChangeStep] = {}
-    for part, result in failures.failing:
-        blocked_workloads = {pod.workload for pod in result.unscheduled if pod.blocked_by_quota and part.counts(pod)}
+    for simulation, result in failures.failing:
+        blocked_workloads = {
+            pod.workload for pod in result.unscheduled if pod.blocked_by_quota and simulation.counts(pod)
+        }
         pods = [
             (pod.record.pod, 1 + pod.extra_copies)
             for pod in result.unscheduled

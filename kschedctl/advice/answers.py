@@ -45,7 +45,7 @@ def answered(
     scope: FixScope = "result",
 ) -> Fix:
     """Return the fix for steps that a command has simulated in the course of its own work."""
-    reach = FixReach.PART if answer.remaining else FixReach.QUESTION
+    reach = FixReach.PARTIAL if answer.remaining else FixReach.QUESTION
     return within(Fix(steps, reach=reach, helps=frozenset(helps), scope=scope, definitions=definitions), answer)
 
 
@@ -91,21 +91,21 @@ def _added_nodes(fix: Fix) -> int:
 
 def _combined(fixes: Sequence[Fix]) -> Fix:
     """Leave out the changes that an earlier fix already makes."""
-    parts: list[Fix] = []
+    kept_fixes: list[Fix] = []
     for fix in fixes:
-        changes = changes_of(step for part in parts for step in part.steps)
+        changes = changes_of(step for kept_fix in kept_fixes for step in kept_fix.steps)
         steps = (
             replace(step, changes=tuple(change for change in step.changes if change not in changes))
             for step in fix.steps
         )
         if new_steps := tuple(step for step in steps if step.changes):
-            parts.append(replace(fix, steps=new_steps))
+            kept_fixes.append(replace(fix, steps=new_steps))
     return Fix(
-        tuple(step for part in parts for step in part.steps),
+        tuple(step for kept_fix in kept_fixes for step in kept_fix.steps),
         trial_risk=max(fix.risk for fix in fixes),
-        reach=FixReach.CAUSE if all(fix.removes_cause for fix in fixes) else FixReach.PART,
+        reach=FixReach.CAUSE if all(fix.removes_cause for fix in fixes) else FixReach.PARTIAL,
         depends_on_order=any(fix.depends_on_order for fix in fixes),
         is_assumed=any(fix.is_assumed for fix in fixes),
         helps=frozenset(key for fix in fixes for key in fix.helps),
-        parts=tuple(parts),
+        combined_fixes=tuple(kept_fixes),
     )

@@ -20,19 +20,20 @@ from kschedctl.causes.pools.new_node_fixes import new_node_fixes
 from kschedctl.causes.resources.device_fixes import device_fixes
 from kschedctl.causes.resources.eviction_fixes import eviction_fixes
 from kschedctl.causes.resources.request_fixes import resource_fixes
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.costs import COSTS, cheapest_first
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch
 from kschedctl.causes.steps.kinds import Risk
-from kschedctl.causes.steps.step import ChangeStep, Steps, highest_risk
+from kschedctl.causes.steps.step import highest_risk
 from kschedctl.causes.volumes.attach_limit_fixes import attach_limit_fixes
 from kschedctl.causes.volumes.pvc_fixes import pvc_fixes
 from kschedctl.scheduler.cache.arrays import Ints
 
-_FixGenerator = Callable[[FixContext, Ints], Iterator[Steps]]
+_FixGenerator = Callable[[FixContext, Ints], Iterator[CandidateSteps]]
 
 
-def _as_single_steps(fix_generator: Callable[[FixContext, Ints], Iterator[ChangeStep]]) -> _FixGenerator:
+def _as_single_steps(fix_generator: Callable[[FixContext, Ints], Iterator[CandidateStep]]) -> _FixGenerator:
     """Wrap a generator of single changes."""
     return lambda context, node_rows: ((step,) for step in fix_generator(context, node_rows))
 
@@ -79,14 +80,14 @@ class CandidateGenerator:
         self._cost_by_fix_kind = costs
         self._closed_nodes = closed_nodes
 
-    def for_any_node(self) -> Iterator[Steps]:
+    def for_any_node(self) -> Iterator[CandidateSteps]:
         """Yield candidates for any node."""
         if self._fix_context.record.pod.spec.scheduling_gates:
             yield from ((step,) for step in scheduling_gate_fixes(self._fix_context))
             return
         yield from self._distinct_allowed_fixes(self._all_candidates())
 
-    def for_node(self, node_row: int) -> Iterator[Steps]:
+    def for_node(self, node_row: int) -> Iterator[CandidateSteps]:
         """Yield candidates for one node."""
         failed_plugins = [
             plugin_name
@@ -98,7 +99,7 @@ class CandidateGenerator:
         )
         yield from self._distinct_allowed_fixes(candidates)
 
-    def _distinct_allowed_fixes(self, candidates: Iterator[Steps]) -> Iterator[Steps]:
+    def _distinct_allowed_fixes(self, candidates: Iterator[CandidateSteps]) -> Iterator[CandidateSteps]:
         """Drop duplicates, and candidates that reopen a closed node."""
         seen_step_texts: set[tuple[str, ...]] = set()
         for fix_steps in candidates:
@@ -113,7 +114,7 @@ class CandidateGenerator:
                 seen_step_texts.add(step_texts)
                 yield fix_steps
 
-    def _all_candidates(self) -> Iterator[Steps]:
+    def _all_candidates(self) -> Iterator[CandidateSteps]:
         context = self._fix_context
         yield from filter(None, [*((step,) for step in context.typo_steps()), context.typo_steps()])
         node_groups = list(islice(context.nodes_by_failed_filters(), 64))
@@ -131,7 +132,7 @@ class CandidateGenerator:
         ):
             yield from ((step,) for step in candidates)
 
-    def _candidates_for_nodes(self, plugin_names: frozenset[str], node_rows: Ints) -> Iterator[Steps]:
+    def _candidates_for_nodes(self, plugin_names: frozenset[str], node_rows: Ints) -> Iterator[CandidateSteps]:
         """Yield candidates for nodes that fail exactly these filters, cheapest first."""
         node_generators = _generators_for(plugin_names - self._fix_context.pod_dependent_plugins)
         pod_plugins = sorted(plugin_names & self._fix_context.pod_dependent_plugins)
@@ -151,7 +152,9 @@ class CandidateGenerator:
                 if (combined_steps := _consistent_steps(fix_steps)) is not None:
                     yield combined_steps
 
-    def _eviction_candidates(self, plugin_names: Collection[str], node_rows: Ints, max_fixes: int) -> list[Steps]:
+    def _eviction_candidates(
+        self, plugin_names: Collection[str], node_rows: Ints, max_fixes: int
+    ) -> list[CandidateSteps]:
         fix_steps = eviction_fixes(
             self._fix_context,
             node_rows,
@@ -161,7 +164,9 @@ class CandidateGenerator:
         )
         return [(step,) for step in islice(fix_steps, max_fixes)]
 
-    def _candidates_per_filter(self, generators: Collection[_FixGenerator], node_rows: Ints) -> list[list[Steps]]:
+    def _candidates_per_filter(
+        self, generators: Collection[_FixGenerator], node_rows: Ints
+    ) -> list[list[CandidateSteps]]:
         """List the candidates per filter. A PVC change may also resolve an attach limit."""
         candidates_by_generator = {
             fix_generator: list(islice(fix_generator(self._fix_context, node_rows), _MAX_CANDIDATES))
@@ -186,12 +191,12 @@ def _generators_for(plugin_names: Collection[str]) -> list[_FixGenerator]:
     return list(dict.fromkeys(_GENERATOR_BY_PLUGIN.get(plugin, _no_fixes) for plugin in sorted(plugin_names)))
 
 
-def _no_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
+def _no_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
     """Yield no candidates for an unknown plugin."""
     return iter(())
 
 
-def _consistent_steps(fix_steps: Steps) -> Steps | None:
+def _consistent_steps(fix_steps: CandidateSteps) -> CandidateSteps | None:
     """Deduplicate a combination, or return None if its changes target different nodes."""
     node_rows = {step.node_row for step in fix_steps if step.node_row is not None}
     if len(node_rows) > 1 or not fix_steps:

@@ -19,8 +19,9 @@ from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.stages.admission import PolicyDenied
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.registry import cause_of_reason
+from kschedctl.causes.steps.candidate import pod_patches
 from kschedctl.causes.steps.edits import ObjectPatch, Reference
-from kschedctl.causes.steps.step import ChangeStep, Steps, pod_patches
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.suspect import Suspect
 from kschedctl.errors import UsageError
 from kschedctl.objects.json_patch import (
@@ -45,9 +46,9 @@ _MAX_WORKLOADS: Final = 6
 
 
 def refused_workloads(trials: Trials, failures: Failures) -> Mapping[WorkloadKey, BlockReason]:
-    """Return what admission refuses in the failing parts. Without parts, only the checks show a refusal."""
-    if not failures.parts:
-        return trials.review(failures.steps).refused
+    """Return what admission refuses in the failing simulations. Without any, only the checks show a refusal."""
+    if not failures.simulations:
+        return trials.ask_question(failures.steps).refused
     return {pod.workload: pod.blocked for pod in failures.pods if pod.blocked and pod.is_denied}
 
 
@@ -72,9 +73,9 @@ def _gets_further(
     trials: Trials, failures: Failures, step: ChangeStep, cause: StageCause, refused: Set[WorkloadKey]
 ) -> bool:
     steps = (*failures.steps, step)
-    if trials.refuses(steps) or (not failures.parts and trials.review(steps).parts):
+    if trials.refuses(steps) or (not failures.simulations and trials.ask_question(steps).simulations):
         return False
-    left = refused_workloads(trials, trials.failures(failures.parts, steps))
+    left = refused_workloads(trials, trials.failures(failures.simulations, steps))
     if not left.keys() <= refused:
         return False
     if (reason := left.get(cause.workload)) is not None:  # what one rule demands may uncover the next rule
@@ -101,15 +102,16 @@ def _candidate_steps(question: WholeQuestion, cause: StageCause) -> Iterator[Cha
     key = cause.workload
     definitions = question.definitions
     for step in cause.candidates():
-        added = (reference_key(change.reference) for change in step.changes if isinstance(change, AddObject))
+        added = (reference_key(change.reference) for change in step.explicit_changes if isinstance(change, AddObject))
         if any(_is_managed(definitions, target) for target in added):
             continue
         patches = {edit.target: edit.operations for edit in step.edits if isinstance(edit, ObjectPatch)}
         if operations := _template_patch(question, key, chain(*pod_patches((step,)))):
             patches[Reference(*key)] = tuple(operations)
-        changes = chain(step.changes, *(patch_changes(*patch, definitions) for patch in patches.items()))
+        changes = chain(step.explicit_changes, *(patch_changes(*patch, definitions) for patch in patches.items()))
         places = (str(key),) if Reference(*key) in patches else ()
-        yield replace(step, edits=(), changes=tuple(changes), workloads=frozenset([key]), places=places)
+        description = replace(step, workloads=frozenset([key])).description_fields()
+        yield ChangeStep(changes=tuple(changes), places=places, **description)
 
 
 def _is_managed(definitions: Definitions, key: WorkloadKey) -> bool:

@@ -136,10 +136,10 @@ class Definitions(Struct, frozen=True, dict=True):
 
     def step_commands(self, step: ChangeStep) -> list[list[str]]:
         """Return the commands of each change of a step."""
-        is_manual = all(part.needs_person for part in step.parts or [step])
+        is_manual = all(instruction.needs_person for instruction in step.instructions)
         return [
             []
-            if is_manual or change in step.manual
+            if is_manual or change in step.manual_changes
             else self._claim_renewal(change, step.changes[:index]) or self.commands(change, step.changes[index + 1 :])
             for index, change in enumerate(step.changes)
         ]

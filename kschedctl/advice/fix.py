@@ -16,6 +16,7 @@ from kschedctl.workloads.workload import WorkloadKey
 if TYPE_CHECKING:
     from kschedctl.advice.change_commands import Definitions
     from kschedctl.advice.patch_target import PatchTarget
+    from kschedctl.causes.steps.candidate import CandidateSteps
     from kschedctl.whatif.changes.changes import Change
 
 Proof = Literal["passes", "some-orders", "partial", "one-pod", "assumed"]
@@ -30,7 +31,7 @@ class FixReach(IntEnum):
 
     ONE_POD = 1
     """One pod gets a node. The question was not asked again."""
-    PART = 2
+    PARTIAL = 2
     CAUSE = 3
     """What it was sought for passes, but not the whole question."""
     QUESTION = 4
@@ -83,6 +84,35 @@ class Verification(Struct, frozen=True):
     rescheduled_victims: int = 0
 
 
+class CandidateFix(Struct, frozen=True):
+    """Candidate steps for one pod, with what the tests so far have shown.
+
+    `workload_changes.in_workload_objects` turns the candidates that pass into a `Fix`, which documents the fields.
+    """
+
+    steps: CandidateSteps
+    cost: float = 0
+    verification: Verification = Verification("", ())
+    trial_risk: Risk = Risk.SAFE
+    reach: FixReach = FixReach.ONE_POD
+    depends_on_order: bool = False
+
+    @property
+    def text(self) -> str:
+        """The steps as one instruction."""
+        return joined_instructions([step.text for step in self.steps])
+
+    @property
+    def kinds(self) -> list[FixKind]:
+        """The kinds of the steps, in order."""
+        return [step.kind for step in self.steps]
+
+    @property
+    def risk(self) -> Risk:
+        """The highest risk that a step declares or a test has shown."""
+        return max(highest_risk(self.steps), self.trial_risk)
+
+
 class Fix(Struct, frozen=True):
     """Steps that are made together. All of them are needed.
 
@@ -100,7 +130,8 @@ class Fix(Struct, frozen=True):
         scenario: The only scenario of a gate that it was tried with.
         definitions: Where the objects that it changes are defined. A candidate has none yet.
         target: The objects that define the pod, if it is for one workload.
-        parts: The fixes that it combines.
+        candidates: The candidates that a fix for one workload came from. The `suggestions` key lists their edits.
+        combined_fixes: The fixes that it combines.
     """
 
     steps: Steps
@@ -116,7 +147,8 @@ class Fix(Struct, frozen=True):
     scenario: str | None = None
     definitions: Definitions | None = None
     target: PatchTarget | None = None
-    parts: tuple[Fix, ...] = ()
+    candidates: CandidateSteps = ()
+    combined_fixes: tuple[Fix, ...] = ()
 
     @property
     def text(self) -> str:
@@ -126,13 +158,13 @@ class Fix(Struct, frozen=True):
     @property
     def kinds(self) -> list[FixKind]:
         """The kinds of its steps, in order."""
-        return [part.kind for step in self.steps for part in step.parts or [step]]
+        return [instruction.kind for step in self.steps for instruction in step.instructions]
 
     @property
     def changes(self) -> list[Change]:
         """All changes, as `--changes` takes them."""
-        if self.parts:
-            return [change for part in self.parts for change in part.changes]
+        if self.combined_fixes:
+            return [change for fix in self.combined_fixes for change in fix.changes]
         changes = changes_of(self.steps)
         return list(map(self.definitions.as_sent, changes)) if self.definitions else changes
 
@@ -160,7 +192,7 @@ class Fix(Struct, frozen=True):
     def may_be_refused(self) -> bool:
         """Whether the input does not show that admission accepts all changes."""
         if self.definitions is None:
-            return any(part.may_be_refused for part in self.parts)
+            return any(fix.may_be_refused for fix in self.combined_fixes)
         return self.definitions.may_refuse(changes_of(self.steps))
 
     @property

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from operator import attrgetter
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
@@ -14,7 +14,7 @@ from kschedctl.advice.change_commands import change_target
 from kschedctl.causes.comparisons.nodes import compare_labels
 from kschedctl.causes.nodes.managed_labels import is_managed_label
 from kschedctl.causes.steps.kinds import RESERVED_NODES, FixKind, Harm, Risk, StepLoss
-from kschedctl.causes.steps.step import ChangeStep, Steps
+from kschedctl.causes.steps.step import StepDescription
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.kind_names import find_kind
@@ -53,17 +53,18 @@ _RULES: Final[Mapping[str, tuple[Harm, Callable[[Any], object]]]] = {
     "PodDisruptionBudget": (Harm.BUDGET, attrgetter("spec")),
 }
 """The part of each kind that holds pods back."""
+_Step = TypeVar("_Step", bound=StepDescription)
 _Harms = Iterator[tuple[Harm, str]]
 """Each harm with a clause that states it. The clause is empty if the step's own words do."""
 
 
 def judged(
-    step: ChangeStep,
+    step: _Step,
     changes: Sequence[Change],
     pods: Mapping[WorkloadKey, Pod],
     before: Store,
     trial: SimulationResult,
-) -> ChangeStep:
+) -> _Step:
     """Return a step with its harms. `pods` has one pod of each blocked workload, as it is without the `changes`."""
     helped = dict(islice((item for item in pods.items() if item[0] in (step.workloads or pods)), _MAX_WORKLOADS))
     additions = [change for change in changes if isinstance(change, AddNode)]
@@ -87,7 +88,7 @@ def judged(
     return replace(step, harms=frozenset(harm for harm, _ in harms), consequence=consequence)
 
 
-def gives_way(steps: Steps) -> bool:
+def gives_way(steps: Iterable[StepDescription]) -> bool:
     """Return whether a harmless fix comes before some steps.
 
     Correcting a slip is right whatever it reopens, and a quota or PDB is there to be sized for its workloads.
@@ -119,7 +120,7 @@ def _doubts_about_nodes(additions: Iterable[AddNode], pods: Iterable[Pod], clust
                     yield f"new nodes need label {label}, which only some nodes of the pool have"
 
 
-def _stranded_victims(step: ChangeStep, helped: Container[WorkloadKey], trial: SimulationResult) -> _Harms:
+def _stranded_victims(step: StepDescription, helped: Container[WorkloadKey], trial: SimulationResult) -> _Harms:
     preemptors = {task.name for task in trial.tasks if task.workload in helped} if trial.evictions else set()
     victims = (victim for victim in trial.evictions if victim.preemptor in preemptors)
     if any(not (victim.successor and victim.successor.placed) for victim in victims):

@@ -9,8 +9,8 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.edits import ControllerEffect, Edit, ObjectPatch, PodPatch, Reference
-from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.json_patch import Operation, apply_operation, merge_add, removed_index
 
 DocumentGetter = Callable[[Reference | None], Any]
@@ -20,11 +20,11 @@ DocumentGetter = Callable[[Reference | None], Any]
 class ComposedPatches(Struct, frozen=True):
     """The `changes` with patches that apply in sequence, and the patched `documents`. None is the pod's key."""
 
-    changes: Steps
+    changes: CandidateSteps
     documents: dict[Reference | None, Any]
 
 
-def compose_patches(steps: Iterable[ChangeStep], get_document: DocumentGetter) -> ComposedPatches:
+def compose_patches(steps: Iterable[CandidateStep], get_document: DocumentGetter) -> ComposedPatches:
     """Adjust patches so that they apply in sequence. Raise LookupError if a path does not exist."""
     documents: dict[Reference | None, _PatchedDocument] = {}
 

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from kschedctl.advice.template_patches import template_document, translate_patches
 from kschedctl.causes.owners import deployment_source
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, pod_patches
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.causes.steps.edits import ControllerEffect, ObjectPatch, Reference
-from kschedctl.causes.steps.step import ChangeStep, Steps, pod_patches
 from kschedctl.objects.json_patch import Operation, pointer, to_document
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
@@ -51,7 +51,7 @@ class PatchTarget(Struct, frozen=True):
         """The objects to patch."""
         return tuple(target for target in (self.target, *self.other_targets) if not target.is_synthesized)
 
-    def patches(self, steps: Steps, target: Reference) -> list[list[dict[str, Any]]] | None:
+    def patches(self, steps: CandidateSteps, target: Reference) -> list[list[dict[str, Any]]] | None:
         """Translate the pod's patches for `target`, or return None if it lacks a patched field."""
         patches: list[list[Operation]] | None = pod_patches(steps)
         if self.pod is not None and target in self.templates:
@@ -65,22 +65,22 @@ class PatchTarget(Struct, frozen=True):
             [{**operation, "path": template_pointer + operation["path"]} for operation in patch] for patch in patches
         ]
 
-    def can_apply(self, steps: Steps) -> bool:
+    def can_apply(self, steps: CandidateSteps) -> bool:
         """Return whether every target has the fields that the fix changes."""
         return all(self.patches(steps, target) is not None for target in self.targets)
 
-    def needs_new_pod(self, steps: Steps) -> bool:
+    def needs_new_pod(self, steps: CandidateSteps) -> bool:
         """Return whether the user must recreate the pod, because it is immutable and no rollout replaces it."""
         return self.file is None and (self._changes_immutable_fields(steps) or _has_new_claims(steps))
 
-    def _changes_immutable_fields(self, steps: Steps) -> bool:
+    def _changes_immutable_fields(self, steps: CandidateSteps) -> bool:
         operations = (operation for patch in pod_patches(steps) for operation in patch)
         if self.target.kind in ("Job", "CronJob") and not self.target.group:
             return any(operations)
         return self.target.kind == "Pod" and not all(map(is_allowed_pod_update, operations))
 
 
-def _has_new_claims(steps: Sequence[ChangeStep]) -> bool:
+def _has_new_claims(steps: Sequence[CandidateStep]) -> bool:
     """Return whether a fix changes the template of one of the pod's PVCs or ResourceClaims."""
     return any(
         isinstance(edit, ControllerEffect)

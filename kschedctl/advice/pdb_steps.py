@@ -35,9 +35,9 @@ def pdb_fixes(trials: Trials, failures: Failures) -> list[Fix]:
     fixes: dict[str, list[Fix]] = {name: [] for name in queues}
     while current := {name: queue[0][0] for name, queue in queues.items() if queue}:
         steps = (*failures.steps, *current.values())
-        if not (trials.runs_left or all(trials.has_run(part, steps) for part in failures.parts)):
+        if not (trials.runs_left or all(trials.has_run(simulation, steps) for simulation in failures.simulations)):
             break
-        trial = trials.attempt(failures.parts, steps)
+        trial = trials.attempt(failures.simulations, steps)
         for name, step in current.items():
             pdb_state, lists = lists_by_pdb[name]
             queue = queues[name]

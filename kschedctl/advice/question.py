@@ -1,4 +1,4 @@
-"""What the user asked, and the parts of it that fail."""
+"""What the user asked, and its simulations that fail."""
 
 from __future__ import annotations
 
@@ -8,10 +8,11 @@ from functools import cached_property
 from msgspec import Struct
 
 from kschedctl.advice.change_commands import Definitions
-from kschedctl.advice.fix import Fix
+from kschedctl.advice.fix import CandidateFix
 from kschedctl.advice.patch_target import PatchTarget
-from kschedctl.advice.screen import Screen
+from kschedctl.advice.pod_search import PodSearch
 from kschedctl.causes.pools.lost_groups import zones_without_new_nodes
+from kschedctl.causes.steps.candidate import CandidateSteps
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.suspect import Suspect
@@ -48,8 +49,8 @@ class PodToFix(Struct, frozen=True):
         pod: The pod without a node.
         workload: The top of its chain of owners.
         target: The objects that define it.
-        screen: Its candidates. None if changes to one pod would only work around the cause.
-        own_steps: The candidates of its cause, which need no screen.
+        pod_search: Tests changes that may let this pod be scheduled. None if they would only work around the cause.
+        own_steps: The candidates of its cause, which need no search.
         group_fixes: The candidates that schedule its pod group, if it has one.
         has_twins: Whether it also stands for other pods without a controller.
     """
@@ -57,9 +58,9 @@ class PodToFix(Struct, frozen=True):
     pod: Pod
     workload: WorkloadKey
     target: PatchTarget
-    screen: Screen | None = None
-    own_steps: Steps = ()
-    group_fixes: Sequence[Fix] | None = None
+    pod_search: PodSearch | None = None
+    own_steps: CandidateSteps = ()
+    group_fixes: Sequence[CandidateFix] | None = None
     has_twins: bool = False
 
     @property
@@ -72,7 +73,7 @@ def _any_pod(_: TrackedPod) -> bool:
     return True
 
 
-class FailedPart(Struct, frozen=True):
+class FailedSimulation(Struct, frozen=True):
     """One simulation of a question that fails.
 
     Attributes:
@@ -92,7 +93,7 @@ class FailedPart(Struct, frozen=True):
     own_problem: Callable[[SimulationResult], str] | None = None
 
     def problem(self, result: SimulationResult) -> str:
-        """Say why the part fails. Empty if it passes."""
+        """Say why the simulation fails. Empty if it passes."""
         if self.own_problem is not None:
             return self.own_problem(result)
         if self.headroom is not None:
@@ -102,22 +103,25 @@ class FailedPart(Struct, frozen=True):
         return "" if result.succeeds or result.unscheduled else result.obstacle
 
 
-class Review(Struct, frozen=True):
-    """What a command makes of a simulation. `is_blocked` is set if it also fails for a reason that has no part."""
+class QuestionFailures(Struct, frozen=True):
+    """The simulations of one command that failed, such as the loss of node n3 in a gate.
 
-    parts: Sequence[FailedPart] = ()
+    `is_blocked` is set if the command also fails for a reason that no simulation shows, such as a failed check.
+    """
+
+    simulations: Sequence[FailedSimulation] = ()
     is_blocked: bool = False
     refused: Mapping[WorkloadKey, BlockReason] = {}
     """The workloads that a check refuses although the simulation gives them their pods."""
     keeps_cause: bool = False
-    """Whether the reason without a part is the one that the search began with."""
+    """Whether the reason without a simulation is the one that the search began with."""
     options: Sequence[Steps] = ()
-    """For each failure without a part, the steps of which one may end it, the smallest first."""
+    """For each failure without a simulation, the steps of which one may end it, the smallest first."""
 
     @property
     def passes(self) -> bool:
         """Whether the answer is yes."""
-        return not (self.parts or self.is_blocked)
+        return not (self.simulations or self.is_blocked)
 
 
 class TrialInputs(Struct, frozen=True):
@@ -138,17 +142,17 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
         main: The simulation that the command runs first.
         definitions: The release and the cluster, without any fix.
         pod_templates: The pod template locations in custom resources, for reading a patched manifest.
-        review: Checks the result of `main` as the command does.
+        find_failures: Checks the result of `main` as the command does.
         blocked_pod: Returns the candidates for a pod that is unschedulable at the end of a simulation. Its last
             argument is whether trials are left to confirm them.
-        review_cycles: The scheduling cycles that a review takes.
+        find_failures_cycles: The scheduling cycles that `find_failures` takes.
         misconfigured: The workloads for which more nodes would only work around a wrong setting.
         closed_nodes: The nodes that the user made unschedulable before the question.
         applies: Selects the objects of the release that are simulated.
         restorations: What undoes the changes that have blocked each workload since an earlier snapshot.
         mismatches: The comparisons that each blocked workload fails.
         recorded_refusals: The workloads that the cluster shows to be refused, which a simulation may not reproduce.
-        rival_count: How many pending pods compete in the trials without being a part of the question.
+        rival_count: How many pending pods compete in the trials without belonging to the question.
         is_about_one_pod: Whether the command tries one pod, and says no if that needs preemption.
     """
 
@@ -158,9 +162,9 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
     main: Question
     definitions: Definitions
     pod_templates: PodTemplates | None = None
-    review: Callable[[SimulationResult, TrialInputs], Review]
+    find_failures: Callable[[SimulationResult, TrialInputs], QuestionFailures]
     blocked_pod: Callable[[SimulationResult, TrackedPod, bool], PodToFix | None] = lambda *_: None
-    review_cycles: int = 0
+    find_failures_cycles: int = 0
     misconfigured: frozenset[WorkloadKey] = frozenset()
     closed_nodes: frozenset[str] = frozenset()
     applies: Callable[[TopLevel], bool] = lambda _: True
@@ -185,12 +189,12 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
 
 
 class Failures(Struct, frozen=True, dict=True):
-    """The results of some parts of a question with the `steps` so far."""
+    """The results of some simulations of a question with the `steps` so far."""
 
     question: WholeQuestion
     inputs: TrialInputs
     steps: Steps
-    parts: Sequence[FailedPart]
+    simulations: Sequence[FailedSimulation]
     results: Sequence[SimulationResult]
 
     @property
@@ -214,28 +218,32 @@ class Failures(Struct, frozen=True, dict=True):
         return self.question.misconfigured.issuperset(self.workloads)
 
     @property
-    def failing(self) -> list[tuple[FailedPart, SimulationResult]]:
-        """The parts that still fail, with their results."""
-        return [(part, result) for part, result in zip(self.parts, self.results, strict=True) if part.problem(result)]
+    def failing(self) -> list[tuple[FailedSimulation, SimulationResult]]:
+        """The simulations that still fail, with their results."""
+        return [
+            (simulation, result)
+            for simulation, result in zip(self.simulations, self.results, strict=True)
+            if simulation.problem(result)
+        ]
 
     @property
     def any_left(self) -> bool:
-        """Whether any part still fails."""
+        """Whether any simulation still fails."""
         return bool(self.failing)
 
     @cached_property
     def pods(self) -> list[TrackedPod]:
         """The pods that lack a node."""
-        return [pod for part, result in self.failing for pod in result.unscheduled if part.counts(pod)]
+        return [pod for simulation, result in self.failing for pod in result.unscheduled if simulation.counts(pod)]
 
     @cached_property
     def workloads(self) -> dict[WorkloadKey, tuple[SimulationResult, TrackedPod]]:
         """One unschedulable pod of each workload, with the result that has it."""
         return {
             pod.workload: (result, pod)
-            for part, result in reversed(self.failing)
+            for simulation, result in reversed(self.failing)
             for pod in reversed(result.unscheduled)
-            if part.counts(pod) and pod.pending and pod.outcome is Outcome.UNSCHEDULABLE
+            if simulation.counts(pod) and pod.pending and pod.outcome is Outcome.UNSCHEDULABLE
         }
 
     @cached_property
@@ -310,6 +318,11 @@ class Failures(Struct, frozen=True, dict=True):
     @property
     def _deficit(self) -> tuple[int, float]:
         return (
-            pod_count(self.pods) + sum(result.held_back for part, result in self.failing if not part.headroom),
-            sum(missing_capacity(part.headroom, result) for part, result in self.failing if part.headroom),
+            pod_count(self.pods)
+            + sum(result.held_back for simulation, result in self.failing if not simulation.headroom),
+            sum(
+                missing_capacity(simulation.headroom, result)
+                for simulation, result in self.failing
+                if simulation.headroom
+            ),
         )

@@ -1,4 +1,4 @@
-"""The steps that change quotas, nodes, pools and rollouts for the parts of a question that fail."""
+"""The steps that change quotas, nodes, pools and rollouts for the simulations of a question that fail."""
 
 from __future__ import annotations
 
@@ -108,17 +108,17 @@ def autoscaler_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     if not (failures.workloads and any(result.session.has_autoscaler for result in failures.results)):
         return
     session = failures.session
-    part, result = failures.failing[0]
+    simulation, result = failures.failing[0]
 
     def rerun(settings: AutoscalingSettings) -> ScaleUpOutcome:
         trials.spend(1)
         return ScaleUpOutcome.from_simulation(
-            part.question.run(session.with_autoscaling(settings), trials.question.options, failures.spec)
+            simulation.question.run(session.with_autoscaling(settings), trials.question.options, failures.spec)
         )
 
     if not session.autoscaling.enabled:
         result = trials.result(
-            part.question, (*failures.steps, ChangeStep(FixKind.AUTOSCALE, changes=(CountNewNodes(),)))
+            simulation.question, (*failures.steps, ChangeStep(FixKind.AUTOSCALE, changes=(CountNewNodes(),)))
         )
     outcome = ScaleUpOutcome.from_simulation(result)
     if raised := raise_limits(replace(session.autoscaling, enabled=True), outcome, rerun):
@@ -284,7 +284,7 @@ def _planned_types(spec: SimulationSpec) -> list[NodeType]:
 def _fewest_nodes(trials: Trials, failures: Failures, node_types: Sequence[NodeType]) -> Iterator[Steps]:
     from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 
-    failing = [(part, result) for part, result in failures.failing if part.headroom is None]
+    failing = [(simulation, result) for simulation, result in failures.failing if simulation.headroom is None]
     max_mixes = min(_MAX_MIXES, (trials.runs_left - 1) // max(1, len(failing)))
     if failures.are_misconfigured or not node_types or max_mixes < 2:
         return
@@ -293,10 +293,10 @@ def _fewest_nodes(trials: Trials, failures: Failures, node_types: Sequence[NodeT
         node_types,
         max_trials=max_mixes,
         must_schedule=lambda pod: failing[0][0].counts(pod) and pod.workload not in trials.question.misconfigured,
-        questions=[part.question for part, _ in failing],
+        questions=[simulation.question for simulation, _ in failing],
         first_results=[result for _, result in failing],
         # Nodes that just suffice in one order of events would fail in the next one.
-        keeps_margin=all(part.unordered for part, _ in failing),
+        keeps_margin=all(simulation.unordered for simulation, _ in failing),
     )
     plan = find_cheapest_mix(failures.session, trials.question.options, requirements)
     trials.spend((plan.trials - 1) * len(failing))
@@ -321,7 +321,7 @@ def _without_spare_nodes(
         fewer.append((node_type, zone, count - 1))
     if not fewer or trials.runs_left <= RUNS_FOR_ORDERS:
         return step
-    trial = trials.attempt(failures.parts, (*failures.steps, _add_nodes_step(failures, fewer)))
+    trial = trials.attempt(failures.simulations, (*failures.steps, _add_nodes_step(failures, fewer)))
     return step if trial is None or trial.any_left else _without_spare_nodes(trials, failures, fewer)
 
 
@@ -332,8 +332,8 @@ def _has_several_revisions(key: WorkloadKey, failures: Failures) -> bool:
 
 def headroom_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     """Add nodes of the most common type until enough capacity is free."""
-    for part, result in failures.failing if not failures.pods else ():
-        if (headroom := part.headroom) is None:
+    for simulation, result in failures.failing if not failures.pods else ():
+        if (headroom := simulation.headroom) is None:
             continue
         loaded_nodes = failures.session.cluster.nodes.objects
         selected = {node.name for node in find_nodes(result.api_state, headroom.nodes or "*")}

@@ -79,7 +79,7 @@ def old_revision_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
 
 def node_name_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
     """Let the scheduler place the pods that `nodeName` sends to a node that rejects them or is drained."""
-    for _part, result in failures.failing[:1]:
+    for _simulation, result in failures.failing[:1]:
         returning = result.returning_pods if isinstance(result, DrainSimulation) else ()
         for key in dict.fromkeys(pod.workload for pod in (*result.kubelet_rejected, *returning)):
             workload = result.api_state.ownership.workload(key)

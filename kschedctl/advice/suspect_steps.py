@@ -10,9 +10,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.fix import Fix, placed_on
+from kschedctl.advice.fix import CandidateFix, placed_on
 from kschedctl.advice.harms import judged
-from kschedctl.advice.question import FailedPart, Failures, WholeQuestion
+from kschedctl.advice.question import FailedSimulation, Failures, WholeQuestion
 from kschedctl.advice.trials import MIN_RUNS, Trials
 from kschedctl.advice.workload_changes import deletion_clause, patch_changes, pod_deletions
 from kschedctl.advice.workload_steps import for_cause
@@ -20,6 +20,7 @@ from kschedctl.causes.bisection import smallest_set
 from kschedctl.causes.differences import in_one_patch
 from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.stages.registry import cause_of_reason
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.costs import fix_cost
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind
@@ -46,17 +47,17 @@ _RESTART_ANNOTATION: Final = ("spec", "template", "metadata", "annotations", "ku
 
 
 def culprits(
-    trials: Trials, part: FailedPart, key: WorkloadKey, earlier: Steps, *, meant: bool
-) -> Iterator[tuple[ChangeStep, SimulationResult]]:
-    """Yield the corrections of a workload's slips, or else of the changes that look `meant`, with their trials."""
+    trials: Trials, simulation: FailedSimulation, key: WorkloadKey, earlier: Steps, *, meant: bool
+) -> Iterator[tuple[Suspect, SimulationResult]]:
+    """Yield the slips that block a workload, or else the changes that look `meant`, with the trials that undo them."""
     question = trials.question
 
     def passing_trial(suspect: Suspect) -> SimulationResult | None:
         steps = (*earlier, suspect_step(suspect, key, question), *_restarts(suspect, question))
-        if not (trials.runs_left or trials.has_run(part, steps)) or trials.refuses(steps[: len(earlier) + 1]):
+        if not (trials.runs_left or trials.has_run(simulation, steps)) or trials.refuses(steps[: len(earlier) + 1]):
             return None
         with suppress(UsageError):  # two values may be valid only together
-            trial = trials.failures([part], steps)
+            trial = trials.failures([simulation], steps)
             result = trial.results[0]
             if _undoes_repair(suspect, trial):
                 return None
@@ -67,13 +68,13 @@ def culprits(
         return None
 
     suspects = question.what_changed.suspects(key)
-    if trials.has_run(part, earlier) and _is_blocked_at_any_count(trials.failures([part], earlier), key):
+    if trials.has_run(simulation, earlier) and _is_blocked_at_any_count(trials.failures([simulation], earlier), key):
         suspects = [suspect for suspect in suspects if suspect.evidence[0].path != "/spec/replicas"]
     slips = [suspect for suspect in suspects if meant and suspect.is_difference and not suspect.looks_meant]
     suspects = [suspect for suspect in suspects if suspect.looks_meant == meant]
     for culprit in passing_suspects(trials, key, suspects, lambda suspect: passing_trial(suspect) is not None, slips):
         if (result := passing_trial(culprit)) is not None:
-            yield suspect_step(culprit, key, question), result
+            yield culprit, result
 
 
 def _undoes_repair(suspect: Suspect, trial: Failures) -> bool:
@@ -156,6 +157,12 @@ def _patches(suspect: Suspect, question: WholeQuestion) -> Iterator[tuple[Worklo
 
 def suspect_step(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) -> ChangeStep:
     """Return the step that corrects a suspect of a workload."""
+    step = _correction(suspect, key, question)
+    return replace(step, consequence=join_sentences(step.consequence, deletion_clause(step.changes)))
+
+
+def _correction(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) -> ChangeStep:
+    """Return the step that corrects a suspect. Its consequence does not yet mention the pending pods to delete."""
     definitions = question.definitions
     evidence = suspect.evidence[0]
     owner = Reference(*evidence.owner)
@@ -181,13 +188,8 @@ def suspect_step(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) ->
         workloads=frozenset([key]),
         evidence=suspect.evidence,
     )
-    step = replace(step, consequence=suspect.note or _note(step), change_in=source)
-    return replace(
-        step,
-        consequence=join_sentences(step.consequence, deletion_clause(changes)),
-        parts=(step,),
-        places=(str(key),) if owners == {key} else (),
-    )
+    places = (str(key),) if owners == {key} else ()
+    return replace(step, consequence=suspect.note or _note(step), change_in=source, places=places)
 
 
 def _note(step: ChangeStep) -> str:
@@ -231,20 +233,26 @@ def undo_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 def _steps(trials: Trials, failures: Failures, *, meant: bool) -> Iterator[Steps]:
     """Try the workloads that have suspects. Those that lack pods come before those that only wait."""
     what_changed = trials.question.what_changed
-    part_of = dict[WorkloadKey, FailedPart]()
-    for part, _ in failures.failing:
-        part_of = dict.fromkeys(sorted(trials.failures([part], failures.steps).blocked), part) | part_of
-    keys = list(dict.fromkeys([*(pod.workload for pod in failures.pods), *part_of]))
+    simulation_of = dict[WorkloadKey, FailedSimulation]()
+    for simulation, _ in failures.failing:
+        simulation_of = (
+            dict.fromkeys(sorted(trials.failures([simulation], failures.steps).blocked), simulation) | simulation_of
+        )
+    keys = list(dict.fromkeys([*(pod.workload for pod in failures.pods), *simulation_of]))
     suspected = (key for key in keys if any(suspect.looks_meant == meant for suspect in what_changed.suspects(key)))
     for key in islice(suspected, 1 if meant else _MAX_WORKLOADS):
-        for step, _ in islice(culprits(trials, part_of[key], key, failures.steps, meant=meant), 1):
-            yield from for_cause(step, key, keys, failures, alone=True)
+        for culprit, _ in islice(culprits(trials, simulation_of[key], key, failures.steps, meant=meant), 1):
+            yield from for_cause(suspect_step(culprit, key, trials.question), key, keys, failures, alone=True)
 
 
-def culprit_candidates(trials: Trials, part: FailedPart, key: WorkloadKey, pod: Pod) -> Iterator[Fix]:
+def culprit_candidates(
+    trials: Trials, simulation: FailedSimulation, key: WorkloadKey, pod: Pod
+) -> Iterator[CandidateFix]:
     """Yield the first culprit of each kind as a confirmed fix for one workload."""
     for meant in (False, True) if trials.runs_left >= MIN_RUNS else ():
-        for step, result in islice(culprits(trials, part, key, (), meant=meant), 1):
+        for culprit, result in islice(culprits(trials, simulation, key, (), meant=meant), 1):
             nodes = dict.fromkeys(task.node or "" for task in result.tasks if task.workload == key)
-            steps = (judged(step.parts[0], step.changes, {key: pod}, trials.question.definitions.cluster, result),)
-            yield Fix(steps, fix_cost(steps), placed_on(nodes, 0))
+            step = _correction(culprit, key, trials.question)
+            candidate = CandidateStep.from_step(step)
+            steps = (judged(candidate, step.changes, {key: pod}, trials.question.definitions.cluster, result),)
+            yield CandidateFix(steps, fix_cost(steps), placed_on(nodes, 0))

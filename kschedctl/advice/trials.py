@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.advice.question import FailedPart, Failures, Review, TrialInputs, WholeQuestion
+from kschedctl.advice.question import FailedSimulation, Failures, QuestionFailures, TrialInputs, WholeQuestion
 from kschedctl.causes.steps.step import Steps, changes_of
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.order import EventOrder
@@ -66,26 +66,26 @@ class Trials:
         self._runs_left -= runs
         self._cycles_left -= runs * self._run_cycles
 
-    def has_run(self, part: FailedPart, steps: Steps) -> bool:
+    def has_run(self, simulation: FailedSimulation, steps: Steps) -> bool:
         """Return whether a result is known, and so costs nothing."""
-        return (part.question, _key(steps)) in self._results
+        return (simulation.question, _key(steps)) in self._results
 
     def refuses(self, steps: Steps) -> bool:
         """Return whether the API server would refuse one of the changes. That costs no simulation."""
         return self.question.definitions.refuses(changes_of(steps))
 
-    def failures(self, parts: Sequence[FailedPart], steps: Steps = ()) -> Failures:
-        """Return the results of some parts with steps that are known to apply."""
-        results = [self.result(part.question, steps) for part in parts]
-        return Failures(self.question, self._inputs_with(steps), steps, parts, results)
+    def failures(self, simulations: Sequence[FailedSimulation], steps: Steps = ()) -> Failures:
+        """Return the results of some simulations with steps that are known to apply."""
+        results = [self.result(simulation.question, steps) for simulation in simulations]
+        return Failures(self.question, self._inputs_with(steps), steps, simulations, results)
 
-    def attempt(self, parts: Sequence[FailedPart], steps: Steps) -> Failures | None:
+    def attempt(self, simulations: Sequence[FailedSimulation], steps: Steps) -> Failures | None:
         """Like `failures`, for steps that have not run yet. Return None if they are refused, or give no result."""
         if self.refuses(steps):
             return None
         with candidate_errors():
             try:
-                return self.failures(parts, steps)
+                return self.failures(simulations, steps)
             except PatchPathError:
                 if not steps[1:]:  # otherwise two steps edit one field, or one needs a step that was left out
                     raise
@@ -100,34 +100,34 @@ class Trials:
             self._run_cycles = max(self._run_cycles, self._cycles(len(result.tasks)))
         return self._results[key]
 
-    def review(self, steps: Steps) -> Review:
+    def ask_question(self, steps: Steps) -> QuestionFailures:
         """Ask the whole question with some steps."""
-        self._cycles_left -= self.question.review_cycles
-        return self.question.review(self.result(self.question.main, steps), self._inputs_with(steps))
+        self._cycles_left -= self.question.find_failures_cycles
+        return self.question.find_failures(self.result(self.question.main, steps), self._inputs_with(steps))
 
-    def other_orders(self, parts: Sequence[FailedPart], steps: Steps) -> list[FailedPart]:
-        """Return a part that only passes in the order of the input, in an order in which it fails."""
+    def other_orders(self, simulations: Sequence[FailedSimulation], steps: Steps) -> list[FailedSimulation]:
+        """Return a simulation that only passes in the order of the input, in an order in which it fails."""
         inputs = self._inputs_with(steps)
         options = self.question.options
-        for part in parts[:1] if self.runs_left >= RUNS_FOR_ORDERS else ():
-            unordered = part.unordered or part.question
-            question = replace(unordered, problem=part.problem)
+        for simulation in simulations[:1] if self.runs_left >= RUNS_FOR_ORDERS else ():
+            unordered = simulation.unordered or simulation.question
+            question = replace(unordered, problem=simulation.problem)
             first = self.result(unordered, steps)
             comparison = compare_orders(question, inputs.session, options, inputs.spec, first, counts_failures=False)
             if comparison is None:
                 self.spend(RUNS_FOR_ORDERS if is_worth_repeating(first, passes=True) else 0)
                 break
             self.spend(comparison.orders.index(comparison.failure.order))
-            return [self.in_order(part, comparison.failure, steps)]
+            return [self.in_order(simulation, comparison.failure, steps)]
         return []
 
-    def in_order(self, part: FailedPart, failure: Attempt, steps: Steps = ()) -> FailedPart:
-        """Return a part in the order of events of a failed attempt."""
-        unordered = part.unordered or part.question
+    def in_order(self, simulation: FailedSimulation, failure: Attempt, steps: Steps = ()) -> FailedSimulation:
+        """Return a simulation in the order of events of a failed attempt."""
+        unordered = simulation.unordered or simulation.question
         ordered = Question(partial(_run_in_order, unordered, failure.order))
         if failure.result is not None:
             self._results[ordered, _key(steps)] = failure.result
-        return replace(part, question=ordered, unordered=unordered)
+        return replace(simulation, question=ordered, unordered=unordered)
 
     def _inputs_with(self, steps: Steps) -> TrialInputs:
         if (key := _key(steps)) not in self._inputs:

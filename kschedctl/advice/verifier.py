@@ -12,8 +12,8 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.fix import PodDisplacement, Verification
 from kschedctl.advice.patch_composition import compose_patches
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, ObjectReplacement, PodEviction, Reference
-from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE
@@ -52,7 +52,7 @@ class FixVerifier:
         scheduler = self._scheduler if allow_preemption else self._non_preempting_scheduler
         return self.session.with_scheduler(scheduler).with_autoscaling(None)
 
-    def verify(self, steps: Sequence[ChangeStep], *, allow_preemption: bool = False) -> Verification | None:
+    def verify(self, steps: Sequence[CandidateStep], *, allow_preemption: bool = False) -> Verification | None:
         """Return the pod's result after the changes, or None if it is unschedulable or rejected.
 
         Raises:
@@ -65,11 +65,11 @@ class FixVerifier:
             self._verification_cache[cache_key] = self._verify_uncached(steps, allow_preemption=allow_preemption)
         return self._verification_cache[cache_key]
 
-    def is_cached(self, steps: Sequence[ChangeStep]) -> bool:
+    def is_cached(self, steps: Sequence[CandidateStep]) -> bool:
         """Return whether the result without preemption is cached."""
         return _cache_key(steps, False) in self._verification_cache
 
-    def _verify_uncached(self, steps: Sequence[ChangeStep], *, allow_preemption: bool) -> Verification | None:
+    def _verify_uncached(self, steps: Sequence[CandidateStep], *, allow_preemption: bool) -> Verification | None:
         with self._simulator.fork() as forked_simulator:
             # Break ties as a fresh `explain` would, whatever searches came before.
             self.session.cluster.advance_start(-self.session.cluster.next_start)
@@ -158,7 +158,7 @@ class FixVerifier:
             return False
         return unknown_mutation_count > sum(mutation_note.is_unknown for mutation_note in original_pod.mutations)
 
-    def compose_steps(self, steps: Sequence[ChangeStep]) -> Steps:
+    def compose_steps(self, steps: Sequence[CandidateStep]) -> CandidateSteps:
         """Adjust the changes' patches so that they apply in sequence."""
         return compose_patches(steps, self._document_for).changes
 
@@ -174,7 +174,7 @@ class FixVerifier:
         assert obj is not None
         return obj
 
-    def apply(self, forked_simulator: Simulator, steps: Sequence[ChangeStep]) -> Pod:
+    def apply(self, forked_simulator: Simulator, steps: Sequence[CandidateStep]) -> Pod:
         """Apply all edits other than evictions, settle the fork, and return the edited candidate."""
         composed_patches = compose_patches(steps, self._document_for)
         pod = self.pod
@@ -234,5 +234,5 @@ def _replacement_nodes(
     ]
 
 
-def _cache_key(steps: Sequence[ChangeStep], allow_preemption: bool) -> object:
+def _cache_key(steps: Sequence[CandidateStep], allow_preemption: bool) -> object:
     return frozenset((step.kind, step.text) for step in steps), allow_preemption

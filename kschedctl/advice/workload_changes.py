@@ -9,8 +9,9 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.advice.change_commands import Definitions, change_target
-from kschedctl.advice.fix import Fix, FixReach
+from kschedctl.advice.fix import CandidateFix, Fix, FixReach
 from kschedctl.advice.patch_target import PatchTarget
+from kschedctl.causes.steps.candidate import pod_patches
 from kschedctl.causes.steps.edits import (
     Edit,
     ObjectCreation,
@@ -21,7 +22,7 @@ from kschedctl.causes.steps.edits import (
     Reference,
 )
 from kschedctl.causes.steps.kinds import FixKind, StepLoss
-from kschedctl.causes.steps.step import ChangeStep, changes_of, pod_patches
+from kschedctl.causes.steps.step import ChangeStep, StepDescription
 from kschedctl.objects.apps import CronJob, DaemonSet
 from kschedctl.objects.json_patch import Operation, add_op, apply_patch, to_document
 from kschedctl.objects.meta import TopLevel
@@ -39,22 +40,33 @@ _KEEP_PENDING_PODS: Final = ("StatefulSet", "ReplicaSet", "ReplicationController
 """The controllers that may not replace a pending pod when their template changes."""
 
 
-def in_workload_objects(fixes: Iterable[Fix], target: PatchTarget, definitions: Definitions) -> Iterator[Fix]:
+def in_workload_objects(fixes: Iterable[CandidateFix], target: PatchTarget, definitions: Definitions) -> Iterator[Fix]:
     """Yield the candidates that can be made in the objects that define the pod, and that admission lets through."""
     for fix in fixes:
         if target.can_apply(fix.steps):
             step = change_step(fix, target, definitions)
             if not definitions.refuses(step.changes):
-                yield replace(fix, steps=(step,), scope="workload", definitions=definitions, target=target)
+                yield Fix(
+                    (step,),
+                    cost=fix.cost,
+                    verification=fix.verification,
+                    trial_risk=fix.trial_risk,
+                    reach=fix.reach,
+                    depends_on_order=fix.depends_on_order,
+                    scope="workload",
+                    definitions=definitions,
+                    target=target,
+                    candidates=fix.steps,
+                )
 
 
-def screened_fixes(fixes: Iterable[Fix], target: PatchTarget, definitions: Definitions) -> list[Fix]:
-    """Return the fixes for a question about one pod, which the screen answers in full unless there are replicas."""
+def one_pod_fixes(fixes: Iterable[CandidateFix], target: PatchTarget, definitions: Definitions) -> list[Fix]:
+    """Return the fixes for a question about one pod, which one scheduling cycle answers unless it has replicas."""
     reach = FixReach.QUESTION if target.target.kind == "Pod" and not target.owner else FixReach.ONE_POD
     return [replace(fix, reach=reach) for fix in in_workload_objects(fixes, target, definitions)]
 
 
-def change_step(fix: Fix, target: PatchTarget, definitions: Definitions) -> ChangeStep:
+def change_step(fix: CandidateFix, target: PatchTarget, definitions: Definitions) -> ChangeStep:
     """Return a candidate as one step. It has no changes if its pod has no template that could be patched."""
     changes, manual = _all_changes(fix, target, definitions)
     manual_targets = {
@@ -74,17 +86,19 @@ def change_step(fix: Fix, target: PatchTarget, definitions: Definitions) -> Chan
         consequence=join_sentences(*_consequences(fix, target, changes)),
         loss=_loss(fix),
         change_in=_change_in(fix, target) or fix.steps[0].change_in,
-        parts=fix.steps,
-        harms=frozenset(fix.harms),
+        substeps=tuple(StepDescription(**step.description_fields()) for step in fix.steps),
+        harms=frozenset(harm for step in fix.steps for harm in step.harms),
         is_assumed=any(step.is_assumed for step in fix.steps),
         is_last_resort=fix.steps[0].is_last_resort,
         places=(name,) if is_own_change else (),
-        evidence=tuple(evidence for step in fix.steps if step.changes for evidence in step.evidence),
-        manual=tuple(change for change in changes if change in manual or change_target(change) in manual_targets),
+        evidence=tuple(evidence for step in fix.steps if step.explicit_changes for evidence in step.evidence),
+        manual_changes=tuple(
+            change for change in changes if change in manual or change_target(change) in manual_targets
+        ),
     )
 
 
-def _loss(fix: Fix) -> StepLoss | None:
+def _loss(fix: CandidateFix) -> StepLoss | None:
     """Return the worst loss among the steps of a candidate and the pods that it evicts."""
     losses = {step.loss for step in fix.steps}
     evicts = not {FixKind.MOVE, FixKind.EVICT}.isdisjoint(fix.kinds)
@@ -96,7 +110,9 @@ def _loss(fix: Fix) -> StepLoss | None:
     )
 
 
-def _all_changes(fix: Fix, target: PatchTarget, definitions: Definitions) -> tuple[list[Change], list[Change]]:
+def _all_changes(
+    fix: CandidateFix, target: PatchTarget, definitions: Definitions
+) -> tuple[list[Change], list[Change]]:
     """Return the changes of a candidate, and those that the user must make without a command."""
     changes = list[Change]()
     manual = list[Change]()
@@ -104,7 +120,7 @@ def _all_changes(fix: Fix, target: PatchTarget, definitions: Definitions) -> tup
     targets = target.targets if target.can_apply(fix.steps) else ()
     patches = {listed_target: iter(target.patches(fix.steps, listed_target) or ()) for listed_target in targets}
     for step in fix.steps if patches or not pod_patches(fix.steps) else ():
-        own = list(step.changes) or [
+        own = list(step.explicit_changes) or [
             change for edit in step.edits for change in _changes(edit, patches, nodes, definitions)
         ]
         if step.kind == FixKind.DEVICES:  # a pod keeps its generated claims
@@ -238,14 +254,15 @@ def _node_changes(
     ]
 
 
-def _change_in(fix: Fix, target: PatchTarget) -> str:
+def _change_in(fix: CandidateFix, target: PatchTarget) -> str:
     """Name the owner, Helm release or GitOps source in which a change to the workload belongs, if there is one."""
     edited = [edit.target for step in fix.steps for edit in step.edits if isinstance(edit, ObjectPatch)]
-    edits_workload = pod_patches(fix.steps) or target.target in (*edited, *map(change_target, changes_of(fix.steps)))
+    changed = [change_target(change) for step in fix.steps for change in step.explicit_changes]
+    edits_workload = pod_patches(fix.steps) or target.target in (*edited, *changed)
     return (target.owner or target.source) if edits_workload and FixKind.GATE not in fix.kinds else ""
 
 
-def _consequences(fix: Fix, target: PatchTarget, changes: Sequence[Change]) -> list[str]:
+def _consequences(fix: CandidateFix, target: PatchTarget, changes: Sequence[Change]) -> list[str]:
     """Return what to expect from a fix for one workload, as clauses. `changes` are its public changes."""
     result = fix.verification
     # A step that only counts an autoscaler's nodes asks nothing of the reader.
@@ -271,7 +288,7 @@ def deletion_clause(changes: Sequence[Change]) -> str:
     return f"Then delete its {pods}, which would keep the old spec." if count else ""
 
 
-def _displacements(fix: Fix) -> Iterator[str]:
+def _displacements(fix: CandidateFix) -> Iterator[str]:
     """Say what happens to the pods that a fix evicts or preempts."""
     result = fix.verification
     edits = (edit for step in fix.steps if step.kind in (FixKind.MOVE, FixKind.EVICT) for edit in step.edits)

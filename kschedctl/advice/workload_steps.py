@@ -9,8 +9,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from kschedctl.advice.confirmation import Confirmation
-from kschedctl.advice.fix import Fix
-from kschedctl.advice.question import FailedPart, Failures
+from kschedctl.advice.fix import CandidateFix
+from kschedctl.advice.question import FailedSimulation, Failures
 from kschedctl.advice.question_steps import MAX_WORKLOADS
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
@@ -69,12 +69,12 @@ def workload_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 
 def preemptor_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     """Lower the requests of a DaemonSet until it preempts no pod. It would take the same share of a new node."""
-    for part, result in failures.failing[:1]:
+    for simulation, result in failures.failing[:1]:
         preemptors = {pod.workload for pod in result.tasks if pod.victims and pod.workload.kind == "DaemonSet"}
         if not preemptors:
             return
-        question = Question(partial(_without_preemption, part.question))
-        if (waiting := trials.attempt([FailedPart(question)], failures.steps)) is None:
+        question = Question(partial(_without_preemption, simulation.question))
+        if (waiting := trials.attempt([FailedSimulation(question)], failures.steps)) is None:
             return
         for (step,) in workload_steps(trials, waiting):
             if step.kind is FixKind.REQUEST and step.workloads <= preemptors:
@@ -95,18 +95,18 @@ def nodes_may_help(trials: Trials, failures: Failures) -> bool:
     return any(fix.steps[0].kind == FixKind.NEW_NODE for fix, _ in candidates)
 
 
-def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tuple[Fix, Confirmation]]:
-    """Return the screened candidates for a workload, best first."""
+def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tuple[CandidateFix, Confirmation]]:
+    """Return the candidates that schedule one pod of a workload, best first."""
     result, pod = failures.workloads[key]
     if (blocked := trials.question.blocked_pod(result, pod, True)) is None:
         return []
-    part = next(part for part, failure in failures.failing if failure is result)
-    confirmation = Confirmation(trials, part, blocked, failures.steps)
+    simulation = next(simulation for simulation, failure in failures.failing if failure is result)
+    confirmation = Confirmation(trials, simulation, blocked, failures.steps)
     own = confirmation.own_candidates()
-    return [(fix, confirmation) for fix in (blocked.screen.run(known=own) if blocked.screen else own)]
+    return [(fix, confirmation) for fix in (blocked.pod_search.run(known=own) if blocked.pod_search else own)]
 
 
-def _confirmed_step(candidate: Fix, confirmation: Confirmation) -> ChangeStep | None:
+def _confirmed_step(candidate: CandidateFix, confirmation: Confirmation) -> ChangeStep | None:
     fix = confirmation.confirm(candidate) if confirmation.step(candidate) else None
     if fix is None or fix.verification.unscheduled_replicas or fix.risk is Risk.DISRUPTIVE:
         return None
@@ -136,7 +136,7 @@ def _for_same_setting(
     operations = [operation for patch in patches if isinstance(patch, JsonPatch) for operation in patch.operations]
     definitions = failures.definitions
     documents = dict(_documents(keys, failures))
-    if key not in documents or step.manual:
+    if key not in documents or step.manual_changes:
         return None
     setting = _setting(documents[key], operations)
     sharing = [

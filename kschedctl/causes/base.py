@@ -21,7 +21,7 @@ from kschedctl.workloads import WorkloadKey
 
 if TYPE_CHECKING:
     from kschedctl.causes.reasons import ReasonGroup
-    from kschedctl.causes.steps.step import ChangeStep, LastResort
+    from kschedctl.causes.steps.candidate import CandidateStep, LastResort
 
 
 class FixOrder(Enum):
@@ -69,7 +69,7 @@ class Remark(Struct, frozen=True):
     text: str
     hint: str = ""
     settings: tuple[Setting, ...] = ()
-    candidates: tuple[ChangeStep, ...] = ()
+    candidates: tuple[CandidateStep, ...] = ()
     commands: tuple[str, ...] = ()
     reason: str = ""
     covers_symptom: bool = False
@@ -191,7 +191,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         if self.owner or self.field:
             yield Setting(object=self.owner, path=pointer(*self.field.split(".")) if self.field else "")
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """Yield the fixes to try before the general ones."""
         return (step for remark in (*self.details(), *self.remarks) for step in remark.candidates)
 

@@ -334,7 +334,7 @@ class MismatchEdits(Struct, frozen=True):
             yield replace(suspect, note="the PVC binds to the PV that it selects, and gets its data")
 
     def _toleration(self, has: Setting, workload: WorkloadKey) -> Iterator[Suspect]:
-        """Tolerate a taint of a flavor, if nodes have it too. The screen sees no pod that Kueue holds."""
+        """Tolerate a taint of a flavor, if nodes have it too. The pod search sees no pod that Kueue holds."""
         fields = self._value(replace(has, path=pointer(*pointer_tokens(has.path)[:3])))
         taint = convert(fields or {}, Taint)
         if is_maintenance_taint(taint):

@@ -21,8 +21,8 @@ from kschedctl.causes.filter_wording import (
 from kschedctl.causes.naming import USABLE, NamedNodes, alternatives, kubectl_command, listed
 from kschedctl.causes.reasons import SHORTAGES, Narrowing, only_rejected_by
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.steps.candidate import CandidateStep, LastResort, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep, LastResort, patch_step
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.mismatch import Distance
 from kschedctl.objects.report_object import Setting
@@ -394,11 +394,11 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         if self.main.field_path and not self.mismatches:
             yield Setting(path=pointer(*self.main.field_path))
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
         yield from super().candidates()
         if self.origin.is_removable and self.origin.owner is not None:
-            yield patch_step(
+            yield patch_candidate(
                 FixKind.SETTING, self.hint(), self.origin.owner, {"op": "remove", "path": self.origin.pointer}
             )
 

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockCause, FixOrder, Remark
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import domain_noun, kubectl_command, listed
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import ObjectPatch, PodEviction, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.phrases import plural
@@ -75,11 +75,13 @@ class OldRevision(BlockCause, frozen=True, kw_only=True):
         """See `BlockCause.hint_commands`."""
         return [kubectl_command("delete", "pod", self.pod.name, namespace=self.pod.namespace)]
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
         note = f"it is recreated from the current template, and fits on {self.node}"
         eviction = PodEviction(None, Reference("Pod", self.pod.namespace or "", self.pod.name), is_recreated=True)
-        yield ChangeStep(FixKind.MOVE, self.hint(), (eviction,), risk=Risk.SAFE, consequence=note, fits_on=self.node)
+        yield CandidateStep(
+            FixKind.MOVE, self.hint(), (eviction,), risk=Risk.SAFE, consequence=note, fits_on=self.node
+        )
 
 
 def old_revision(facts: PodFacts) -> OldRevision | None:
@@ -241,7 +243,7 @@ def _strategy_remark(old: OldPods, workload: Workload | None, *, is_simulated: b
     text = _no_removal_text(workload) if old.max_unavailable == 0 else ""
     if old.workload.kind == "Deployment" and len(old.pods) == 1:
         return Remark("Strategy", text)  # the search tries that strategy for every stuck Deployment
-    step = ChangeStep(
+    step = CandidateStep(
         FixKind.ROLLOUT,
         f"Set maxSurge: 0 and maxUnavailable: {len(old.pods)}",
         (without_surge(Reference(*old.workload), len(old.pods)),),

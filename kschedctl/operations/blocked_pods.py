@@ -11,15 +11,15 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.patch_target import PatchTarget, patch_target_for_pods
+from kschedctl.advice.pod_search import Allows, any_steps, prepare_pod_search
 from kschedctl.advice.question import PodToFix
-from kschedctl.advice.screen import Allows, any_steps, pod_screen
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.causes.base import BlockCause, FixOrder
+from kschedctl.causes.steps.candidate import CandidateSteps
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.causes.steps.costs import COSTS
 from kschedctl.causes.steps.edits import ObjectCreation, Reference
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import Steps
 from kschedctl.findings.checks.cluster_input import uncollected_claims
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
@@ -62,7 +62,7 @@ class CandidateFinder(Struct, frozen=True):
             return replace(blocked, own_steps=own)
         kinds = cause.rules_out if cause else frozenset()
 
-        def allows(steps: Steps) -> bool:
+        def allows(steps: CandidateSteps) -> bool:
             return kinds.isdisjoint(step.kind for step in steps) and self.allows(steps)
 
         last_resort = cause.last_resort() if cause else None
@@ -70,7 +70,7 @@ class CandidateFinder(Struct, frozen=True):
             # The question itself takes nodes away, which is no reason to make the workload smaller.
             last_resort = None
             own = tuple(step for step in own if step.kind is not FixKind.SCALE_DOWN)
-        screen = pod_screen(
+        pod_search = prepare_pod_search(
             session,
             pod,
             decision,
@@ -80,7 +80,7 @@ class CandidateFinder(Struct, frozen=True):
             allows=allows,
             last_resort=last_resort,
         )
-        return replace(blocked, screen=screen, own_steps=own)
+        return replace(blocked, pod_search=pod_search, own_steps=own)
 
     def _lacks_loaded_nodes(self, session: Session) -> bool:
         cluster = session.cluster
@@ -89,7 +89,7 @@ class CandidateFinder(Struct, frozen=True):
 
     def for_group(self, session: Session, pod: Pod | PodRecord, new_members: Sequence[Pod] = ()) -> PodToFix:
         """Return the candidates that schedule a pod with its pod group."""
-        from kschedctl.advice.group_screen import group_suggestions  # most clusters have no pod groups
+        from kschedctl.advice.group_search import group_suggestions  # most clusters have no pod groups
 
         advice = group_suggestions(
             session, pod, new_members, search_limits=self.limits, costs=self.costs, closed_nodes=self.closed_nodes
@@ -128,7 +128,7 @@ def blocked_at_end(
         return candidates.for_group(session, record)
     workload = result.api_state.ownership.workload(pod.workload)
     if not has_trials and workload and (replica_count(workload) or 0) > 1:
-        # The screen alone cannot show that an eviction helps all replicas.
+        # A test of one pod cannot show that an eviction helps all replicas.
         candidates = replace(candidates, limits=replace(DEFAULT_LIMITS, allow_evictions=False))
     if not isinstance(result, UpgradeSimulation):  # an upgrade brings its nodes back
         candidates = replace(candidates, allows=_keeps_question(result, closed))
@@ -142,7 +142,7 @@ def _keeps_question(result: SimulationResult, closed_nodes: Collection[str]) -> 
     pool_sizes = Counter(map(node_pool, result.api_state.loaded.all(Node)))
     emptied = {pool for pool, size in pool_sizes.items() if pool and size > 1} - set(map(node_pool, open_nodes))
 
-    def allows(steps: Steps) -> bool:
+    def allows(steps: CandidateSteps) -> bool:
         creations = (edit for step in steps for edit in step.edits if isinstance(edit, ObjectCreation))
         return not any(
             not result.api_state.autoscaling.failed_domains.isdisjoint(node.metadata.labels.items())

@@ -14,7 +14,7 @@ from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.confirmation import Confirmation
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
-from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs, WholeQuestion
+from kschedctl.advice.question import FailedSimulation, PodToFix, QuestionFailures, TrialInputs, WholeQuestion
 from kschedctl.advice.search import FixSearch
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, Trials, trial_options
 from kschedctl.causes.steps.kinds import FixKind
@@ -46,7 +46,7 @@ from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
 ReportT = TypeVar("ReportT", "Simulation", "Drain")
-Reviewer = Callable[[SimulationResult, TrialInputs], Review]
+FailureFinder = Callable[[SimulationResult, TrialInputs], QuestionFailures]
 
 _MAX_WORKLOADS: Final = 5
 _MAX_WORKLOADS_IF_LARGE: Final = 2
@@ -63,7 +63,7 @@ def whole_question(
     options: SchedulingOptions,
     first: SimulationResult,
     main: Question,
-    review: Reviewer,
+    find_failures: FailureFinder,
     base: ManifestSet | None = None,
 ) -> WholeQuestion:
     """Describe a question whose `main` simulation gave `first`, which was inspected."""
@@ -84,7 +84,7 @@ def whole_question(
         main=main,
         definitions=definitions,
         pod_templates=cluster.pod_templates,
-        review=review,
+        find_failures=find_failures,
         blocked_pod=blocked_pod,
         misconfigured=frozenset(key for key, pod in causes.items() if _is_misconfigured(pod)),
         closed_nodes=cluster.closed,
@@ -104,14 +104,14 @@ def _mismatches(pod: TrackedPod) -> Sequence[Mismatch]:
     return cause.mismatches if cause else ()
 
 
-def review_of_checks(
+def failures_of_checks(
     caveats: Iterable[Caveat], result: SimulationResult | None = None, *, is_blocked: bool = False
-) -> Review:
-    """Return the review of a simulation that succeeds, given the findings about it."""
+) -> QuestionFailures:
+    """Return what still fails after a simulation that succeeds, given the findings about it."""
     blockers = [caveat for caveat in caveats if caveat.blocks]
     has_drain = result is not None and any(isinstance(change, DrainNodes) for change in result.spec.changes)
     if has_drain and any(blocker.code == DRAIN_BLOCKED_BY_PDB.id for blocker in blockers):
-        return Review([FailedPart(Question(_drain_as_pdbs_allow))])
+        return QuestionFailures([FailedSimulation(Question(_drain_as_pdbs_allow))])
     refused = {
         WorkloadKey.parse(title): blocked_by_caveat(blocker).reason
         for blocker in reversed(blockers)
@@ -119,7 +119,7 @@ def review_of_checks(
         for title in blocker.workloads
     }
     options = [tuple(switch_steps(blocker.settings)) for blocker in blockers]
-    return Review(is_blocked=is_blocked or bool(blockers), refused=refused, options=options)
+    return QuestionFailures(is_blocked=is_blocked or bool(blockers), refused=refused, options=options)
 
 
 def _drain_as_pdbs_allow(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
@@ -143,10 +143,10 @@ class Advice:
         options: The scheduler options.
         first: The inspected result of `main`.
         main: The simulation that the command runs first.
-        review: Checks such a result. By default it must succeed, and the checks must find no blocker in it.
-        review_cycles: The scheduling cycles that a review takes.
+        find_failures: Checks such a result. By default it must succeed, and the checks must find no blocker in it.
+        find_failures_cycles: The scheduling cycles that `find_failures` takes.
         base: The base revision of the release.
-        later_trials: What the default review also requires to succeed, such as the loss of a node.
+        later_trials: What the default `find_failures` also requires to succeed, such as the loss of a node.
     """
 
     def __init__(
@@ -155,18 +155,20 @@ class Advice:
         options: SchedulingOptions,
         first: SimulationResult,
         main: Question,
-        review: Reviewer | None = None,
-        review_cycles: int = 0,
+        find_failures: FailureFinder | None = None,
+        find_failures_cycles: int = 0,
         base: ManifestSet | None = None,
         later_trials: Sequence[Question] = (),
     ) -> None:
-        self._later_parts = [FailedPart(trial) for trial in later_trials]
+        self._later_simulations = [FailedSimulation(trial) for trial in later_trials]
         self._prepared = prepared
         self._first = first
-        self._part = FailedPart(main)
+        self._main_simulation = FailedSimulation(main)
         cluster = prepared.cluster
-        question = whole_question(cluster, prepared.release, options, first, main, review or self._review, base)
-        self._trials = Trials(replace(question, review_cycles=review_cycles), len(first.tasks), first)
+        question = whole_question(
+            cluster, prepared.release, options, first, main, find_failures or self._find_failures, base
+        )
+        self._trials = Trials(replace(question, find_failures_cycles=find_failures_cycles), len(first.tasks), first)
         # A replay has its own order of events, and extenders would get new calls.
         self._can_ask = first.spec.replay is None and cluster.session.scheduler.transport is None
         self._trials.allow(MAX_CYCLES if self._can_ask else 0)
@@ -175,25 +177,25 @@ class Advice:
         self.beyond_edits = self._search.beyond_edits
         self._best = next(iter(self.fixes), None)
 
-    def _review(self, result: SimulationResult, inputs: TrialInputs) -> Review:
+    def _find_failures(self, result: SimulationResult, inputs: TrialInputs) -> QuestionFailures:
         if not result.succeeds:
-            return Review([self._part])
-        for part in self._later_parts:
-            if part.problem(part.question.run(inputs.session, self._trials.question.options, inputs.spec)):
-                return Review([part])
+            return QuestionFailures([self._main_simulation])
+        for simulation in self._later_simulations:
+            if simulation.problem(simulation.question.run(inputs.session, self._trials.question.options, inputs.spec)):
+                return QuestionFailures([simulation])
         cluster = self._prepared.cluster
         settled = replace(self._prepared, release=inputs.release).settled(result)
-        return review_of_checks([*cluster.summary.caveats, *cluster.caveats(settled)], result)
+        return failures_of_checks([*cluster.summary.caveats, *cluster.caveats(settled)], result)
 
     @best_effort
     def _for_question(self) -> list[Fix]:
-        return self._search.for_question(self._trials.review(())) if self._can_ask else []
+        return self._search.for_question(self._trials.ask_question(())) if self._can_ask else []
 
     @best_effort
     def _for_pdbs(self) -> list[Fix]:
         """Return the fixes for the PDBs that block the drain."""
         self._trials.allow(MAX_CYCLES if self._can_ask else 0)
-        return self._search.for_pdbs(self._part)
+        return self._search.for_pdbs(self._main_simulation)
 
     def with_workload_fixes(self, report: ReportT, scale_up: ScaleUpOutcome | None) -> ReportT:
         """Add fixes to the first few groups of pending pods. `scale_up` is a preview of what the autoscalers do."""
@@ -237,14 +239,16 @@ class Advice:
         if (blocked := question.blocked_pod(self._first, pods[0], self._trials.runs_left >= MIN_RUNS)) is None:
             return []
         blocked = replace(blocked, has_twins=blocked.workload.kind == "Pod" and len(pods) > 1)
-        confirmation = Confirmation(self._trials, self._part, blocked)
+        confirmation = Confirmation(self._trials, self._main_simulation, blocked)
         cause = cause_of_pod(pods[0])
         unwanted = cause.rules_out if cause and not blocked.is_in_group else frozenset()
         if blocked.is_in_group and scale_up is not None and scale_up.succeeds:
             unwanted |= {FixKind.NEW_NODE}
-        fixes = self._search.for_workload(confirmation, scale_up)
+        candidates = self._search.for_workload(confirmation, scale_up)
         is_open = not self._first.succeeds and (self._best is None or blocked.workload in self._best.remaining)
-        fixes = confirmation.proven((fix for fix in fixes if unwanted.isdisjoint(fix.kinds)), asks_question=is_open)
+        fixes = confirmation.proven(
+            (fix for fix in candidates if unwanted.isdisjoint(fix.kinds)), asks_question=is_open
+        )
         self.fixes += [fix for fix in fixes if is_open and fix.helps and question.definitions.can_make(fix.changes)]
         return fixes
 

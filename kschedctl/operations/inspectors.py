@@ -51,8 +51,8 @@ def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, s
     from kschedctl.advice.change_commands import Definitions
     from kschedctl.advice.fix_admission import FixAdmission
     from kschedctl.advice.patch_target import patch_target_for_pod
-    from kschedctl.advice.screen import pod_screen
-    from kschedctl.advice.workload_changes import screened_fixes
+    from kschedctl.advice.pod_search import prepare_pod_search
+    from kschedctl.advice.workload_changes import one_pod_fixes
     from kschedctl.reports.compat_keys import with_pod_fixes
 
     searches = iter(range(_MAX_SEARCHES))
@@ -66,9 +66,9 @@ def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, s
         if not is_fixable or next(searches, None) is None:
             return inspection
         closed_nodes = newly_unschedulable_nodes(cluster.session.cluster, session.cluster)
-        fixes = pod_screen(session, pod, decision, closed_nodes=closed_nodes).run()
+        fixes = prepare_pod_search(session, pod, decision, closed_nodes=closed_nodes).run()
         target = patch_target_for_pod(pod, session.cluster.objects.ownership)
-        return with_pod_fixes(inspection, screened_fixes(fixes, target, definitions))
+        return with_pod_fixes(inspection, one_pod_fixes(fixes, target, definitions))
 
     return inspect_and_suggest
 

@@ -93,8 +93,8 @@ def _fixes_for_node(
         return []
     if node_name == decision.selected_node or decision.pod.pod.source is None or decision.extender_result is not None:
         return []
-    from kschedctl.advice.screen import preferences_for_node, suggestions_for_node
-    from kschedctl.advice.workload_changes import screened_fixes
+    from kschedctl.advice.pod_search import preferences_for_node, suggestions_for_node
+    from kschedctl.advice.workload_changes import one_pod_fixes
     from kschedctl.causes.steps.context import as_unbound_pod
     from kschedctl.operations.pod_fixes import candidates_for
 
@@ -107,7 +107,7 @@ def _fixes_for_node(
         fixes = suggestions_for_node(session, request.pod, decision, row, costs=fix_costs)
     candidates = candidates_for(request)
     target = candidates.target([as_unbound_pod(request.pod)], session.cluster.objects.ownership)
-    return screened_fixes(fixes, target, candidates.definitions)
+    return one_pod_fixes(fixes, target, candidates.definitions)
 
 
 def _higher_ranked_rows(decision: Decision, row: int) -> list[int]:

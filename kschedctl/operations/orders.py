@@ -74,7 +74,7 @@ def _fixes_for_all_orders(
         return []
     from kschedctl.advice.change_commands import Definitions  # most questions do not depend on the order
     from kschedctl.advice.fix_admission import FixAdmission
-    from kschedctl.advice.question import Review, WholeQuestion
+    from kschedctl.advice.question import QuestionFailures, WholeQuestion
     from kschedctl.advice.search import FixSearch
     from kschedctl.advice.trials import Trials, trial_options
     from kschedctl.reports.suggest.build import fix_report
@@ -87,7 +87,7 @@ def _fixes_for_all_orders(
         definitions=Definitions(
             release, first.api_state.loaded, admission=FixAdmission(first.session, release, first.api_state)
         ),
-        review=lambda result, _: Review(is_blocked=bool(comparison.question.problem(result))),
+        find_failures=lambda result, _: QuestionFailures(is_blocked=bool(comparison.question.problem(result))),
     )
     if (fix := FixSearch(Trials(question, len(first.tasks), first)).for_all_orders(comparison)) is None:
         return []

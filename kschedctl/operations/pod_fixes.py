@@ -16,7 +16,7 @@ from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.confirmation import Confirmation
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
-from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs, WholeQuestion
+from kschedctl.advice.question import FailedSimulation, PodToFix, QuestionFailures, TrialInputs, WholeQuestion
 from kschedctl.advice.search import FixSearch
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.trials import MIN_RUNS, Trials, trial_options
@@ -31,7 +31,7 @@ from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.blocked_pods import CandidateFinder
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.fixes import review_of_checks, whole_question
+from kschedctl.operations.fixes import failures_of_checks, whole_question
 from kschedctl.operations.inspectors import add_causes, inspector
 from kschedctl.operations.pod_selection import PodEvaluationRequest
 from kschedctl.operations.prepared import head_of
@@ -102,8 +102,8 @@ class _Asked(Struct, frozen=True, dict=True):
         return [key for key in keys if key not in self.workloads]
 
     @cached_property
-    def part(self) -> FailedPart:
-        return FailedPart(Question(), lambda pod: pod.workload in self.workloads, own_problem=self._problem)
+    def simulation(self) -> FailedSimulation:
+        return FailedSimulation(Question(), lambda pod: pod.workload in self.workloads, own_problem=self._problem)
 
     def _problem(self, result: SimulationResult) -> str:
         """A rival that stays pending neither fails the question nor hides a stuck rollout."""
@@ -151,15 +151,15 @@ class _Asked(Struct, frozen=True, dict=True):
             release=self.release,
         )
 
-    def review(self, result: SimulationResult, inputs: TrialInputs) -> Review:
-        if self.part.problem(result):
-            return Review([self.part])
+    def find_failures(self, result: SimulationResult, inputs: TrialInputs) -> QuestionFailures:
+        if self.simulation.problem(result):
+            return QuestionFailures([self.simulation])
         caveats = list(self.cluster.summary.caveats)
         if self.refused:  # only a check reproduces some refusals
             release_caveats = self.cluster.caveats(SettledCluster(self.cluster.input, result, inputs.release))
             caveats += (caveat for caveat in release_caveats if set(caveat.workloads) & set(map(str, self.refused)))
         deletes_old_pods = self.cluster.rollout is RolloutMode.RECREATE
-        return review_of_checks(caveats, is_blocked=not (deletes_old_pods or all(self._fit_alone(inputs))))
+        return failures_of_checks(caveats, is_blocked=not (deletes_old_pods or all(self._fit_alone(inputs))))
 
     def _fit_alone(self, inputs: TrialInputs) -> Iterator[bool]:
         """Try each applied Deployment as the command does: one pod beside the old ones, or else its whole rollout."""
@@ -229,10 +229,10 @@ def _confirmed(
         session=cluster.session,
         options=replace(trial_options(cluster.options), orders=cluster.options.orders or _ORDERS),
         spec=asked.spec(definitions.cluster),
-        main=asked.part.question,
+        main=asked.simulation.question,
         definitions=definitions,
         pod_templates=cluster.pod_templates,
-        review=asked.review,
+        find_failures=asked.find_failures,
         applies=asked.applies,
         closed_nodes=cluster.closed,
         restorations=cluster.restorations,
@@ -242,11 +242,11 @@ def _confirmed(
     )
     trials = Trials(question, _pod_count(request, blocked) + question.rival_count)
     trials.allow(candidates.limits.max_scheduled_pods if cluster.session.scheduler.transport is None else 0)
-    confirmation = Confirmation(trials, asked.part, blocked)
+    confirmation = Confirmation(trials, asked.simulation, blocked)
     fixes = FixSearch(trials).for_workload(confirmation, scale_up)
     fixes = [confirmation.in_all_orders(fix) for fix in fixes if blocked.target.can_apply(fix.steps)]
     # No trial shows that a blocker is gone, unless it is a refusal that the simulation reproduces.
-    before = trials.attempt([asked.part], ()) if blockers and trials.runs_left >= MIN_RUNS else None
+    before = trials.attempt([asked.simulation], ()) if blockers and trials.runs_left >= MIN_RUNS else None
     is_refused = before is not None and any(
         pod.not_created or pod.outcome is Outcome.INVALID for pod in before.results[0].tasks
     )
@@ -285,10 +285,12 @@ def fixes_for_all(
             from kschedctl.operations.since.single_pods import with_shared_restorations
 
             cluster = with_shared_restorations(cluster, first)
-        question = whole_question(cluster, asked.release, options, first, asked.part.question, asked.review)
+        question = whole_question(
+            cluster, asked.release, options, first, asked.simulation.question, asked.find_failures
+        )
         question = replace(question, applies=asked.applies, recorded_refusals=frozenset(refused))
         trials = Trials(question, len(first.tasks), first)
-        return FixSearch(trials).for_question(trials.review(()))
+        return FixSearch(trials).for_question(trials.ask_question(()))
     return []
 
 

@@ -13,7 +13,7 @@ from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
-from kschedctl.advice.question import FailedPart, Review, TrialInputs
+from kschedctl.advice.question import FailedSimulation, QuestionFailures, TrialInputs
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS
 from kschedctl.causes.pods.replicas_together import spread_candidates
 from kschedctl.causes.stages.controllers import ReplicasTogether
@@ -36,9 +36,9 @@ from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
 
-_MAX_PARTS: Final = 3
+_MAX_SIMULATIONS: Final = 3
 _MAX_SPREAD_WORKLOADS: Final = 10
-_NEW_PODS: Final = FailedPart(Question(), lambda pod: not pod.was_pending)
+_NEW_PODS: Final = FailedSimulation(Question(), lambda pod: not pod.was_pending)
 
 
 @best_effort
@@ -60,15 +60,15 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
     prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
 
     @cache
-    def part(disruption: Disruption) -> FailedPart:
-        return FailedPart(
+    def simulation_of(disruption: Disruption) -> FailedSimulation:
+        return FailedSimulation(
             Question(disruption.after_changes),
             lambda pod: pod.workload in keys,
             own_problem=lambda result: "" if keys.isdisjoint(affected_workloads(result)) else "affected",
         )
 
     worst = group[0].impacts[0].disruption
-    main = part(replace(worst, targets=()) if event is RiskEvent.POD_DELETION else worst)
+    main = simulation_of(replace(worst, targets=()) if event is RiskEvent.POD_DELETION else worst)
 
     def has_cause(risk: FoundRisk) -> bool:
         """If nodes are gone, the scheduler can have the same reason because of that."""
@@ -79,12 +79,12 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
         risk.event for risk in group if risk.event in (event, RiskEvent.ROLLOUT) or not group[0].blocked.reasons
     )
 
-    def review(result: SimulationResult, inputs: TrialInputs) -> Review:
+    def find_failures(result: SimulationResult, inputs: TrialInputs) -> QuestionFailures:
         if main.problem(result):
-            return Review([main])
+            return QuestionFailures([main])
         settled = simulate(inputs.session, prepared.scheduling, inputs.spec)
         if _NEW_PODS.problem(settled):
-            return Review([_NEW_PODS])
+            return QuestionFailures([_NEW_PODS])
         suspects = _suspect_targets(risks, group)
         changed = ClusterRisks(cluster, settled, _among(keys), risks.fail_mode, is_review=True, suspects=suspects)
         failing = dict.fromkeys(
@@ -99,16 +99,18 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
             for disruption in failing
             if disruption.target in nodes or not settled.api_state.find(Node, disruption.target)
         ]
-        return Review(
-            list(map(part, repeatable[:_MAX_PARTS])), is_blocked=bool(failing and not repeatable), keeps_cause=True
+        return QuestionFailures(
+            list(map(simulation_of, repeatable[:_MAX_SIMULATIONS])),
+            is_blocked=bool(failing and not repeatable),
+            keeps_cause=True,
         )
 
     nodes = set(cluster.session.cluster.nodes.names)
     first = main.question.run(cluster.session, prepared.scheduling, SimulationSpec())
     pods = by_workload(pod for pod in first.unscheduled if pod.workload in keys)
     Diagnoser(cluster, {}).inspect(first, [replicas[0] for replicas in pods.values()])
-    review_cycles = _disruption_count(group, event) * len(first.tasks)
-    return Advice(prepared, prepared.scheduling, first, main.question, review, review_cycles).fixes
+    find_failures_cycles = _disruption_count(group, event) * len(first.tasks)
+    return Advice(prepared, prepared.scheduling, first, main.question, find_failures, find_failures_cycles).fixes
 
 
 def _suspect_targets(risks: ClusterRisks, group: Sequence[FoundRisk]) -> set[str] | None:

@@ -11,11 +11,11 @@ from msgspec.structs import replace
 from kschedctl.advice.answers import CommandAnswer, for_all_failures
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.placement_steps import placement_steps
-from kschedctl.advice.question import FailedPart, Review, TrialInputs
+from kschedctl.advice.question import FailedSimulation, QuestionFailures, TrialInputs
 from kschedctl.causes.base import named
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.phrases import join_sentences
-from kschedctl.operations.fixes import Advice, review_of_checks
+from kschedctl.operations.fixes import Advice, failures_of_checks
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.grouping import taking_turns
@@ -65,7 +65,7 @@ def scenario_advice(
     )
     known = {caveat.code for caveat in excused}
 
-    def review(result: SimulationResult, trial: TrialInputs) -> Review:
+    def find_failures(result: SimulationResult, trial: TrialInputs) -> QuestionFailures:
         results = outcomes
         question = replace(baseline.question, changes=result.spec.changes)
         changed = replace(
@@ -77,18 +77,22 @@ def scenario_advice(
             inputs = changed.inputs(trial.release)
             results = check_expectations(expectations, result, trial.release, inputs, max_findings=_MAX_TRIALS)
         failed = [outcome for outcome in results if not outcome.passed]
-        parts = list(_release_parts(main, failed, result))
+        simulations = list(_release_simulations(main, failed, result))
         # Failures and drains are worked on once the release itself completes, and the headroom last.
-        parts = parts or [part for outcome in failed for part in _trial_parts(outcome, expectations, result)]
-        parts = parts or [FailedPart(main, headroom=headroom) for headroom in _headrooms(failed, expectations)]
+        simulations = simulations or [
+            simulation for outcome in failed for simulation in _disruption_simulations(outcome, expectations, result)
+        ]
+        simulations = simulations or [
+            FailedSimulation(main, headroom=headroom) for headroom in _headrooms(failed, expectations)
+        ]
         if failed:
-            placements = [] if parts else placement_steps(failed, expectations, result.api_state)
-            return Review(parts, is_blocked=not parts, options=placements)
+            placements = [] if simulations else placement_steps(failed, expectations, result.api_state)
+            return QuestionFailures(simulations, is_blocked=not simulations, options=placements)
         if result is first:
-            return review_of_checks(blockers, result)
+            return failures_of_checks(blockers, result)
         settled = replace(prepared, release=trial.release).settled(result)
         caveats = (caveat for caveat in cluster.caveats(settled) if caveat.code not in known)
-        return review_of_checks(caveats, result, is_blocked=stays_blocked)
+        return failures_of_checks(caveats, result, is_blocked=stays_blocked)
 
     trial_kinds = (
         expectations.survives_nodes,
@@ -96,9 +100,15 @@ def scenario_advice(
         expectations.evicts_pods,
         expectations.growth,
     )
-    review_cycles = len(cluster.session.loaded_pods) * sum(map(bool, trial_kinds))
+    find_failures_cycles = len(cluster.session.loaded_pods) * sum(map(bool, trial_kinds))
     return Advice(
-        prepared, baseline.inputs(baseline.release).options, first, main, review, review_cycles, baseline.base
+        prepared,
+        baseline.inputs(baseline.release).options,
+        first,
+        main,
+        find_failures,
+        find_failures_cycles,
+        baseline.base,
     )
 
 
@@ -107,9 +117,11 @@ def failed_simulations(
 ) -> list[Question]:
     """Return the simulation of the release, and then those of its failed drains and node losses."""
     failed = (outcome for outcome in outcomes if not outcome.passed)
-    parts = (part for outcome in failed for part in _trial_parts(outcome, expectations, result))
+    simulations = (
+        simulation for outcome in failed for simulation in _disruption_simulations(outcome, expectations, result)
+    )
     main = Question(_without_preemption) if expectations.no_preemption else Question()
-    return [main, *(part.question for part in parts)]
+    return [main, *(simulation.question for simulation in simulations)]
 
 
 def with_preemption_note(fix: Fix) -> Fix:
@@ -122,9 +134,9 @@ def with_preemption_note(fix: Fix) -> Fix:
     return fix if fix.is_complete else replace(fix, steps=tuple(steps))
 
 
-def _release_parts(
+def _release_simulations(
     main: Question, failed: Sequence[ExpectationResult], result: SimulationResult
-) -> Iterator[FailedPart]:
+) -> Iterator[FailedSimulation]:
     violations = [v for outcome in failed for v in outcome.findings if not (v.drained or v.failed or outcome.upgrade)]
     # A PDB allows no eviction while its workload lacks the pods that the release asks for.
     short_of_pods = {pod.workload for pod in result.simulator.newly_unscheduled}
@@ -132,27 +144,29 @@ def _release_parts(
     violations += (violation for violation in by_pdbs if violation.workload in short_of_pods)
     counts_old_pods = any(violation.already_pending for violation in violations)
     workloads = {violation.workload for violation in violations}
-    part = FailedPart(main, lambda pod: counts_old_pods or not pod.was_pending or pod.workload in workloads)
-    if violations and part.problem(result):
-        yield part
+    simulation = FailedSimulation(
+        main, lambda pod: counts_old_pods or not pod.was_pending or pod.workload in workloads
+    )
+    if violations and simulation.problem(result):
+        yield simulation
     elif any(outcome.rule == ExpectationRule.NO_PREEMPTION for outcome in failed):
-        yield replace(part, question=Question(_without_preemption), is_hypothetical=True)
+        yield replace(simulation, question=Question(_without_preemption), is_hypothetical=True)
 
 
 def _without_preemption(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
     return simulate(session, replace(options, preemption=False), spec)
 
 
-def _trial_parts(
+def _disruption_simulations(
     outcome: ExpectationResult, expectations: Expectations, result: SimulationResult
-) -> Iterator[FailedPart]:
+) -> Iterator[FailedSimulation]:
     if outcome.upgrade is not None:
         if outcome.smallest_surge is None:
             assert expectations.upgradable is not None
-            yield FailedPart(Question(partial(run_upgrade, expectations.upgradable)))
+            yield FailedSimulation(Question(partial(run_upgrade, expectations.upgradable)))
         return
     if outcome.grown is not None and not outcome.grown.succeeds:
-        yield FailedPart(Question(partial(run_growth, expectations.growth)))
+        yield FailedSimulation(Question(partial(run_growth, expectations.growth)))
     # A node that an autoscaler has added may have another name next time.
     autoscaled = {new_node.node.name for new_node in result.api_state.scale_up.nodes}
     disrupted = (violation for violation in outcome.findings if violation.drained or violation.failed)
@@ -165,7 +179,7 @@ def _trial_parts(
             disruption = Disruption(RiskEvent.DRAIN, names)
         else:
             disruption = Disruption.loss_of(names, result.api_state, expectations.fail_mode)
-        yield FailedPart(Question(disruption.after_changes))
+        yield FailedSimulation(Question(disruption.after_changes))
 
 
 def _headrooms(failed: Sequence[ExpectationResult], expectations: Expectations) -> list[PoolHeadroom]:

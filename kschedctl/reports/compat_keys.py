@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.fix import Fix, PodDisplacement
 from kschedctl.advice.patch_target import PatchTarget
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.edits import (
     ControllerEffect,
     Edit,
@@ -22,7 +23,6 @@ from kschedctl.causes.steps.edits import (
     Reference,
 )
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.json_patch import describe_operation, to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
@@ -96,7 +96,7 @@ def _with_option(consequence: str, fix: FixReport) -> str:
 
 def _suggestion_report(fix: Fix, report: FixReport) -> SuggestionReport:
     (step,) = fix.steps
-    parts = step.parts or fix.steps
+    candidates = fix.candidates or (CandidateStep.from_step(step),)
     result = fix.verification
     assert fix.target is not None
     assert fix.definitions is not None
@@ -109,8 +109,8 @@ def _suggestion_report(fix: Fix, report: FixReport) -> SuggestionReport:
         nodes=list(result.nodes),
         preempts=list(result.victims),
         moves=list(map(_move_report, result.evicted_pods)),
-        needs_new_pod=fix.target.needs_new_pod(parts),
-        changes=_change_reports(parts, fix.target, fix.definitions),
+        needs_new_pod=fix.target.needs_new_pod(candidates),
+        changes=_change_reports(candidates, fix.target, fix.definitions),
         commands=report.steps[0].commands,
         risk=report.risk,
         consequence=join_sentences(_with_option(step.effect, report), ONE_POD_NOTE if is_for_one_pod else ""),
@@ -133,7 +133,7 @@ def _move_report(displacement: PodDisplacement) -> MoveReport:
     )
 
 
-def _change_reports(steps: Steps, patch_target: PatchTarget, definitions: Definitions) -> list[ChangeReport]:
+def _change_reports(steps: CandidateSteps, patch_target: PatchTarget, definitions: Definitions) -> list[ChangeReport]:
     patches = {target: iter(patch_target.patches(steps, target) or ()) for target in patch_target.targets}
     return [
         ChangeReport(
@@ -147,8 +147,8 @@ def _change_reports(steps: Steps, patch_target: PatchTarget, definitions: Defini
     ]
 
 
-def _edits(step: ChangeStep) -> Sequence[Edit]:
-    patches = (change for change in step.changes if isinstance(change, JsonPatch))
+def _edits(step: CandidateStep) -> Sequence[Edit]:
+    patches = (change for change in step.explicit_changes if isinstance(change, JsonPatch))
     return step.edits or [
         ObjectPatch(Reference(*reference_key(patch.reference)), tuple(patch.operations)) for patch in patches
     ]

@@ -9,13 +9,13 @@ import msgspec
 import pytest
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice import screen
+from kschedctl.advice import pod_search
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.verifier import FixVerifier
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, pod_patches
 from kschedctl.causes.steps.costs import COSTS, fix_cost
 from kschedctl.causes.steps.edits import ObjectPatch, PodEviction, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import ChangeStep, Steps, pod_patches
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.json_patch import add_op, add_with_parents, apply_patch, remove_op, to_document
 from kschedctl.objects.pod import Pod
@@ -133,9 +133,9 @@ def _single_changes(prover: FixVerifier):
                 target,
                 (remove_op("spec", "unschedulable"), *(remove_op("spec", "taints", at) for at in places)),
             )
-            yield ChangeStep(FixKind.UNCORDON, item.name, (edit,), cost_factor=_uncordon_cost_factor(cluster, row))
+            yield CandidateStep(FixKind.UNCORDON, item.name, (edit,), cost_factor=_uncordon_cost_factor(cluster, row))
         for at in range(len(item.spec.taints)):
-            yield ChangeStep(
+            yield CandidateStep(
                 FixKind.TAINT, f"{item.name} {at}", (ObjectPatch(target, (remove_op("spec", "taints", at),)),)
             )
         for p in cluster.usage.pods[row]:
@@ -144,35 +144,35 @@ def _single_changes(prover: FixVerifier):
             reference = Reference("Pod", record.namespace, record.name)
             kind = "wait" if ending else "move" if record.pod.metadata.controller else "evict"
             back = kind == "move"
-            yield ChangeStep(kind, record.name, (PodEviction(p, reference, back),))
+            yield CandidateStep(kind, record.name, (PodEviction(p, reference, back),))
     for taint in cluster.nodes.taints:
         made_of = Toleration(key=taint.key, operator="Equal", value=taint.value, effect=taint.effect)
         operation = add_with_parents(document, msgspec.to_builtins(made_of), "spec", "tolerations", "-")
-        yield ChangeStep(FixKind.TOLERATION, str(taint), (PodPatch((operation,)),))
+        yield CandidateStep(FixKind.TOLERATION, str(taint), (PodPatch((operation,)),))
     yield from _label_changes(prover)
     yield from _request_changes(prover)
     spec = document["spec"]
     for c, container in enumerate(spec.get("initContainers", ())):
         for p, port in enumerate(container.get("ports", ())):
             patch = PodPatch((remove_op("spec", "initContainers", c, "ports", p, "hostPort"),))
-            yield ChangeStep(FixKind.HOST_PORT, str(port["hostPort"]), (patch,))
+            yield CandidateStep(FixKind.HOST_PORT, str(port["hostPort"]), (patch,))
     for name, _ in _CLASSES:
         operations = [add_with_parents(document, name, "spec", "priorityClassName")]
         operations += [remove_op("spec", "priority")] if "priority" in spec else []
-        yield ChangeStep(FixKind.PRIORITY, name, (PodPatch(tuple(operations)),))
+        yield CandidateStep(FixKind.PRIORITY, name, (PodPatch(tuple(operations)),))
     for key in spec.get("nodeSelector", {}):
-        yield ChangeStep(FixKind.SELECTOR_DROP, key, (PodPatch((remove_op("spec", "nodeSelector", key),)),))
+        yield CandidateStep(FixKind.SELECTOR_DROP, key, (PodPatch((remove_op("spec", "nodeSelector", key),)),))
     for key, item in spec.get("affinity", {}).items():
         patch = PodPatch((remove_op("spec", "affinity", key),))
-        yield ChangeStep(FixKind.AFFINITY_DROP, key, (patch,), cost_factor=_conditions(item[_REQUIRED]))
+        yield CandidateStep(FixKind.AFFINITY_DROP, key, (patch,), cost_factor=_conditions(item[_REQUIRED]))
     for at in range(len(spec.get("topologySpreadConstraints", ()))):
-        yield ChangeStep(
+        yield CandidateStep(
             FixKind.SPREAD_DROP, str(at), (PodPatch((remove_op("spec", "topologySpreadConstraints", at),)),)
         )
         for skew in (2, 3):
             operation = add_with_parents(document, skew, "spec", "topologySpreadConstraints", at, "maxSkew")
             size = 1 + 0.1 * (skew - 1)
-            yield ChangeStep(FixKind.SPREAD_RELAX, f"{at} {skew}", (PodPatch((operation,)),), cost_factor=size)
+            yield CandidateStep(FixKind.SPREAD_RELAX, f"{at} {skew}", (PodPatch((operation,)),), cost_factor=size)
 
 
 def _uncordon_cost_factor(cluster, row: int) -> float:
@@ -201,18 +201,18 @@ def _label_changes(prover: FixVerifier):
         for key, value in sorted(wanted):
             if key not in item.metadata.labels or key != _RACK:
                 patch = ObjectPatch(Reference("Node", "", item.name), (add_op(value, "metadata", "labels", key),))
-                yield ChangeStep(FixKind.LABEL_NODE, f"{item.name} {key}={value}", (patch,))
+                yield CandidateStep(FixKind.LABEL_NODE, f"{item.name} {key}={value}", (patch,))
     where = ("spec", "affinity", "nodeAffinity", _REQUIRED, "nodeSelectorTerms", 0, "matchExpressions")
     for at, expression in enumerate(expressions):
         kind = "selector-drop"
         patch = PodPatch(
             (remove_op(*where, at),) if expressions[1:] else (remove_op("spec", "affinity", "nodeAffinity"),)
         )
-        yield ChangeStep(kind, expression["key"], (patch,))
+        yield CandidateStep(kind, expression["key"], (patch,))
         if expression["operator"] == "In":
             for value in ("ssd", "hdd"):
                 patch = PodPatch((add_op(value, *where, at, "values", "-"),))
-                yield ChangeStep(FixKind.SELECTOR_RELAX, f"{expression['key']} {value}", (patch,))
+                yield CandidateStep(FixKind.SELECTOR_RELAX, f"{expression['key']} {value}", (patch,))
 
 
 def _request_changes(prover: FixVerifier):
@@ -225,10 +225,10 @@ def _request_changes(prover: FixVerifier):
             written = f"{amount}m" if name == "cpu" else str(amount)
             patch = PodPatch((add_op(written, "spec", "containers", 0, "resources", "requests", name),))
             size = round(0.5 + 1.5 * (1 - amount / need), 2)
-            yield ChangeStep(FixKind.REQUEST, f"{name} {written}", (patch,), cost_factor=size, dedup_key=name)
+            yield CandidateStep(FixKind.REQUEST, f"{name} {written}", (patch,), cost_factor=size, dedup_key=name)
 
 
-def _prove(prover: FixVerifier, changes: Steps, **options):
+def _prove(prover: FixVerifier, changes: CandidateSteps, **options):
     """Verify changes. A lowered request counts only on a node of which it takes at most 90%."""
     proof = prover.verify(changes, **options)
     cuts = tuple(c for c in changes if c.kind == "request")
@@ -261,8 +261,8 @@ def _rank_by_cost_alone(monkeypatch):
     # A cheap new node would win nearly every comparison.
     monkeypatch.setitem(COSTS, "new-node", 5)
     monkeypatch.setitem(COSTS, "request", 2)
-    monkeypatch.setattr(screen, "highest_risk", lambda changes: Risk.SAFE)
-    monkeypatch.setattr(screen, "_fix_rank", lambda fix: (False, fix.cost))
+    monkeypatch.setattr(pod_search, "highest_risk", lambda changes: Risk.SAFE)
+    monkeypatch.setattr(pod_search, "_fix_rank", lambda fix: (False, fix.cost))
 
 
 def _by_cost(loaded, candidate, decision):
@@ -315,7 +315,7 @@ def test_no_pair_of_changes_is_cheaper_than_the_suggested_fix(part):
     assert tried > 500
 
 
-def _patches_overlap(*pair: ChangeStep) -> bool:
+def _patches_overlap(*pair: CandidateStep) -> bool:
     """Return whether two changes patch overlapping paths."""
     paths = [
         {str(o["path"]) for e in change.edits if isinstance(e, PodPatch) for o in e.operations} for change in pair
@@ -340,11 +340,11 @@ def test_lowered_request_is_the_largest_that_fits(part, monkeypatch):
     assert asked > 10
 
 
-def _one_more(change: ChangeStep) -> Steps:
+def _one_more(change: CandidateStep) -> CandidateSteps:
     """Raise a request by one rounding step."""
     (patch,) = change.edits
     (operation,) = patch.operations
     name = change.dedup_key
     units = to_resource_units(name, parse_quantity(operation["value"])) + (1 if name == "cpu" else 2**20)
     more = dict(operation) | {"value": f"{units}m" if name == "cpu" else str(units)}
-    return (ChangeStep(change.kind, change.text, (PodPatch((more,)),), dedup_key=name),)
+    return (CandidateStep(change.kind, change.text, (PodPatch((more,)),), dedup_key=name),)

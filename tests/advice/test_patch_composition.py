@@ -7,17 +7,17 @@ from copy import deepcopy
 import pytest
 
 from kschedctl.advice.patch_composition import compose_patches
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.costs import COSTS, cheapest_first, fix_cost
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_op, apply_patch, remove_op
 
 _NODE = Reference("Node", "", "n1")
 
 
 def _of_pod(*operations, kind="request"):
-    return ChangeStep(kind, str(operations), (PodPatch(operations),))
+    return CandidateStep(kind, str(operations), (PodPatch(operations),))
 
 
 @pytest.mark.parametrize(
@@ -70,7 +70,7 @@ def test_patches_to_the_same_field_compose_without_conflict(document, changes, e
 
 def test_patches_are_composed_separately_for_each_object():
     changes = [
-        ChangeStep(FixKind.TAINT, "a", (ObjectPatch(_NODE, (remove_op("spec", "taints", 0),)),)),
+        CandidateStep(FixKind.TAINT, "a", (ObjectPatch(_NODE, (remove_op("spec", "taints", 0),)),)),
         _of_pod(add_op(1, "spec", "priority")),
     ]
     result = compose_patches(changes, lambda target: {"spec": {"taints": [1]} if target else {}})

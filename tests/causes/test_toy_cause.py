@@ -4,8 +4,8 @@ import pytest
 
 from kschedctl.causes import registry
 from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.steps.candidate import patch_candidate
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import patch_step
 from tests.support import manifests as m
 from tests.support.causes import run
 
@@ -26,7 +26,7 @@ class RetiredTier(BlockCause, frozen=True, kw_only=True):
         yield Remark("Successor", "its successor is gold")
 
     def candidates(self):
-        yield patch_step(
+        yield patch_candidate(
             FixKind.SETTING, "Select tier gold", self.owner, {"op": "replace", "path": PATH, "value": "gold"}
         )
 

@@ -11,9 +11,9 @@ import msgspec
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.fix import Fix
-from kschedctl.advice.group_screen import GroupAdvice
-from kschedctl.advice.screen import pod_screen
-from kschedctl.advice.workload_changes import screened_fixes
+from kschedctl.advice.group_search import GroupAdvice
+from kschedctl.advice.pod_search import prepare_pod_search
+from kschedctl.advice.workload_changes import one_pod_fixes
 from kschedctl.causes.steps.edits import (
     ControllerEffect,
     ObjectCreation,
@@ -163,12 +163,12 @@ def fix_works(objects: Sequence[Data], pod: Data, suggestion: Fix, like: Session
 
 def suggest_fixes(session, pod, decision, **options):
     """Return what the screen finds for one pod."""
-    return pod_screen(session, pod, decision, **options).run()
+    return prepare_pod_search(session, pod, decision, **options).run()
 
 
 def fix_commands(suggestion, target, objects=()):
     """Return the commands of a suggestion for a pod that is defined in the cluster, or in the target's file."""
     pod = Pod(metadata=ObjectMeta(name=target.target.name, namespace=target.target.namespace))
     release = ManifestSet((pod,), (Place(target.file),)) if target.file else ManifestSet()
-    (fix,) = screened_fixes([suggestion], target, Definitions(release, Store(objects)))
+    (fix,) = one_pod_fixes([suggestion], target, Definitions(release, Store(objects)))
     return fix_report(fix).steps[0].commands

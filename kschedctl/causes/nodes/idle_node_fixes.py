@@ -11,10 +11,10 @@ import numpy as np
 
 from kschedctl.causes.nodes.managed_labels import is_managed_label
 from kschedctl.causes.nodes.taint_fixes import is_reserving_taint, untolerated_taints
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_labels, remove_op
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
@@ -35,7 +35,7 @@ _Labels = Mapping[str, Mapping[str, str]]
 """The labels to add, by node name."""
 
 
-def idle_node_fixes(context: FixContext) -> Iterator[ChangeStep]:
+def idle_node_fixes(context: FixContext) -> Iterator[CandidateStep]:
     """Give empty nodes the topology label that they lack, and remove taints that seem to be left over.
 
     Verification raises the number of nodes that lose their taints until all replicas fit.
@@ -114,7 +114,7 @@ def _may_label(node: Node, key: str) -> bool:
 
 def _setup_step(
     nodes: Sequence[Node], labels: _Labels, tainted: Sequence[tuple[Node, tuple[Taint, ...]]], level: int
-) -> ChangeStep:
+) -> CandidateStep:
     """Add all `labels`, and clear more of the `tainted` nodes at each level. Level 1 clears none if labels may do."""
     labels_may_do = bool(labels.keys() - {node.name for node, _ in tainted})
     cleared = {node.name: taints for node, taints in tainted[: level - labels_may_do]}
@@ -137,7 +137,7 @@ def _setup_step(
         notes.append("No workload tolerates it by name, but first ask why it is there.")
     kind = FixKind.LABEL_NODE if labels else FixKind.TAINT
     text = ", and ".join(phrases)
-    return ChangeStep(
+    return CandidateStep(
         kind,
         text[0].upper() + text[1:],
         tuple(edits),

@@ -10,10 +10,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.nodes.managed_labels import is_managed_label
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.json_patch import add_labels, add_op, remove_op, replace_op
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.node import Node
@@ -42,7 +42,7 @@ _TERMS_PATH: Final = (
 )
 
 
-def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
+def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
     """Correct typos, relax or remove requirements, or label a node."""
     is_satisfiable = bool(required_node_mask(context.spec, context.cluster).any())
     if typo_steps := () if is_satisfiable else context.typo_steps("nodeSelector", "affinity/nodeAffinity"):
@@ -74,7 +74,7 @@ def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]
             yield (replace(step, risk=Risk.DISRUPTIVE) if has_pool or is_managed else step,)
 
 
-def _values_of_dedicated_nodes(context: FixContext) -> Iterator[ChangeStep]:
+def _values_of_dedicated_nodes(context: FixContext) -> Iterator[CandidateStep]:
     """Select the only value that a label has, if nodes with it have a taint that dedicates them to the pod."""
     tolerated = {
         (toleration.key, toleration.value)
@@ -88,7 +88,7 @@ def _values_of_dedicated_nodes(context: FixContext) -> Iterator[ChangeStep]:
             continue
         if any((taint.key, taint.value) in tolerated for node in nodes for taint in node.spec.taints):
             (value,) = values
-            yield ChangeStep(
+            yield CandidateStep(
                 FixKind.SELECTOR_RELAX,
                 f"Change nodeSelector {key} from {wanted} to {value}",
                 (PodPatch((add_op(value, "spec", "nodeSelector", key),)),),
@@ -118,7 +118,7 @@ def _required_labels(spec: PodSpec) -> Iterator[tuple[str, Sequence[str]]]:
                 yield requirement.key, requirement.values
 
 
-def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[Steps]:
+def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[CandidateSteps]:
     """Relax or remove the requirements that a node does not meet."""
     selector_steps = tuple(_selector_fixes(context, node))
     required_affinity = required_node_affinity(context.spec)
@@ -138,24 +138,24 @@ def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[Steps]:
         patch = PodPatch((remove_op("spec", *_TERMS_PATH[:3]),))
         yield (
             *selector_steps,
-            ChangeStep(FixKind.SELECTOR_DROP, fix_text, (patch,), cost_factor=max(1.0, len(terms) / 2)),
+            CandidateStep(FixKind.SELECTOR_DROP, fix_text, (patch,), cost_factor=max(1.0, len(terms) / 2)),
         )
 
 
-def _selector_fixes(context: FixContext, node: Node) -> Iterator[ChangeStep]:
+def _selector_fixes(context: FixContext, node: Node) -> Iterator[CandidateStep]:
     """Remove unmatched nodeSelector entries, except those that admission added."""
     node_selector = context.document["spec"].get("nodeSelector", {})
     unmatched_keys = [k for k, v in (context.spec.node_selector or {}).items() if node.metadata.labels.get(k) != v]
     for label_key in filter(node_selector.__contains__, unmatched_keys):
         patch = PodPatch((remove_op("spec", "nodeSelector", label_key),))
-        yield ChangeStep(
+        yield CandidateStep(
             FixKind.SELECTOR_DROP, f"Remove nodeSelector {label_key}={node_selector[label_key]}", (patch,)
         )
 
 
 def _term_fixes(
     required_affinity: NodeSelector, term_index: int, term: NodeSelectorTerm, node: Node
-) -> Iterator[Steps]:
+) -> Iterator[CandidateSteps]:
     """Remove or relax the unmatched expressions of one term."""
     term_fields = ("matchExpressions", term.match_expressions), ("matchFields", term.match_fields)
     unmatched_requirements = [
@@ -167,7 +167,7 @@ def _term_fixes(
     requirement_count = len(term.match_expressions) + len(term.match_fields)
     if unmatched_requirements and len(unmatched_requirements) < requirement_count:
         yield tuple(
-            ChangeStep(
+            CandidateStep(
                 FixKind.SELECTOR_DROP,
                 f"Remove node affinity {_requirement_text(requirement)}",
                 (PodPatch((remove_op("spec", *_TERMS_PATH, term_index, term_field, requirement_index),)),),
@@ -177,7 +177,9 @@ def _term_fixes(
     elif len(required_affinity.node_selector_terms) == 1:
         patch = PodPatch((remove_op("spec", *_TERMS_PATH[:3]),))
         cost_factor = max(1, len(unmatched_requirements))
-        yield (ChangeStep(FixKind.SELECTOR_DROP, f"Remove {_affinity_text(term)}", (patch,), cost_factor=cost_factor),)
+        yield (
+            CandidateStep(FixKind.SELECTOR_DROP, f"Remove {_affinity_text(term)}", (patch,), cost_factor=cost_factor),
+        )
     relaxed = (_relax_requirement(term_index, *unmatched, node) for unmatched in unmatched_requirements)
     relaxed_steps = tuple(filter(None, relaxed))
     if relaxed_steps and len(relaxed_steps) == len(unmatched_requirements):
@@ -186,7 +188,7 @@ def _term_fixes(
 
 def _relax_requirement(
     term_index: int, term_field: str, requirement_index: int, requirement: NodeSelectorRequirement, node: Node
-) -> ChangeStep | None:
+) -> CandidateStep | None:
     """Widen an expression to admit the node's value."""
     label_value = node.metadata.labels.get(requirement.key)
     if term_field != "matchExpressions" or label_value is None:
@@ -199,7 +201,7 @@ def _relax_requirement(
         fix_text = f"Change node affinity to {requirement.key} {requirement.operator} {bound}"
         operation = replace_op([str(bound)], *path)
         if _FRACTION.fullmatch(requirement.values[0]) and abs(float(requirement.values[0]) - bound) < 1:
-            return ChangeStep(
+            return CandidateStep(
                 FixKind.TYPO,
                 fix_text,
                 (PodPatch((operation,)),),
@@ -213,7 +215,7 @@ def _relax_requirement(
         operation = remove_op(*path, requirement.values.index(label_value))
     else:
         return None
-    return ChangeStep(FixKind.SELECTOR_RELAX, fix_text, (PodPatch((operation,)),))
+    return CandidateStep(FixKind.SELECTOR_RELAX, fix_text, (PodPatch((operation,)),))
 
 
 def _nearest_bound(requirement: NodeSelectorRequirement, label_value: str) -> int | None:
@@ -273,11 +275,11 @@ def _missing_labels(spec: PodSpec, node: Node) -> dict[str, str]:
     return {}
 
 
-def label_node_step(node: Node, node_row: int | None, labels: dict[str, str]) -> ChangeStep:
+def label_node_step(node: Node, node_row: int | None, labels: dict[str, str]) -> CandidateStep:
     """Set labels on a node. Overwriting a value is disruptive."""
     label_pairs = [f"{label_key}={label_value}" for label_key, label_value in labels.items()]
     overwrites = any(label_key in node.metadata.labels for label_key in labels)
-    return ChangeStep(
+    return CandidateStep(
         FixKind.LABEL_NODE,
         f"Label {node.name} with {' and '.join(label_pairs)}",
         (ObjectPatch(Reference("Node", "", node.name), add_labels(node, labels)),),

@@ -17,8 +17,8 @@ from kschedctl.causes.pods.awaited_pods import lasting_workloads
 from kschedctl.causes.pools.scale_up import NODE_CHANGES
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.reasons import only_rejected_by
+from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.causes.symptom import filter_rejection
 from kschedctl.causes.volumes.claims import bound_volume_affinity
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
@@ -123,10 +123,10 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
         command = kubectl_command("describe", "daemonset", agent.name, namespace=agent.namespace)
         return replace(self, fault=self.fault._replace(hint=hint, commands=(command,), repair=None))
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
         if self.is_decisive and self.fault.repair:
-            step = patch_step(FixKind.NODE_AGENT, self.fault.hint, named(self.fault.agent), self.fault.repair)
+            step = patch_candidate(FixKind.NODE_AGENT, self.fault.hint, named(self.fault.agent), self.fault.repair)
             yield replace(step, workloads=frozenset([workload_key(self.fault.agent)]))
 
 

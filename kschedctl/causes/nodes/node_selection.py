@@ -27,8 +27,8 @@ from kschedctl.causes.naming import (
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.reasons import only_rejected_by
 from kschedctl.causes.rejection import FilterRejection
+from kschedctl.causes.steps.candidate import patch_candidate
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import patch_step
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import add_with_parents, pointer, to_document
 from kschedctl.objects.meta import NodeSelector
@@ -117,7 +117,7 @@ def default_selector_override(attempt: FailedAttempt) -> Iterator[Remark]:
             annotation = platform.selector_annotation
             operation = add_with_parents(to_document(namespace), "", "metadata", "annotations", annotation)
             text = f'Annotate namespace {namespace.name} with {annotation}=""'
-            step = patch_step(FixKind.SETTING, text, origin.owner, operation, f"{_SELECTOR_OFF}.")
+            step = patch_candidate(FixKind.SETTING, text, origin.owner, operation, f"{_SELECTOR_OFF}.")
             yield Remark("DefaultSelector", "", candidates=(step,))
             return
 

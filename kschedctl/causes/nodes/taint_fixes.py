@@ -14,10 +14,10 @@ from kschedctl.causes.nodes.managed_labels import is_maintenance_taint, is_manag
 from kschedctl.causes.nodes.node_affinity_fixes import selects_pool, selects_value
 from kschedctl.causes.nodes.node_state import FAULT_REPAIRS
 from kschedctl.causes.pools.lost_groups import retired_pools
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import RESERVED_NODES, FixKind, Risk
-from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.json_patch import Operation, add_with_parents, remove_op, replace_op
 from kschedctl.objects.karpenter import NodePool
@@ -46,22 +46,22 @@ def is_reserving_taint(taint: Taint) -> bool:
     return is_known or is_managed_label(taint.key) or taint.key.endswith(("dedicated", "not-ready"))
 
 
-def node_name_fixes(context: FixContext, node_rows: Ints) -> Iterator[ChangeStep]:
+def node_name_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateStep]:
     """Remove `spec.nodeName`."""
     node_name = context.document["spec"].get("nodeName")
     if node_name:
         patch = PodPatch((remove_op("spec", "nodeName"),))
-        yield ChangeStep(FixKind.SELECTOR_DROP, f"Remove nodeName: {node_name}", (patch,), risk=Risk.TRADE_OFF)
+        yield CandidateStep(FixKind.SELECTOR_DROP, f"Remove nodeName: {node_name}", (patch,), risk=Risk.TRADE_OFF)
 
 
-def uncordon_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
+def uncordon_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
     """Uncordon one of the closest nodes. In a pool that is being replaced, that ranks below a new node."""
     retired = retired_pools(context.cluster.nodes.objects)
     for node_row in context.closest_rows(node_rows, _MAX_NODES).tolist():
         node = context.cluster.nodes.objects[node_row]
         operations = (remove_op("spec", "unschedulable"), *_taint_removals(node, CORDON_TAINT))
         edit = ObjectPatch(_node_reference(node), operations)
-        step = ChangeStep(FixKind.UNCORDON, f"Uncordon {node.name}", (edit,), node_row=node_row)
+        step = CandidateStep(FixKind.UNCORDON, f"Uncordon {node.name}", (edit,), node_row=node_row)
         if (pool := node_pool(node)) in retired:
             note = f"That is only a stopgap if pool {pool} is being retired."
             step = msgspec.structs.replace(step, cost_factor=2, consequence=note)
@@ -83,7 +83,7 @@ def _uncordon_cost_factor(context: FixContext, node_row: int) -> float:
     return _DRAINING_COST_FACTOR if pods.terminating[movable].any() else 1
 
 
-def taint_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
+def taint_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
     """Tolerate or remove taints, or repair the faults that they signal."""
     rows_by_taints: dict[tuple[Taint, ...], list[int]] = {}
     for node_row in node_rows.tolist():
@@ -111,17 +111,17 @@ def untolerated_taints(context: FixContext, node: Node) -> tuple[Taint, ...]:
     )
 
 
-def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -> Iterator[ChangeStep]:
+def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -> Iterator[CandidateStep]:
     for taint in blocking_taints:
         toleration = Toleration(
             key=taint.key, operator="Equal" if taint.value else "Exists", value=taint.value, effect=taint.effect
         )
         operation = add_with_parents(context.document, msgspec.to_builtins(toleration), "spec", "tolerations", "-")
-        step = ChangeStep(FixKind.TOLERATION, f"Tolerate {taint}", (PodPatch((operation,)),))
+        step = CandidateStep(FixKind.TOLERATION, f"Tolerate {taint}", (PodPatch((operation,)),))
         for index, old in enumerate(context.pod.spec.tolerations):
             if _is_meant_for(old, taint, context):
                 patch = PodPatch((replace_op(msgspec.to_builtins(toleration), "spec", "tolerations", index),))
-                step = ChangeStep(FixKind.TOLERATION, f'Change the toleration of "{old.key}" to {taint}', (patch,))
+                step = CandidateStep(FixKind.TOLERATION, f'Change the toleration of "{old.key}" to {taint}', (patch,))
         if is_maintenance_taint(taint):
             step = msgspec.structs.replace(
                 step, risk=Risk.DISRUPTIVE, consequence="The nodes may be about to go down."
@@ -187,11 +187,11 @@ def _runs_neighbor(context: FixContext, row: int) -> bool:
     return any(record.namespace == context.pod.namespace and not is_daemon_set_pod(record.pod) for record in records)
 
 
-def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_row: int) -> Iterator[ChangeStep]:
+def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_row: int) -> Iterator[CandidateStep]:
     for taint_key in dict.fromkeys(taint.key for taint in blocking_taints if taint.key in FAULT_REPAIRS):
         # A fault usually sets a NoSchedule and a NoExecute taint, and one repair removes both.
         edit = ObjectPatch(_node_reference(node), _taint_removals(node, taint_key))
-        yield ChangeStep(
+        yield CandidateStep(
             FixKind.NODE_REPAIR,
             f"{FAULT_REPAIRS[taint_key]} {node.name}",
             (edit,),
@@ -203,7 +203,7 @@ def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_ro
             continue
         edit = ObjectPatch(_node_reference(node), (remove_op("spec", "taints", taint_index),))
         text = f"Remove taint {taint} from {node.name}"
-        yield ChangeStep(FixKind.TAINT, text, (edit,), node_row=node_row, cost_factor=_cost_factor(taint))
+        yield CandidateStep(FixKind.TAINT, text, (edit,), node_row=node_row, cost_factor=_cost_factor(taint))
 
 
 def _cost_factor(taint: Taint) -> int:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import Operation, remove_op
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.host_ports import HostPort
@@ -16,7 +16,7 @@ from kschedctl.scheduler.cache.host_ports import HostPort
 _MAX_SETS: Final = 4
 
 
-def host_port_fixes(context: FixContext, node_rows: Ints) -> Iterator[ChangeStep]:
+def host_port_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateStep]:
     """Remove each set of ports that conflicts on some node."""
     conflicts = {port: context.rows.port_conflicts(port)[node_rows] for port in context.record.pod_class.ports}
     if not conflicts:
@@ -28,7 +28,7 @@ def host_port_fixes(context: FixContext, node_rows: Ints) -> Iterator[ChangeStep
         yield _remove_ports_step(context, set(ports))
 
 
-def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> ChangeStep:
+def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> CandidateStep:
     """Remove hostPorts, or hostNetwork if it implies them."""
     operations: list[Operation] = []
     needs_host_network = False
@@ -41,7 +41,7 @@ def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> ChangeStep:
         operations.append(remove_op("spec", "hostNetwork"))
     ports_text = " and ".join(f"{number}/{protocol}" for _, protocol, number in sorted(ports))
     fix_text = f"Remove hostNetwork (port {ports_text})" if needs_host_network else f"Remove hostPort {ports_text}"
-    return ChangeStep(FixKind.HOST_PORT, fix_text, (PodPatch(tuple(operations)),), cost_factor=len(ports))
+    return CandidateStep(FixKind.HOST_PORT, fix_text, (PodPatch(tuple(operations)),), cost_factor=len(ports))
 
 
 def _port_locations(context: FixContext, ports: set[HostPort]) -> Iterator[tuple[str, int, int]]:

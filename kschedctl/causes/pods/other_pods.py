@@ -12,8 +12,8 @@ from kschedctl.causes.base import ComparisonCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
 from kschedctl.causes.naming import alternatives, domain_noun, listed, titles
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import add_op
@@ -230,7 +230,7 @@ def too_few_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
         yield Remark("TooFewNodes", "", hint, candidates=candidates, reason=reason, covers_symptom=True)
 
 
-def _fewer_replicas(attempt: FailedAttempt, count: int) -> Iterator[ChangeStep]:
+def _fewer_replicas(attempt: FailedAttempt, count: int) -> Iterator[CandidateStep]:
     """Scale a Deployment to its nodes, unless that leaves one replica or a node is only out of service.
 
     A StatefulSet is left out, because its replicas may hold data or form a quorum.
@@ -240,7 +240,7 @@ def _fewer_replicas(attempt: FailedAttempt, count: int) -> Iterator[ChangeStep]:
         return
     operation = add_op(count, "spec", "replicas")
     price = "Do so only if that many can carry the load."
-    step = patch_step(FixKind.SCALE_DOWN, f"Lower replicas to {count}", named(attempt.workload), operation, price)
+    step = patch_candidate(FixKind.SCALE_DOWN, f"Lower replicas to {count}", named(attempt.workload), operation, price)
     yield replace(step, risk=Risk.TRADE_OFF)
 
 

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from itertools import combinations, islice
 from typing import Final
 
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.costs import COSTS, cheapest_first
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.constraints import PodAffinityTerm
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op
@@ -27,7 +27,7 @@ _KINDS: Final = (("podAffinity", "pod affinity"), ("podAntiAffinity", "pod anti-
 _MAX_COMBINATIONS: Final = 12
 
 
-def pod_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
+def pod_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
     """Make required terms preferred or change their topology key, fewest terms first."""
     term_fixes = list(_fixes_per_term(context))
     for term_count in range(1, len(term_fixes) + 1):
@@ -35,7 +35,7 @@ def pod_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
             yield from islice(cheapest_first(chosen_term_fixes, COSTS), _MAX_COMBINATIONS)
 
 
-def _fixes_per_term(context: FixContext) -> Iterator[list[Steps]]:
+def _fixes_per_term(context: FixContext) -> Iterator[list[CandidateSteps]]:
     """Yield the candidates for each required term."""
     affinity = context.spec.affinity
     if affinity is None:
@@ -53,10 +53,10 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[Steps]]:
                 "podAffinityTerm": context.document["spec"]["affinity"][affinity_field][_REQUIRED][term_index],
             }
             add_preferred = add_with_parents(context.document, preferred_term, *term_path[:3], _PREFERRED, "-")
-            make_preferred = ChangeStep(
+            make_preferred = CandidateStep(
                 FixKind.AFFINITY_DROP, fix_text, (PodPatch((remove_op(*term_path), add_preferred)),)
             )
-            term_fixes: list[Steps] = [(make_preferred,)]
+            term_fixes: list[CandidateSteps] = [(make_preferred,)]
             if affinity_field == "podAffinity" and (namespaces := _namespaces_with_matches(context, term)):
                 patch = PodPatch((add_op([*term.namespaces, *namespaces], *term_path, "namespaces"),))
                 fix_text = f"Add namespace {format_names(namespaces)} to the {rule_text}"
@@ -64,7 +64,7 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[Steps]]:
                 kind = FixKind.TYPO if term.namespace_selector is None else FixKind.SETTING
                 term_fixes.append(
                     (
-                        ChangeStep(
+                        CandidateStep(
                             kind, fix_text, (patch,), consequence="Pods in that namespace then count as matches."
                         ),
                     )
@@ -73,11 +73,11 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[Steps]]:
             for other_key in _other_topology_keys(term.topology_key, wider=affinity_field == "podAffinity"):
                 patch = PodPatch((add_op(other_key, *term_path, "topologyKey"),))
                 fix_text = f"Change the {rule_text} from {current_key} to {other_key}"
-                term_fixes.append((ChangeStep(FixKind.AFFINITY_RELAX, fix_text, (patch,)),))
+                term_fixes.append((CandidateStep(FixKind.AFFINITY_RELAX, fix_text, (patch,)),))
             yield term_fixes
 
 
-def _label_namespace(context: FixContext, term: PodAffinityTerm, name: str) -> Iterator[Steps]:
+def _label_namespace(context: FixContext, term: PodAffinityTerm, name: str) -> Iterator[CandidateSteps]:
     """Give the namespace of the matching pods the label of a namespaceSelector that selects no namespace at all."""
     objects = context.cluster.objects
     namespace = objects.find(Namespace, name)
@@ -96,7 +96,7 @@ def _label_namespace(context: FixContext, term: PodAffinityTerm, name: str) -> I
         text = f"If namespace {name} had the label {key}={value}, restore that label"
         patch = ObjectPatch(Reference("Namespace", "", name), add_labels(namespace, {key: value}))
         note = "NetworkPolicies and webhooks may also select namespaces by that label."
-        yield (ChangeStep(FixKind.SETTING, text, (patch,), consequence=note, cost_factor=0.9),)
+        yield (CandidateStep(FixKind.SETTING, text, (patch,), consequence=note, cost_factor=0.9),)
 
 
 def _namespaces_with_matches(context: FixContext, term: PodAffinityTerm) -> list[str]:

@@ -10,10 +10,10 @@ import numpy as np
 from kschedctl.causes.pools.new_node_fixes import add_nodes_like
 from kschedctl.causes.resources.eviction_fixes import single_evictions_per_node
 from kschedctl.causes.resources.request_fixes import lower_request_step
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, risk_of_reduction
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import remove_op, replace_op
 from kschedctl.objects.pod_groups import PodGroup, Workload
 from kschedctl.scheduler.cache.arrays import Ints
@@ -27,7 +27,7 @@ _MAX_DOMAINS: Final = 3
 _MAX_EVICTIONS: Final = 6
 
 
-def lower_min_count(cluster: ClusterState, group_summary: GroupSummary, min_count: int) -> ChangeStep | None:
+def lower_min_count(cluster: ClusterState, group_summary: GroupSummary, min_count: int) -> CandidateStep | None:
     """Lower the group's minCount. Return None if its object is not in the input."""
     namespace, group_name, *subgroup_names = group_summary.name.split("/")
     kind = group_summary.kind
@@ -47,7 +47,7 @@ def lower_min_count(cluster: ClusterState, group_summary: GroupSummary, min_coun
     # The minimum of a PodGroup is mutable from the API versions of Kubernetes 1.37 on.
     pod_group = cluster.objects.find(PodGroup, group_name, namespace) if kind == "PodGroup" else None
     is_mutable = pod_group is not None and not pod_group.api_version.endswith("/v1alpha2")
-    return ChangeStep(
+    return CandidateStep(
         FixKind.MIN_COUNT,
         f"Lower {count_field} to {min_count}",
         (ObjectPatch(group_reference, (operation,)),),
@@ -61,7 +61,7 @@ def lower_min_count(cluster: ClusterState, group_summary: GroupSummary, min_coun
     )
 
 
-def topology_key_fixes(cluster: ClusterState, group_summary: GroupSummary) -> Iterator[ChangeStep]:
+def topology_key_fixes(cluster: ClusterState, group_summary: GroupSummary) -> Iterator[CandidateStep]:
     """Widen the topology key, narrowest first, and then remove the constraint."""
     topology_key = group_summary.topology_key
     if topology_key is None or group_summary.kind == "Workload":
@@ -72,12 +72,12 @@ def topology_key_fixes(cluster: ClusterState, group_summary: GroupSummary) -> It
     for wider_key in wider_keys(cluster, topology_key):
         operation = replace_op(wider_key, *path, 0, "key")
         fix_text = f"Widen the topology key from {topology_key} to {wider_key}"
-        yield ChangeStep(
+        yield CandidateStep(
             FixKind.TOPOLOGY_KEY, fix_text, (ObjectPatch(group_reference, (operation,)),), dedup_key="topology"
         )
     fix_text = f"Remove the topology constraint ({topology_key})"
     edit = ObjectPatch(group_reference, (remove_op("spec", "schedulingConstraints"),))
-    yield ChangeStep(FixKind.TOPOLOGY_KEY, fix_text, (edit,), cost_factor=1.3, dedup_key="topology")
+    yield CandidateStep(FixKind.TOPOLOGY_KEY, fix_text, (edit,), cost_factor=1.3, dedup_key="topology")
 
 
 def wider_keys(cluster: ClusterState, topology_key: str) -> list[str]:
@@ -123,20 +123,20 @@ def best_domains(context: FixContext, group_summary: GroupSummary) -> list[tuple
     ]
 
 
-def new_nodes_in_domain(context: FixContext, node_rows: Ints, domain: str, max_nodes: int) -> list[ChangeStep]:
+def new_nodes_in_domain(context: FixContext, node_rows: Ints, domain: str, max_nodes: int) -> list[CandidateStep]:
     """Return changes that add 1 to `max_nodes` nodes to a domain."""
     domain_suffix = f" with {domain}" if domain else ""
     steps = (add_nodes_like(context, node_rows, node_count, domain_suffix) for node_count in range(1, max_nodes + 1))
     return [step for step in steps if step is not None]
 
 
-def evictions_in_domain(context: FixContext, node_rows: Ints) -> list[ChangeStep]:
+def evictions_in_domain(context: FixContext, node_rows: Ints) -> list[CandidateStep]:
     """Return evictions that each free capacity for one more pod, least important first."""
     plugins = {plugin_name for plugin_name, mask in context.rejected_by_plugin.items() if mask[node_rows].any()}
     return list(single_evictions_per_node(context, node_rows, plugins))[:_MAX_EVICTIONS]
 
 
-def smaller_requests(context: FixContext, node_rows: Ints, member_count: int) -> list[ChangeStep]:
+def smaller_requests(context: FixContext, node_rows: Ints, member_count: int) -> list[CandidateStep]:
     """Lower the only insufficient request to values that divide a node's free capacity, largest first."""
     requests = context.requests
     short_resources = [name for name, request in requests.items() if (context.free(name)[node_rows] < request).any()]

@@ -7,10 +7,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectCreation, ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.json_patch import add_op, add_with_parents, remove_op
 from kschedctl.objects.meta import ObjectMeta
@@ -23,7 +23,7 @@ _DAEMON_PRIORITY = 1_000_000
 _MAX_USER_PRIORITY = 1_000_000_000
 
 
-def priority_fixes(context: FixContext) -> Iterator[ChangeStep]:
+def priority_fixes(context: FixContext) -> Iterator[CandidateStep]:
     """Use a higher PriorityClass, lowest first. System classes are never suggested.
 
     A DaemonSet pod cannot move, so for it this is the usual fix, with a new class if none exists.
@@ -52,7 +52,7 @@ def priority_fixes(context: FixContext) -> Iterator[ChangeStep]:
             remove_op("spec", key) for key in ("priority", "preemptionPolicy") if key in context.document["spec"]
         ]
         fix_text = f"Use PriorityClass {priority_class.name} ({priority_class.value})"
-        step = ChangeStep(FixKind.PRIORITY, fix_text, (PodPatch(tuple(operations)),), dedup_key="class")
+        step = CandidateStep(FixKind.PRIORITY, fix_text, (PodPatch(tuple(operations)),), dedup_key="class")
         if new_class is not None:
             step = replace(
                 step,
@@ -62,15 +62,15 @@ def priority_fixes(context: FixContext) -> Iterator[ChangeStep]:
         yield replace(step, cost_factor=0.5, risk=Risk.TRADE_OFF) if is_daemon else step
 
 
-def profile_fixes(context: FixContext) -> Iterator[ChangeStep]:
+def profile_fixes(context: FixContext) -> Iterator[CandidateStep]:
     """Use another profile of the same scheduler."""
     for scheduler_name in context.session.scheduler.frameworks:
         if scheduler_name != context.record.pod.spec.scheduler_name:
             operation = add_with_parents(context.document, scheduler_name, "spec", "schedulerName")
-            yield ChangeStep(FixKind.PROFILE, f"Set schedulerName: {scheduler_name}", (PodPatch((operation,)),))
+            yield CandidateStep(FixKind.PROFILE, f"Set schedulerName: {scheduler_name}", (PodPatch((operation,)),))
 
 
-def scheduling_gate_fixes(context: FixContext) -> Iterator[ChangeStep]:
+def scheduling_gate_fixes(context: FixContext) -> Iterator[CandidateStep]:
     """Remove the pod's scheduling gates."""
     gates = context.spec.scheduling_gates
     if gates:
@@ -80,12 +80,12 @@ def scheduling_gate_fixes(context: FixContext) -> Iterator[ChangeStep]:
             "The pod then fits. If it stays gated, check the logs of the "
             f"controller for {gate_domains}. Do not remove the gate by hand."
         )
-        yield ChangeStep(
+        yield CandidateStep(
             FixKind.GATE, fix_text, (PodPatch((remove_op("spec", "schedulingGates"),)),), consequence=note
         )
 
 
-def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node]) -> Iterator[Steps]:
+def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node]) -> Iterator[CandidateSteps]:
     """Yield changes that might make a feasible node score highest."""
     preferred_path = ("spec", "affinity", "nodeAffinity", "preferredDuringSchedulingIgnoredDuringExecution", "-")
     hostname = node.metadata.labels.get(HOSTNAME)
@@ -95,7 +95,7 @@ def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node])
         fix_text = f"Add a preferred node affinity for {node.name} (weight 100)"
         edits = (PodPatch((operation,)),)
         yield (
-            ChangeStep(
+            CandidateStep(
                 FixKind.AFFINITY_RELAX,
                 fix_text,
                 edits,
@@ -105,7 +105,7 @@ def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node])
         )
     if competing_nodes:
         yield tuple(
-            ChangeStep(
+            CandidateStep(
                 FixKind.CORDON,
                 f"Cordon {competing_node.name}",
                 (ObjectPatch(Reference("Node", "", competing_node.name), (add_op(True, "spec", "unschedulable"),)),),

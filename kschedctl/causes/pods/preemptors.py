@@ -13,7 +13,7 @@ from kschedctl.causes.facts import PodFacts, pods_by_owner
 from kschedctl.causes.naming import titles
 from kschedctl.causes.owners import in_workload
 from kschedctl.causes.reasons import ReasonGroup
-from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.suspect import REQUIRED
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import pointer
@@ -84,7 +84,7 @@ class Preempted(BlockCause, frozen=True, kw_only=True):
         """See `BlockCause.own_settings`."""
         return iter(dict.fromkeys([*self.preemption.settings, *replace(self.symptom, remarks=()).settings()]))
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
         return self.symptom.candidates()
 

@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from kschedctl.causes.nodes.managed_labels import is_managed_label
 from kschedctl.causes.nodes.node_affinity_fixes import label_node_step
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, remove_op
 from kschedctl.objects.meta import LabelSelector
@@ -27,7 +27,7 @@ from kschedctl.workloads.replica_sets import HASH_LABEL
 _CONSTRAINTS_FIELD: Final = "topologySpreadConstraints"
 
 
-def spread_fixes(context: FixContext, node_rows: Ints) -> Iterator[ChangeStep]:
+def spread_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateStep]:
     """Relax each DoNotSchedule constraint that rejects some of the nodes."""
     hard_constraint_counts: tuple[HardConstraintCounts, ...] | None = context.pre_filter_phase.states.get(PLUGIN_NAME)
     if not hard_constraint_counts:
@@ -63,7 +63,7 @@ def _relax_constraint(
     constraint_index: int,
     constraint_counts: HardConstraintCounts,
     node_rows: Ints,
-) -> Iterator[ChangeStep]:
+) -> Iterator[CandidateStep]:
     spread_description = f"the spread over {constraint.topology_key}"
     constraint_path = ("spec", _CONSTRAINTS_FIELD, constraint_index)
     domain_codes = constraint_counts.constraint.column.codes[node_rows]
@@ -72,7 +72,7 @@ def _relax_constraint(
     for skew in np.unique(excess_skews)[:2].tolist():
         fix_text = f"Raise maxSkew to {skew} for {spread_description}"
         cost_factor = 1 + 0.1 * (skew - constraint.max_skew)
-        yield ChangeStep(
+        yield CandidateStep(
             FixKind.SPREAD_RELAX,
             fix_text,
             (PodPatch((add_op(skew, *constraint_path, "maxSkew"),)),),
@@ -84,7 +84,7 @@ def _relax_constraint(
         fix_text = f"Lower minDomains to {max(domain_count, 1)} for {spread_description}"
         note = f"Replicas may then run in fewer than {constraint.min_domains} domains."
         patch = PodPatch((add_op(max(domain_count, 1), *constraint_path, "minDomains"),))
-        yield ChangeStep(FixKind.SPREAD_RELAX, fix_text, (patch,), consequence=note)
+        yield CandidateStep(FixKind.SPREAD_RELAX, fix_text, (patch,), consequence=note)
     for policy_field, current_policy in (
         ("nodeTaintsPolicy", constraint.node_taints_policy),
         ("nodeAffinityPolicy", constraint.node_affinity_policy or "Honor"),
@@ -93,12 +93,12 @@ def _relax_constraint(
             fix_text = f"Set {policy_field}: Honor for {spread_description}"
             patch = PodPatch((add_op("Honor", *constraint_path, policy_field),))
             # It also holds in the next outage, so it ranks above the repair of a node.
-            yield ChangeStep(FixKind.SPREAD_RELAX, fix_text, (patch,), cost_factor=0.7)
+            yield CandidateStep(FixKind.SPREAD_RELAX, fix_text, (patch,), cost_factor=0.7)
     needs_hash_key = HASH_LABEL in context.record.pod.labels and HASH_LABEL not in constraint.match_label_keys
     if needs_hash_key and not _spreads_several_workloads(context, constraint):
         fix_text = f"Set matchLabelKeys: [{HASH_LABEL}] for {spread_description}"
         operation = add_with_parents(context.document, HASH_LABEL, *constraint_path, "matchLabelKeys", "-")
-        yield ChangeStep(FixKind.SPREAD_RELAX, fix_text, (PodPatch((operation,)),))
+        yield CandidateStep(FixKind.SPREAD_RELAX, fix_text, (PodPatch((operation,)),))
     yield _schedule_anyway(context, [constraint_index])
 
 
@@ -112,7 +112,7 @@ def _spreads_several_workloads(context: FixContext, constraint: TopologySpreadCo
     return any(owner != workload and owner.kind in ("Deployment", "StatefulSet") for owner in owners)
 
 
-def _schedule_anyway(context: FixContext, constraint_indexes: list[int]) -> ChangeStep:
+def _schedule_anyway(context: FixContext, constraint_indexes: list[int]) -> CandidateStep:
     constraints = context.spec.topology_spread_constraints
     operations: list[Operation] = []
     for constraint_index in constraint_indexes:
@@ -123,12 +123,12 @@ def _schedule_anyway(context: FixContext, constraint_indexes: list[int]) -> Chan
         constraints[constraint_index].topology_key for constraint_index in constraint_indexes
     )
     fix_text = f"Set whenUnsatisfiable: {SCHEDULE_ANYWAY} for the spread over {topology_keys_text}"
-    return ChangeStep(
+    return CandidateStep(
         FixKind.SPREAD_DROP, fix_text, (PodPatch(tuple(operations)),), cost_factor=len(constraint_indexes)
     )
 
 
-def _override_defaults(context: FixContext) -> Iterator[ChangeStep]:
+def _override_defaults(context: FixContext) -> Iterator[CandidateStep]:
     """Override the scheduler's default constraints, which apply only to pods that have none."""
     default_constraints = getattr(context.framework.profile.args(PLUGIN_NAME), "default_constraints", ())
     selector = LabelSelector(match_labels=dict(context.record.pod.labels))
@@ -139,12 +139,12 @@ def _override_defaults(context: FixContext) -> Iterator[ChangeStep]:
     if constraints:
         operation = add_with_parents(context.document, constraints, "spec", _CONSTRAINTS_FIELD)
         fix_text = "Override the scheduler's default spread constraints with ScheduleAnyway"
-        yield ChangeStep(FixKind.SPREAD_DROP, fix_text, (PodPatch((operation,)),))
+        yield CandidateStep(FixKind.SPREAD_DROP, fix_text, (PodPatch((operation,)),))
 
 
 def _label_fixes(
     context: FixContext, rejecting_constraints: list[HardConstraintCounts], node_rows: Ints
-) -> Iterator[ChangeStep]:
+) -> Iterator[CandidateStep]:
     """Label a node that lacks the topology key."""
     for constraint_counts in rejecting_constraints:
         constraint = constraint_counts.constraint

@@ -10,8 +10,8 @@ from kschedctl.autoscaling.results import AutoscalerName, DeadZoneLaunch, NoScal
 from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.pools.scale_up import NODE_CHANGES
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_with_parents, to_document
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -52,17 +52,20 @@ class LaunchesIntoDeadZone(BlockCause, frozen=True, kw_only=True):
         """See `BlockCause.hint`."""
         return f"Wait for zone {self.launch.zone} to recover, or let the pod and NodePool {self.pool.name} use another"
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
         from kschedctl.whatif.changes.changes import Delete  # a diagnosis without fixes needs no changes
         from kschedctl.whatif.changes.object_changes import JsonPatch
 
         exclusion = {"key": ZONE, "operator": "NotIn", "values": [self.launch.zone]}
         operation = add_with_parents(to_document(self.pool), exclusion, *self.field.split("."), "-")
-        yield ChangeStep(
+        yield CandidateStep(
             FixKind.SETTING,
             f"Exclude {self.launch.zone} in NodePool {self.pool.name}, and delete its NodeClaim there",
-            changes=(JsonPatch(f"NodePool/{self.pool.name}", (operation,)), Delete(f"NodeClaim/{self.launch.claim}")),
+            explicit_changes=(
+                JsonPatch(f"NodePool/{self.pool.name}", (operation,)),
+                Delete(f"NodeClaim/{self.launch.claim}"),
+            ),
             consequence="Karpenter then replaces that zone's nodes with nodes in other zones.",
         )
 

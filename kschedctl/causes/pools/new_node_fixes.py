@@ -12,10 +12,10 @@ from msgspec.structs import replace
 
 from kschedctl.causes.nodes.taint_fixes import untolerated_taints
 from kschedctl.causes.pools.lost_groups import nodes_of_failing_groups, retired_pools, zones_without_new_nodes
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectCreation
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.karpenter import NodePool
@@ -48,7 +48,7 @@ _ZONE_SUFFIX: Final = re.compile(r"[a-z]{0,8}\d{0,3}$")
 _STORAGE_PLUGINS: Final = ("VolumeBinding", "VolumeZone")
 
 
-def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> Iterator[ChangeStep]:
+def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> Iterator[CandidateStep]:
     """Add one node of each suitable type. Verification raises the count to cover all replicas.
 
     None is added in a zone that has failed or is being evacuated: it has all the `closed_nodes` nodes, and no other
@@ -161,7 +161,7 @@ def _size_text(node: Node) -> str:
 
 def _add_nodes_step(
     context: FixContext, templates: list[tuple[Node, Node]], is_zonal: bool, new_node_count: int
-) -> ChangeStep:
+) -> CandidateStep:
     """Add nodes round-robin from `templates`, each a new node and the existing node that it copies."""
     edits = []
     additions = []
@@ -180,11 +180,11 @@ def _add_nodes_step(
     fix_text = add_nodes_text(templates[0][1], new_node_count, lacks_pool=_lacks_pool(context, templates[0][1]))
     if is_zonal and locations:
         fix_text += f" in {', '.join(locations)}"
-    step = ChangeStep(
+    step = CandidateStep(
         FixKind.NEW_NODE,
         fix_text,
         tuple(edits),
-        changes=tuple(additions),
+        explicit_changes=tuple(additions),
         dedup_key="shape",
         with_node_count=partial(_add_nodes_step, context, templates, is_zonal),
     )
@@ -214,19 +214,21 @@ def _needs_devices(context: FixContext) -> bool:
     return bool(context.spec.resource_claims) or any(map(names_accelerator, context.requests))
 
 
-def add_nodes_like(context: FixContext, node_rows: Ints, new_node_count: int, text_suffix: str) -> ChangeStep | None:
+def add_nodes_like(
+    context: FixContext, node_rows: Ints, new_node_count: int, text_suffix: str
+) -> CandidateStep | None:
     """Add nodes of the smallest suitable type among `node_rows`. `text_suffix` is appended to the text."""
     type_rows = _distinct_node_types(context, _suitable_rows(context, node_rows))
     if not type_rows:
         return None
     source_node = context.cluster.nodes.objects[type_rows[0]]
     node_creation = ObjectCreation(_new_node_objects(context, source_node, source_node, new_node_count))
-    return ChangeStep(
+    return CandidateStep(
         FixKind.NEW_NODE,
         add_nodes_text(source_node, new_node_count, lacks_pool=_lacks_pool(context, source_node)) + text_suffix,
         (node_creation,),
         cost_factor=new_node_count,
-        changes=(AddNode(new_node_count, source_node.name, first=True),),
+        explicit_changes=(AddNode(new_node_count, source_node.name, first=True),),
         dedup_key="shape",
     )
 

@@ -17,9 +17,9 @@ from kschedctl.causes.nodes.missing_nodes import NODES_DOWN
 from kschedctl.causes.owners import in_workload
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.rejection import FilterRejection
+from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.json_patch import add_op, split_pointer
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.phrases import format_names, lower_first
@@ -203,13 +203,13 @@ class NewNodeTooSmall(PoolDoesNotGrow, frozen=True, kw_only=True):
         pool = pool_title(self.reason.autoscaler, self.reason.pool)
         return f"Give {pool} a larger instance type, or request at most {self._amounts}"
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
         if self.request and self.request.object:
             amount = format_resource_amount(*self.reason.shortages[0])
             text = f"Lower the cpu request to {amount}, which a new node has free"
             operation = add_op(amount, *split_pointer(self.request.path))
-            yield patch_step(FixKind.REQUEST, text, self.request.object, operation)
+            yield patch_candidate(FixKind.REQUEST, text, self.request.object, operation)
 
 
 def _too_small_for_new_nodes(cause: BlockCause, facts: PodFacts) -> NewNodeTooSmall | None:
@@ -290,10 +290,10 @@ class GroupHasOtherLabel(PoolDoesNotGrow, frozen=True, kw_only=True):
             f"Otherwise, add a node group with {self.selected}"
         )
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
         patch = PodPatch((add_op(self.offered, "spec", "nodeSelector", self.label),))
-        yield ChangeStep(
+        yield CandidateStep(
             FixKind.SETTING,
             f"Select {self.offered}",
             (patch,),

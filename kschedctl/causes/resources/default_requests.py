@@ -10,9 +10,9 @@ from kschedctl.causes.facts import FailedAttempt
 from kschedctl.causes.inherited import written_spec
 from kschedctl.causes.naming import listed
 from kschedctl.causes.resources.request_parts import sum_requests
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.suspect import SuspectField
 from kschedctl.objects.json_patch import add_with_parents, to_document
 from kschedctl.objects.pod_requests import to_resource_units
@@ -53,7 +53,7 @@ def explicit_request(attempt: FailedAttempt) -> Iterator[Remark]:
     )
     default = SuspectField(WorkloadKey("LimitRange", pod.namespace, origin.owner.name), "/spec/limits")
     # No one chose the default for these pods, so this comes before adding capacity.
-    step = ChangeStep(FixKind.REQUEST, text, (PodPatch(operations),), evidence=(default,), cost_factor=0.4)
+    step = CandidateStep(FixKind.REQUEST, text, (PodPatch(operations),), evidence=(default,), cost_factor=0.4)
     yield Remark("DefaultRequest", "", candidates=(step,))
 
 

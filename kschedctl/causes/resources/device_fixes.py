@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.volumes.claim_sources import ClaimSource, resource_claim_source
 from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.json_patch import add_op, remove_op
@@ -17,7 +17,7 @@ from kschedctl.scheduler.dra.requests import MAX_DEVICES
 _MAX_COUNTS: Final = 6
 
 
-def device_fixes(context: FixContext, node_rows: Ints) -> Iterator[ChangeStep]:
+def device_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateStep]:
     """Request fewer devices, or remove a condition."""
     claim_name_by_entry = {
         status.name: status.resource_claim_name for status in context.record.pod.status.resource_claim_statuses
@@ -29,7 +29,7 @@ def device_fixes(context: FixContext, node_rows: Ints) -> Iterator[ChangeStep]:
             yield from _relax_claim(claim, resource_claim_source(context, pod_claim, claim))
 
 
-def _relax_claim(claim: ResourceClaim, claim_source: ClaimSource) -> Iterator[ChangeStep]:
+def _relax_claim(claim: ResourceClaim, claim_source: ClaimSource) -> Iterator[CandidateStep]:
     for request_index, request in enumerate(claim.spec.devices.requests):
         request_path = ("spec", "devices", "requests", request_index, "exactly")
         exact_request = request.exactly
@@ -40,23 +40,23 @@ def _relax_claim(claim: ResourceClaim, claim_source: ClaimSource) -> Iterator[Ch
             cost_factor = round(0.5 + (exact_request.count - device_count) / exact_request.count, 2)
             fix_text = f"Lower {request_label} from {exact_request.count} to {device_count}"
             edits = claim_source.edits(add_op(device_count, *request_path, "count"))
-            yield ChangeStep(
+            yield CandidateStep(
                 FixKind.DEVICES, fix_text, edits, cost_factor=cost_factor, dedup_key=f"count of {request_label}"
             )
         if exact_request.allocation_mode == "All":
             edits = claim_source.edits(
                 add_op("ExactCount", *request_path, "allocationMode"), add_op(1, *request_path, "count")
             )
-            yield ChangeStep(FixKind.DEVICES, f"Lower {request_label} from all devices to 1", edits)
+            yield CandidateStep(FixKind.DEVICES, f"Lower {request_label} from all devices to 1", edits)
         if exact_request.selectors:
             edits = claim_source.edits(remove_op(*request_path, "selectors"))
-            yield ChangeStep(FixKind.DEVICES, f"Remove the selectors from {request_label}", edits)
+            yield CandidateStep(FixKind.DEVICES, f"Remove the selectors from {request_label}", edits)
         if exact_request.capacity is not None:
             edits = claim_source.edits(remove_op(*request_path, "capacity"))
-            yield ChangeStep(FixKind.DEVICES, f"Remove the capacity from {request_label}", edits)
+            yield CandidateStep(FixKind.DEVICES, f"Remove the capacity from {request_label}", edits)
     if claim.spec.devices.constraints:
         edits = claim_source.edits(remove_op("spec", "devices", "constraints"))
-        yield ChangeStep(FixKind.DEVICES, f"Remove the constraints from {claim_source.label}", edits)
+        yield CandidateStep(FixKind.DEVICES, f"Remove the constraints from {claim_source.label}", edits)
 
 
 def _smaller_counts(device_count: int) -> list[int]:

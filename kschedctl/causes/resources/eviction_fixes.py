@@ -9,10 +9,10 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import PodEviction, Reference
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
@@ -39,7 +39,7 @@ _MAX_REPLICAS: Final = 500
 
 def eviction_fixes(
     context: FixContext, node_rows: Ints, plugins: Collection[str], *, allow_evictions: bool, allow_scale_down: bool
-) -> Iterator[ChangeStep]:
+) -> Iterator[CandidateStep]:
     """Suggest waiting, evicting or scaling down, on nodes that `plugins` reject only because of other pods."""
     removal_trial = _RemovalTrial(context, node_rows, plugins)
     yield from removal_trial.wait_for_terminating()
@@ -53,7 +53,9 @@ def eviction_fixes(
         yield from removal_trial.scale_down_fixes()
 
 
-def single_evictions_per_node(context: FixContext, node_rows: Ints, plugins: Collection[str]) -> Iterator[ChangeStep]:
+def single_evictions_per_node(
+    context: FixContext, node_rows: Ints, plugins: Collection[str]
+) -> Iterator[CandidateStep]:
     """Yield, for each node, the least important pod whose eviction is enough."""
     trial = _RemovalTrial(context, node_rows, plugins)
     yield from trial.single_evictions(lambda pod: context.cluster.pods.node[pod.id])
@@ -88,7 +90,7 @@ class _RemovalTrial:
         pod_record = self._context.record
         return framework.run_filter_plugins(pod_record, self._pre_filter_phase, trial_rows, row_mask=row_mask).feasible
 
-    def wait_for_terminating(self) -> Iterator[ChangeStep]:
+    def wait_for_terminating(self) -> Iterator[CandidateStep]:
         """Wait for terminating pods."""
         terminating_by_row = [
             [pod_id for pod_id in pods if self._pod_records[pod_id].pod.is_terminating] for pods in self._pods_by_row
@@ -100,14 +102,14 @@ class _RemovalTrial:
             if pod_records := [self._pod_records[pod_id] for pod_id in terminating_by_row[index]]:
                 row = int(self._node_rows[index])
                 pod_names_text = format_names([pod_record.full_name for pod_record in pod_records], 2)
-                yield ChangeStep(
+                yield CandidateStep(
                     FixKind.WAIT,
                     f"Wait for {pod_names_text} to terminate on {self._cluster.nodes.names[row]}",
                     tuple(_pod_eviction(pod_record, will_be_recreated=False) for pod_record in pod_records),
                     node_row=row,
                 )
 
-    def single_evictions(self, group_key_of: Callable[[PodRecord], object]) -> Iterator[ChangeStep]:
+    def single_evictions(self, group_key_of: Callable[[PodRecord], object]) -> Iterator[CandidateStep]:
         """Evict a single pod, least important first, and only the first pod for each `group_key_of`."""
         framework = self._context.framework
         sufficient_pods = list[int]()
@@ -122,7 +124,7 @@ class _RemovalTrial:
             first_by_key.setdefault(group_key_of(self._pod_records[pod]), pod)
         return (self._eviction_step([pod]) for pod in first_by_key.values())
 
-    def multiple_evictions(self) -> Iterator[ChangeStep]:
+    def multiple_evictions(self) -> Iterator[CandidateStep]:
         """Evict several pods from the nodes that need the fewest evictions."""
         evictable_by_row = [
             sorted(filter(self._is_evictable, pods), key=self._eviction_order) for pods in self._pods_by_row
@@ -141,7 +143,7 @@ class _RemovalTrial:
             if pods:
                 yield self._eviction_step(pods)
 
-    def evictions_on_other_nodes(self) -> Iterator[ChangeStep]:
+    def evictions_on_other_nodes(self) -> Iterator[CandidateStep]:
         """Evict pods on other nodes that block through anti-affinity, spread or shared devices."""
         if not any(self._sees_other_nodes(plugin_name) for plugin_name in self._context.rejected_by_plugin):
             return
@@ -163,7 +165,7 @@ class _RemovalTrial:
         spec = self._context.framework.plugin(plugin).spec
         return spec.refuses_for_pods and spec.reads in (Reads.PODS, Reads.ANYTHING)
 
-    def scale_down_fixes(self) -> Iterator[ChangeStep]:
+    def scale_down_fixes(self) -> Iterator[CandidateStep]:
         """Scale down another workload, but never to zero."""
         ownership = self._context.ownership
         priority_by_workload = dict[WorkloadKey, int]()
@@ -191,7 +193,7 @@ class _RemovalTrial:
         )[:_MAX_SCALED_WORKLOADS]:
             yield from islice(self._scale_down_steps(workload_key), 1)
 
-    def _scale_down_steps(self, workload_key: WorkloadKey) -> Iterator[ChangeStep]:
+    def _scale_down_steps(self, workload_key: WorkloadKey) -> Iterator[CandidateStep]:
         """Remove a workload's replicas in its controller's order, and yield each count that frees a node."""
         bound_pods = self._bound_pods_of_workload(workload_key)
         replicas = [(pod_id, pod) for pod_id, pod in bound_pods if not pod.is_terminating]
@@ -210,12 +212,12 @@ class _RemovalTrial:
             affected_rows = on_row[:, removed_count - 1]
             if affected_rows.any() and self._pod_fits_rows(trial_rows)[affected_rows].any():
                 removed = [self._pod_records[pod_id] for pod_id in deleted_ids[:removed_count]]
-                yield ChangeStep(
+                yield CandidateStep(
                     FixKind.SCALE_DOWN,
                     f"Scale {workload_key.in_words} from {len(pods)} to {len(pods) - removed_count}",
                     tuple(_pod_eviction(record, will_be_recreated=False) for record in removed),
                     cost_factor=removed_count,
-                    changes=(Scale(Reference(*workload_key).path, len(pods) - removed_count),),
+                    explicit_changes=(Scale(Reference(*workload_key).path, len(pods) - removed_count),),
                 )
 
     def _bound_pods_of_workload(self, workload_key: WorkloadKey) -> list[tuple[int, Pod]]:
@@ -254,12 +256,12 @@ class _RemovalTrial:
         )
         return pod_record.priority, not is_recreated(pod_record.pod), request_share, pod_record.full_name
 
-    def _eviction_step(self, pods: list[int]) -> ChangeStep:
+    def _eviction_step(self, pods: list[int]) -> CandidateStep:
         row = int(self._cluster.pods.node[pods[0]])
         pod_records = [self._pod_records[pod_id] for pod_id in pods]
         pod_names_text = format_names([pod_record.full_name for pod_record in pod_records], 3)
         are_all_recreated = all(is_recreated(pod_record.pod) for pod_record in pod_records)
-        return ChangeStep(
+        return CandidateStep(
             FixKind.MOVE if are_all_recreated else FixKind.EVICT,
             f"Evict {pod_names_text} from {self._cluster.nodes.names[row]}",
             tuple(

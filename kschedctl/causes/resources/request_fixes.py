@@ -9,10 +9,10 @@ from typing import Any
 import numpy as np
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk, risk_of_reduction
-from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, apply_patch
 from kschedctl.objects.node_pools import node_pool
@@ -32,7 +32,7 @@ _LOW_POD_LIMIT_COST_FACTOR = 0.34
 """This ranks a higher maxPods just before a new node."""
 
 
-def resource_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
+def resource_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
     """Change node settings, or lower each set of insufficient requests to fit the closest node."""
     yield from _node_setting_fixes(context, node_rows)
     for short_resources, node_row in _best_rows(context, node_rows):
@@ -70,7 +70,7 @@ def _max_suggested_request(context: FixContext, resource_name: str) -> Ints:
     return context.free(resource_name).clip(0, allocatable_amounts)
 
 
-def lower_request_step(context: FixContext, resource_name: str, max_request: int) -> ChangeStep | None:
+def lower_request_step(context: FixContext, resource_name: str, max_request: int) -> CandidateStep | None:
     """Lower a request to at most `max_request`. Return None if that is impossible or would remove a request."""
     if resource_name in ("memory", "ephemeral-storage"):
         max_request -= max_request % 2**20
@@ -94,7 +94,7 @@ def lower_request_step(context: FixContext, resource_name: str, max_request: int
     )
     _, old_amount, new_amount = min(request_cuts, key=lambda cut: cut[2] / cut[1])
     percent = max(1, round(100 * (1 - new_amount / old_amount)))
-    return ChangeStep(
+    return CandidateStep(
         FixKind.REQUEST,
         f"Lower the {resource_name} request to {new_requests_text}",
         (PodPatch(operations),),
@@ -114,7 +114,7 @@ def _risk_of_cut(context: FixContext, resource_name: str, old_amount: int, new_a
     return risk_of_reduction(old_amount, new_amount)
 
 
-def _node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
+def _node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
     """Suggest a higher pod limit, or the device plugin for a resource that no node advertises."""
     nodes = context.cluster.nodes
 
@@ -133,13 +133,13 @@ def _node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]
             cost_factor = _LOW_POD_LIMIT_COST_FACTOR
         fix_text = f"Raise the kubelet's maxPods on {nodes.names[node_row]} {target}"
         edits = allocatable(node_row, "pods", needed_max_pods)
-        yield (ChangeStep(FixKind.POD_LIMIT, fix_text, edits, node_row=node_row, cost_factor=cost_factor),)
+        yield (CandidateStep(FixKind.POD_LIMIT, fix_text, edits, node_row=node_row, cost_factor=cost_factor),)
     for resource_name, request in context.requests.items():
         if "/" in resource_name and not context.allocatable(resource_name).any():
             node_row = int(node_rows[context.free("cpu")[node_rows].argmax()])
             fix_text = f"Install or repair the device plugin for {resource_name}"
             yield (
-                ChangeStep(
+                CandidateStep(
                     FixKind.DEVICE_PLUGIN, fix_text, allocatable(node_row, resource_name, request), node_row=node_row
                 ),
             )

@@ -10,9 +10,9 @@ from kschedctl.admission.refusal_wording import refusal_wording
 from kschedctl.admission.rejection import RequiredValues
 from kschedctl.causes.base import named
 from kschedctl.causes.stages.base import StageCause
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.suspect import value_text
 from kschedctl.objects.json_patch import pointer, split_pointer
 from kschedctl.objects.phrases import format_names
@@ -51,12 +51,12 @@ class AdmissionDenied(StageCause, frozen=True, kw_only=True):
         blocker = self.reason.blocker
         return blocker.name if blocker and blocker.kind == "Container" else ""
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """Set the values that the rule demands."""
         if values := self.reason.required_values:
             fields = format_names([f"{split_pointer(path)[-1]}: {value_text(value)}" for path, value in values])
             note = "check that the value is right for these pods"
-            yield ChangeStep(FixKind.SETTING, f"Set {fields}", (_pod_patch(values),), consequence=note)
+            yield CandidateStep(FixKind.SETTING, f"Set {fields}", (_pod_patch(values),), consequence=note)
 
 
 class InvalidPod(AdmissionDenied, frozen=True, kw_only=True):
@@ -119,13 +119,13 @@ class MissingReference(AdmissionDenied, frozen=True, kw_only=True):
                 yield Setting(path=pointer("spec", _FIELD_BY_MISSING_KIND[missing.kind]))
             yield Setting(object=named(missing), path="", value="")
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """Create a ServiceAccount. Any other kind needs values that only its owner knows."""
         if (missing := self.reason.blocker) and missing.kind == "ServiceAccount":
             metadata = {"name": missing.name, "namespace": missing.namespace}
             addition = AddObject({"apiVersion": "v1", "kind": missing.kind, "metadata": metadata})
             text = f"Create ServiceAccount {missing.namespace}/{missing.name}"
-            yield ChangeStep(FixKind.NEW_SERVICE_ACCOUNT, text, changes=(addition,))
+            yield CandidateStep(FixKind.NEW_SERVICE_ACCOUNT, text, explicit_changes=(addition,))
 
 
 class PodSecurityViolated(AdmissionDenied, frozen=True, kw_only=True):
@@ -137,7 +137,7 @@ class PodSecurityViolated(AdmissionDenied, frozen=True, kw_only=True):
     )
     is_lasting = True
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """Add the fields that the restricted level demands, or give up the host's namespaces."""
         paths = [setting.path for setting in self.reason.settings if setting.path in _HOST_NAMESPACES]
         # A node agent is there for that access. If the namespace's label comes first, the pods have run with it.
@@ -145,7 +145,7 @@ class PodSecurityViolated(AdmissionDenied, frozen=True, kw_only=True):
             yield _removal_step(paths, f"Otherwise, ask the namespace's owner for {ENFORCE_LABEL}=privileged.")
         if values := self.reason.required_values:
             text = "Set the securityContext that the restricted level requires"
-            yield ChangeStep(FixKind.SECURITY_CONTEXT, text, (_pod_patch(values),))
+            yield CandidateStep(FixKind.SECURITY_CONTEXT, text, (_pod_patch(values),))
 
 
 class PolicyDenied(AdmissionDenied, frozen=True, kw_only=True):
@@ -168,18 +168,18 @@ class PlatformRefuses(StageCause, frozen=True, kw_only=True):
 
     is_typed_by_code = True
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """Remove the fields that the platform refuses."""
         if paths := [setting.path for setting in self.reason.settings]:
             yield _removal_step(paths, "Otherwise, run them on ordinary nodes.")
 
 
-def _removal_step(paths: Sequence[str], otherwise: str) -> ChangeStep:
+def _removal_step(paths: Sequence[str], otherwise: str) -> CandidateStep:
     """Remove fields of the pod, which only the user knows to be unneeded."""
     names = format_names(list(dict.fromkeys(split_pointer(path)[-1] for path in paths)))
     patch = PodPatch(tuple({"op": "remove", "path": path} for path in paths))
     text = f"If the pods can do without, remove {names}"
-    return ChangeStep(FixKind.SETTING, text, (patch,), consequence=otherwise, is_last_resort=True)
+    return CandidateStep(FixKind.SETTING, text, (patch,), consequence=otherwise, is_last_resort=True)
 
 
 def _pod_patch(values: RequiredValues) -> PodPatch:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kschedctl.causes.stages.base import StageCause
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.objects.wording import Wording, describe_command, quotation
@@ -67,12 +67,14 @@ class SchedulerBypassed(StageCause, frozen=True, kw_only=True):
 
     is_typed_by_code = True
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
         for node in filter(None, (setting.value for setting in self.reason.settings)):
             patch = PodPatch((remove_op("spec", "nodeName"), add_op(node, "spec", "nodeSelector", HOSTNAME)))
             text = f"Replace nodeName with the nodeSelector {HOSTNAME}={node}"
-            yield ChangeStep(FixKind.SETTING, text, (patch,), consequence="taints and cordons then apply to the pods")
+            yield CandidateStep(
+                FixKind.SETTING, text, (patch,), consequence="taints and cordons then apply to the pods"
+            )
 
 
 class MultiAttach(StageCause, frozen=True, kw_only=True):

@@ -11,9 +11,9 @@ import numpy.typing as npt
 from msgspec.structs import replace
 
 from kschedctl.causes.near_misses import Vocabulary, near_misses
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
@@ -95,10 +95,10 @@ class FixContext:
         return own_nodes(self.record.pod, self.nodes, self.cluster.objects.find)
 
     @cached_property
-    def _typos(self) -> Steps:
+    def _typos(self) -> CandidateSteps:
         return typo_steps(self.pod, self.session)
 
-    def typo_steps(self, *sections: str) -> Steps:
+    def typo_steps(self, *sections: str) -> CandidateSteps:
         """Return the corrections of all near misses in some fields of the spec, or in any."""
         paths = tuple(f"/spec/{section}" for section in sections or [""])
         return tuple(step for step in self._typos if step.evidence[0].path.startswith(paths))
@@ -234,11 +234,11 @@ class FixContext:
         return np.array(sorted_rows[:max_rows], np.int64)
 
 
-def typo_steps(pod: Pod, session: Session) -> Steps:
+def typo_steps(pod: Pod, session: Session) -> CandidateSteps:
     """Return a step for each value in a pod's spec that names nothing in the cluster, but nearly does."""
     suspects = near_misses(WorkloadKey("Pod", pod.namespace, pod.name), pod.spec, ("spec",), Vocabulary(session))
     return tuple(
-        ChangeStep(FixKind.TYPO, suspect.text, (PodPatch(suspect.operations),), evidence=suspect.evidence)
+        CandidateStep(FixKind.TYPO, suspect.text, (PodPatch(suspect.operations),), evidence=suspect.evidence)
         for suspect in suspects
     )
 

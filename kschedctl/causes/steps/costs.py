@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from heapq import heappop, heappush
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import Steps
 from kschedctl.errors import UsageError
+
+if TYPE_CHECKING:
+    from kschedctl.causes.steps.candidate import CandidateSteps
 
 COSTS: Final[Mapping[str, float]] = {kind.value: kind.cost for kind in FixKind}
 """The relative effort of each kind of fix. A combination costs the sum, plus 1 for each additional change."""
 
 
-def fix_cost(steps: Steps, costs: Mapping[str, float] = COSTS) -> float:
+def fix_cost(steps: CandidateSteps, costs: Mapping[str, float] = COSTS) -> float:
     """Return the cost of a combination of changes."""
     total_cost = sum(costs[step.kind] * step.cost_factor for step in steps)
     return round(total_cost + len(steps) - 1, 2)
@@ -34,7 +36,9 @@ def parse_costs(raw_costs: Any, source_name: str) -> Mapping[str, float]:
     return {**COSTS, **raw_costs}
 
 
-def cheapest_first(candidate_lists: Sequence[Sequence[Steps]], costs: Mapping[str, float]) -> Iterator[Steps]:
+def cheapest_first(
+    candidate_lists: Sequence[Sequence[CandidateSteps]], costs: Mapping[str, float]
+) -> Iterator[CandidateSteps]:
     """Lazily yield every combination of one entry from each part, cheapest first."""
     if not all(candidate_lists):
         return

@@ -1,18 +1,21 @@
-"""One step of a fix. Its trial, its commands and its saved form all come from its changes."""
+"""One step of a fix: an instruction, the changes that carry it out, and their consequences.
+
+For example, the step "Uncordon n6" has the kind `UNCORDON` and the one change `Cordon("n6", False)`. The simulation
+that tests the step, the printed `kubectl uncordon n6` and the entry in a saved `--changes` file are all derived from
+that change, so they cannot disagree.
+
+A proposal for one pod starts out as a `CandidateStep` (see `candidate.py`), and becomes a step later.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any
 
 from msgspec import Struct
-from msgspec.structs import replace
 
-from kschedctl.causes.steps.edits import Edit, ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, StepLoss, Trait
-from kschedctl.objects.json_patch import Operation
-from kschedctl.objects.phrases import as_sentence, lower_first
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.workloads.workload import WorkloadKey
 
 if TYPE_CHECKING:
@@ -20,98 +23,88 @@ if TYPE_CHECKING:
     from kschedctl.whatif.changes.changes import Change
 
 
-class ChangeStep(Struct, frozen=True):
-    """Changes that are made for one reason.
+class StepDescription(Struct, frozen=True, kw_only=True):
+    """What a user needs to know about a step or a candidate: what to do, why, and with which consequences.
 
     Attributes:
-        kind: What sort of step it is.
-        text: An instruction, such as `Uncordon n6`. Empty if it only adds nodes.
-        edits: What it does to one pod and the objects around it. Without `changes`, those are derived from these.
-        changes: All that it does, as `--changes` would.
-        risk: Its risk, if that differs from its kind's.
-        consequence: What to expect, if that differs from its kind's.
-        loss: The data or service that it gives up, unless `text` says so. Reports state it first.
-        harms: What its trial shows that it costs.
-        is_assumed: Whether its trial takes something for granted that the input puts in doubt.
-        is_last_resort: Whether it is offered only because nothing safer passes.
-        evidence: What shows that the settings which it changes are at fault.
-        subject: What it changes, if that is one object.
-        workloads: Those that it changes, which must get their pods for it to be worth its trade-off.
-        places: The workloads in which to make it, if `text` does not say so.
-        change_in: The owner, Helm release or GitOps source that would undo a direct change.
-        scaled: The workload that gets more replicas, if any.
-        is_manual: Whether only the user knows a value, so that there is no command.
-        manual: The single changes that have no command.
-        parts: The steps for one pod that it makes in that pod's workload.
-        cost_factor: A multiplier for its cost.
-        dedup_key: Only the cheapest fix of each topic is reported. Defaults to the text.
-        node_row: The only node that it can help, if there is just one.
-        fits_on: Where the pod then fits, if its cause has tried that.
-        with_node_count: Returns the same step for another number of nodes.
+        kind: The kind of fix, which supplies the default risk and consequence.
+        text: An instruction, such as `Uncordon n6`. A step that only adds nodes may have none, because the report
+            sums up all new nodes in one instruction.
+        risk: The risk, if it differs from the kind's.
+        consequence: What to expect, if it differs from the kind's consequence.
+        loss: The data or service that the step gives up, unless `text` says so. Reports state the loss first.
+        harms: The side effects that a simulation of the step has shown.
+        is_assumed: Whether that simulation takes something for granted that the input puts in doubt.
+        is_last_resort: Whether the step should be offered only if nothing safer works.
+        is_manual: Whether the step has no command, for example because only the user knows the right value.
+        evidence: The settings that the step corrects, with what shows that they are at fault.
+        workloads: The workloads that must get their pods for the step to be worth its trade-off.
+        change_in: The owner, Helm release or GitOps source that would undo a change made with kubectl.
     """
 
     kind: FixKind
     text: str = ""
-    edits: tuple[Edit, ...] = ()
-    changes: tuple[Change, ...] = ()
     risk: Risk | None = None
     consequence: str = ""
     loss: StepLoss | None = None
     harms: frozenset[Harm] = frozenset()
     is_assumed: bool = False
     is_last_resort: bool = False
-    evidence: tuple[SuspectField, ...] = ()
-    subject: str = ""
-    workloads: frozenset[WorkloadKey] = frozenset()
-    places: tuple[str, ...] = ()
-    change_in: str = ""
-    scaled: WorkloadKey | None = None
     is_manual: bool = False
-    manual: tuple[Change, ...] = ()
-    parts: tuple[ChangeStep, ...] = ()
-    cost_factor: float = 1.0
-    dedup_key: str = ""
-    node_row: int | None = None
-    fits_on: str = ""
-    with_node_count: Callable[[int], ChangeStep] | None = None
+    evidence: tuple[SuspectField, ...] = ()
+    workloads: frozenset[WorkloadKey] = frozenset()
+    change_in: str = ""
 
     @property
     def effect(self) -> str:
-        """What to expect from it, in whole sentences."""
+        """The step's own consequence, or else that of its kind, in whole sentences."""
         return as_sentence(self.consequence or self.kind.consequence)
 
     @property
     def needs_person(self) -> bool:
-        """Whether no command can make it."""
+        """Whether the user must carry out the step without a command."""
         return self.is_manual or Trait.MANUAL in self.kind.traits
 
+    def description_fields(self) -> dict[str, Any]:
+        """Return the fields that steps and candidates share, as keyword arguments for building one from the other."""
+        return {name: getattr(self, name) for name in StepDescription.__struct_fields__}
+
+
+class ChangeStep(StepDescription, frozen=True):
+    """Changes that are made for one reason.
+
+    Attributes:
+        changes: All that the step does, as `--changes` would do it.
+        manual_changes: The changes among `changes` for which no command may be printed.
+        subject: What the step changes, if that is one object, such as `PodDisruptionBudget shop/web`.
+        places: The workloads in which to make the changes, if `text` does not name them.
+        scaled: The workload that gets more replicas, if any.
+        substeps: The instructions that `text` joins, as in "Tolerate ... and lower the cpu request". Only a step that
+            comes from the search for one pod has them.
+    """
+
+    # These two fields are repeated so that they can be passed by position.
+    kind: FixKind
+    text: str = ""
+    changes: tuple[Change, ...] = ()
+    manual_changes: tuple[Change, ...] = ()
+    subject: str = ""
+    places: tuple[str, ...] = ()
+    scaled: WorkloadKey | None = None
+    substeps: tuple[StepDescription, ...] = ()
+
+    @property
+    def instructions(self) -> tuple[StepDescription, ...]:
+        """The single instructions of the step: its substeps, or else the step itself."""
+        return self.substeps or (self,)
+
     def replaces(self, earlier: ChangeStep) -> bool:
-        """Return whether it raises a limit again, so that the earlier step has no effect left."""
-        is_limit = self.kind in (FixKind.QUOTA, FixKind.POOL_LIMIT)
-        return is_limit and (self.kind, self.subject) == (earlier.kind, earlier.subject)
+        """Return whether this step raises the same quota or pool limit as an earlier one, which is then redundant."""
+        raises_limit = self.kind in (FixKind.QUOTA, FixKind.POOL_LIMIT)
+        return raises_limit and self.kind == earlier.kind and self.subject == earlier.subject
 
 
 Steps = tuple[ChangeStep, ...]
-
-
-class LastResort(Struct, frozen=True):
-    """Disruptive `kinds` of fix that are right on a `condition` which only the user can check."""
-
-    kinds: tuple[FixKind, ...]
-    condition: str
-
-    def offered(self, step: ChangeStep) -> ChangeStep:
-        """Return a step with the condition in its instruction."""
-        text = f"If {self.condition}, {lower_first(step.text)}"
-        return replace(step, text=text, risk=Risk.TRADE_OFF, is_last_resort=True)
-
-
-def patch_step(
-    kind: FixKind, text: str, target: NamedObject, operation: Operation, consequence: str = ""
-) -> ChangeStep:
-    """Return the step that sets or removes one field."""
-    edit = ObjectPatch(Reference(target.kind, target.namespace or "", target.name), (operation,))
-    return ChangeStep(kind, text, (edit,), consequence=consequence)
 
 
 def changes_of(steps: Iterable[ChangeStep]) -> list[Change]:
@@ -119,11 +112,11 @@ def changes_of(steps: Iterable[ChangeStep]) -> list[Change]:
     return [change for step in steps for change in step.changes]
 
 
-def highest_risk(steps: Iterable[ChangeStep]) -> Risk:
-    """Return the highest risk among some steps. One that does harm is never safe."""
-    return max(max(step.risk or step.kind.risk, Risk.TRADE_OFF if step.harms else Risk.SAFE) for step in steps)
-
-
-def pod_patches(steps: Steps) -> list[list[Operation]]:
-    """Return the patches of the pod itself, in order."""
-    return [list(edit.operations) for step in steps for edit in step.edits if isinstance(edit, PodPatch)]
+def highest_risk(steps: Iterable[StepDescription]) -> Risk:
+    """Return the highest risk among one or more steps. A step with a known harm is at least a trade-off."""
+    risks = []
+    for step in steps:
+        risks.append(step.risk or step.kind.risk)
+        if step.harms:
+            risks.append(Risk.TRADE_OFF)
+    return max(risks)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.storage import CsiNode
 from kschedctl.scheduler.cache.arrays import Ints
@@ -19,7 +19,7 @@ _INCREMENTS: Final = (1, 2, 4)
 _PLUGIN: Final = NodeVolumeLimits.spec.name
 
 
-def attach_limit_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
+def attach_limit_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
     """Raise a node's limits to what the pod needs."""
     plugin = context.framework.plugin(_PLUGIN)
     assert isinstance(plugin, NodeVolumeLimits)
@@ -38,13 +38,13 @@ def attach_limit_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
 
 def _raise_limits(
     csi_node: CsiNode, node_row: int, needed_by_driver: Mapping[str, int], increment: int
-) -> Iterator[ChangeStep]:
+) -> Iterator[CandidateStep]:
     for driver_index, driver in enumerate(csi_node.spec.drivers):
         current_limit = driver.allocatable.count if driver.allocatable else None
         if current_limit is not None and (increment or driver.name in needed_by_driver):
             new_limit = needed_by_driver.get(driver.name, current_limit + increment)
             operation = add_op(new_limit, "spec", "drivers", driver_index, "allocatable", "count")
-            yield ChangeStep(
+            yield CandidateStep(
                 FixKind.VOLUME_LIMIT,
                 f"Raise the {driver.name} attach limit on {csi_node.name} from {current_limit} to {new_limit}",
                 (ObjectPatch(Reference("CSINode", "", csi_node.name), (operation,)),),

@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from kschedctl.causes.base import BlockCause, ComparisonCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import kubectl_command
+from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node import Node
 from kschedctl.objects.report_object import NamedObject
@@ -180,12 +180,12 @@ class NoCapacityPublished(ComparisonCause, frozen=True, kw_only=True):
         """See `BlockCause.hint_commands`."""
         return [kubectl_command("get", "csistoragecapacities", "-A")]
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
         if self.owner and not self.publishes_any:
             text = f"Set storageCapacity: false in CSIDriver {self.owner.name}, unless it is meant to publish capacity"
             price = "The scheduler then ignores the driver's capacity."
-            yield patch_step(FixKind.SETTING, text, self.owner, add_op(False, "spec", "storageCapacity"), price)
+            yield patch_candidate(FixKind.SETTING, text, self.owner, add_op(False, "spec", "storageCapacity"), price)
 
 
 def storage_capacity(facts: PodFacts) -> BlockCause | None:

@@ -10,10 +10,10 @@ from string import ascii_letters
 from typing import Final
 
 from kschedctl.causes.naming import alternatives
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import Operation, remove_op, replace_op
 from kschedctl.objects.node import Node
 from kschedctl.objects.quantity import parse_quantity
@@ -30,7 +30,7 @@ _MAX_GROWTH: Final = 2
 _RECREATION: Final = "That recreates the PV with reclaim policy Retain."
 
 
-def pv_corrections(context: FixContext, claim: PersistentVolumeClaim) -> Iterator[ChangeStep]:
+def pv_corrections(context: FixContext, claim: PersistentVolumeClaim) -> Iterator[CandidateStep]:
     """Yield the corrections. Those that could harm data need a PVC that selects the PV by label."""
     objects = context.cluster.objects
     for volume in static_volumes(claim_class_name(claim), objects)[:_MAX_VOLUMES]:
@@ -57,7 +57,7 @@ def pv_corrections(context: FixContext, claim: PersistentVolumeClaim) -> Iterato
             yield _step(volume, text, replace_op("Filesystem", "spec", "volumeMode"), note)
 
 
-def _correct_capacity(volume: PersistentVolume, claim: PersistentVolumeClaim) -> Iterator[ChangeStep]:
+def _correct_capacity(volume: PersistentVolume, claim: PersistentVolumeClaim) -> Iterator[CandidateStep]:
     requested = requested_storage(claim)
     path = ("spec", "capacity", "storage")
     note = "Kubernetes does not check the size of the disk."
@@ -95,7 +95,7 @@ def _size_in_intended_unit(volume: PersistentVolume, requested_bytes: int) -> st
     return next((size for size in sizes if requested_bytes <= parse_quantity(size).value() <= max_bytes), "")
 
 
-def _correct_affinity_key(volume: PersistentVolume, nodes: Sequence[Node]) -> Iterator[ChangeStep]:
+def _correct_affinity_key(volume: PersistentVolume, nodes: Sequence[Node]) -> Iterator[CandidateStep]:
     """Use the hostname label if a nodeAffinity has hostnames as the values of another one."""
     required = volume.spec.node_affinity.required if volume.spec.node_affinity else None
     for term_index, term in enumerate(required.node_selector_terms if required else ()):
@@ -114,6 +114,6 @@ def _correct_affinity_key(volume: PersistentVolume, nodes: Sequence[Node]) -> It
 
 def _step(
     volume: PersistentVolume, text: str, operation: Operation, consequence: str = "", cost_factor: float = 0.8
-) -> ChangeStep:
+) -> CandidateStep:
     edit = ObjectPatch(Reference("PersistentVolume", "", volume.name), (operation,))
-    return ChangeStep(FixKind.CLAIM, text, (edit,), consequence=consequence, cost_factor=cost_factor)
+    return CandidateStep(FixKind.CLAIM, text, (edit,), consequence=consequence, cost_factor=cost_factor)

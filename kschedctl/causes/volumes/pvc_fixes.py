@@ -10,9 +10,9 @@ import numpy as np
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.costs import COSTS, cheapest_first
-from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.volumes.unusable_pvc_fixes import (
     delete_conflicting_claim,
     missing_claim_fixes,
@@ -30,10 +30,10 @@ _MAX_SETS: Final = 4
 _PLUGINS: Final = frozenset({"VolumeBinding", "VolumeZone", "VolumeRestrictions"})
 
 
-def pvc_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
+def pvc_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
     """Fix every unusable PVC, and then those that rule out some nodes."""
-    unusable_fixes = dict[ClaimUse, list[Steps]]()
-    other_fixes = dict[ClaimUse, list[Steps]]()
+    unusable_fixes = dict[ClaimUse, list[CandidateSteps]]()
+    other_fixes = dict[ClaimUse, list[CandidateSteps]]()
     for claim_use in claim_uses(context.pod):
         is_broken, fixes = _fixes_for(context, claim_use, node_rows)
         (unusable_fixes if is_broken else other_fixes)[claim_use] = [
@@ -75,7 +75,9 @@ def _rejected_nodes(context: FixContext, claim_use: ClaimUse) -> Mask:
         return context.rejected_nodes(pod_record, _PLUGINS)
 
 
-def _fixes_for(context: FixContext, claim_use: ClaimUse, node_rows: Ints) -> tuple[bool, Iterator[ChangeStep | Steps]]:
+def _fixes_for(
+    context: FixContext, claim_use: ClaimUse, node_rows: Ints
+) -> tuple[bool, Iterator[CandidateStep | CandidateSteps]]:
     """Return whether a PVC is unusable on every node, and its candidate fixes."""
     catalog = ClusterStorage.of(context.cluster).catalog
     claim = catalog.claims.get(claim_use.key)

@@ -7,10 +7,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import DEFAULT_CLASS_ANNOTATION
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.storage import (
@@ -84,7 +84,7 @@ def claim_name_patch(context: FixContext, claim_use: ClaimUse, claim: str) -> Po
     return PodPatch((add_op(claim, "spec", "volumes", index, "persistentVolumeClaim", "claimName"),))
 
 
-def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> ChangeStep:
+def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> CandidateStep:
     """Create a StorageClass. There is a command only if the PVs of that class show its provisioner."""
     volumes = (volume.spec for volume in catalog.volumes.values() if volume.spec.storage_class_name == class_name)
     drivers = {spec.csi.driver for spec in volumes if spec.csi}
@@ -100,7 +100,7 @@ def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> Chang
         volume_binding_mode=WAIT_FOR_FIRST_CONSUMER,
     )
     if known_driver:
-        return ChangeStep(
+        return CandidateStep(
             FixKind.NEW_CLASS,
             f"Create StorageClass {class_name} with provisioner {known_driver}, which its PVs use",
             (ObjectCreation((storage_class,)),),
@@ -111,7 +111,7 @@ def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> Chang
     provisioner_step = "Install a CSI driver as its provisioner if the cluster has none"
     if working_classes := provisioning_classes(catalog):
         provisioner_step = f"Copy the provisioner and parameters of StorageClass {working_classes[0].name}"
-    return ChangeStep(
+    return CandidateStep(
         FixKind.NEW_CLASS,
         f"Create StorageClass {class_name}",
         (ObjectCreation((storage_class,)),),

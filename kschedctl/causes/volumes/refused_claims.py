@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.scheduler.cache.object_store import ObjectStore
@@ -78,13 +78,13 @@ class ProvisionerRefuses(BlockCause, frozen=True, kw_only=True):
             f"or ReadWriteOnce if one node is enough. {recreation}"
         )
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`. The class of a PV can be changed, unlike that of a PVC."""
         volume = self._volume_of_other_class
         if volume and self.claim.spec.selector and not volume_class_name(volume):
             text = f"Set storageClassName: {self.storage_class.name} in PV {volume.name}"
             operation = add_op(self.storage_class.name, "spec", "storageClassName")
-            yield patch_step(
+            yield patch_candidate(
                 FixKind.CLAIM, text, named(volume), operation, "Any unbound PVC of that class can then bind it."
             )
 

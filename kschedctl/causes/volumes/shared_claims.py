@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from kschedctl.causes.base import ComparisonCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin
 from kschedctl.causes.naming import title
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_op
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -36,7 +36,7 @@ class SharedClaim(ComparisonCause, frozen=True, kw_only=True):
     user: WorkloadKey
     place: str
     obstacle: str
-    colocation: ChangeStep | None = None
+    colocation: CandidateStep | None = None
 
     def text(self) -> str:
         """See `BlockCause.text`."""
@@ -55,7 +55,7 @@ class SharedClaim(ComparisonCause, frozen=True, kw_only=True):
         """See `BlockCause.alternative`."""
         return self.hint()
 
-    def candidates(self) -> Iterator[ChangeStep]:
+    def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
         if self.colocation:
             yield self.colocation
@@ -88,7 +88,7 @@ def shared_claim(attempt: FailedAttempt) -> SharedClaim | None:
     return None
 
 
-def _colocation_step(attempt: FailedAttempt, other_pod: PodRecord) -> ChangeStep | None:
+def _colocation_step(attempt: FailedAttempt, other_pod: PodRecord) -> CandidateStep | None:
     """Return the step that adopts the other pod's nodeSelector value, if both pods select by the same label."""
     key = attempt.main.cause.key
     own_value = (attempt.spec.node_selector or {}).get(key)
@@ -98,7 +98,7 @@ def _colocation_step(attempt: FailedAttempt, other_pod: PodRecord) -> ChangeStep
     # On another platform or GPU, the pod would be scheduled, but might not run.
     if key.endswith(("/os", "/arch")) or names_accelerator(key):
         return None
-    return ChangeStep(
+    return CandidateStep(
         FixKind.SELECTOR_RELAX,
         f"Change the nodeSelector to {key}={other_value}",
         (PodPatch((add_op(other_value, "spec", "nodeSelector", key),)),),

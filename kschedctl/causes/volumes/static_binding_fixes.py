@@ -7,10 +7,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, ObjectPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk, risk_of_reduction
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.suspect import value_text
 from kschedctl.causes.volumes.claim_sources import ClaimSource
 from kschedctl.causes.volumes.pv_corrections import is_oversized_for, pv_corrections
@@ -44,7 +44,7 @@ _WORDS_FOR_VOLUME: Final = frozenset({"disk", "local", "pv", "vol", "volume"})
 
 def volume_match_fixes(
     context: FixContext, claim: PersistentVolumeClaim, claim_source: ClaimSource, node_rows: Ints
-) -> Iterator[ChangeStep]:
+) -> Iterator[CandidateStep]:
     """Yield fixes that keep the PVC's StorageClass."""
     class_name = claim_class_name(claim)
     class_volumes = [
@@ -95,12 +95,12 @@ def selected_volumes(context: FixContext, claim: PersistentVolumeClaim) -> list[
     ]
 
 
-def _match_volume(context: FixContext, claim: PersistentVolumeClaim, source: ClaimSource) -> Iterator[ChangeStep]:
+def _match_volume(context: FixContext, claim: PersistentVolumeClaim, source: ClaimSource) -> Iterator[CandidateStep]:
     """Give the PVC the mode of an available volume that differs from it in no other way."""
     for miss in near_misses(claim, context.cluster.objects, _MAX_VOLUMES):
         if miss.field in ("accessModes", "volumeMode") and miss.volume.spec.claim_ref is None:
             value = to_document(miss.volume)["spec"].get(miss.field, "Filesystem")
-            yield ChangeStep(
+            yield CandidateStep(
                 FixKind.CLAIM,
                 f"Set {miss.field}: {value_text(value)} in {source.label}, as PV {miss.volume.name} has",
                 source.edits((replace_op if miss.field == "accessModes" else add_op)(value, "spec", miss.field)),
@@ -122,13 +122,13 @@ def _is_released(context: FixContext, volume: PersistentVolume) -> bool:
     return pvc is None or bool(claim_ref.uid and pvc.metadata.uid and claim_ref.uid != pvc.metadata.uid)
 
 
-def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> ChangeStep:
+def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> CandidateStep:
     volume_reference = Reference("PersistentVolume", "", volume.name)
     operation = remove_op("spec", "claimRef")
     mark_available_op = add_with_parents(to_document(volume), "Available", "status", "phase")
     claim_ref = volume.spec.claim_ref
     is_same_claim = claim_ref is not None and claim_ref.namespace == claim.namespace and claim_ref.name == claim.name
-    return ChangeStep(
+    return CandidateStep(
         FixKind.CLAIM,
         f"Clear the claimRef of released PersistentVolume {volume.name}",
         (
@@ -140,12 +140,12 @@ def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> 
     )
 
 
-def _label_volume(volume: PersistentVolume, missing_labels: Mapping[str, str]) -> ChangeStep:
+def _label_volume(volume: PersistentVolume, missing_labels: Mapping[str, str]) -> CandidateStep:
     edit = ObjectPatch(Reference("PersistentVolume", "", volume.name), add_labels(volume, missing_labels))
     label_pairs = [f"{key}={value}" for key, value in missing_labels.items()]
     fix_text = f"Label PersistentVolume {volume.name} with {' and '.join(label_pairs)}"
     note = "That volume may be meant for another workload."
-    return ChangeStep(FixKind.CLAIM, fix_text, (edit,), cost_factor=0.9, risk=Risk.DISRUPTIVE, consequence=note)
+    return CandidateStep(FixKind.CLAIM, fix_text, (edit,), cost_factor=0.9, risk=Risk.DISRUPTIVE, consequence=note)
 
 
 def is_made_for(context: FixContext, volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
@@ -177,14 +177,14 @@ def _has_word(name: str, word: str) -> bool:
 
 def _match_labels(
     volume: PersistentVolume, missing_labels: Mapping[str, str], claim: PersistentVolumeClaim, source: ClaimSource
-) -> ChangeStep:
+) -> CandidateStep:
     """Label the PV of a PVC. If the PV's labels agree with its name, correct the selector instead."""
     note = "First check that the data on that PV is meant for this workload."
     labels = {key: volume.metadata.labels.get(key, "") for key in missing_labels}
     if source.template or not all(_has_word(volume.name, value) for value in labels.values()):
         return replace(_label_volume(volume, missing_labels), risk=None, consequence=note)
     pairs = " and ".join(f"{key}={value}" for key, value in labels.items())
-    return ChangeStep(
+    return CandidateStep(
         FixKind.CLAIM,
         f"Change the selector of PVC {claim.name} to {pairs}, as PV {volume.name} has",
         source.edits(*(add_op(value, "spec", "selector", "matchLabels", key) for key, value in labels.items())),
@@ -197,7 +197,7 @@ def _shrink_claim(
     claim: PersistentVolumeClaim,
     claim_source: ClaimSource,
     class_volumes: Sequence[PersistentVolume],
-) -> Iterator[ChangeStep]:
+) -> Iterator[CandidateStep]:
     """Shrink the PVC to an available volume or to the provisioner's capacity."""
     requested_bytes = storage_bytes(claim.spec.resources.requests)
     class_name = claim_class_name(claim)
@@ -216,7 +216,7 @@ def _shrink_claim(
         is_selected = size_bytes in selected_sizes
         condition = ", if that is enough for its data" if is_selected else ""
         operation = add_op(size_text_by_bytes[size_bytes], "spec", "resources", "requests", "storage")
-        yield ChangeStep(
+        yield CandidateStep(
             FixKind.CLAIM,
             f"Lower the size of {claim_source.label} to {size_text_by_bytes[size_bytes]}{condition}",
             claim_source.edits(operation),
@@ -228,7 +228,7 @@ def _shrink_claim(
 
 def _create_local_volume(
     context: FixContext, claim: PersistentVolumeClaim, labels: dict[str, str], node_rows: Ints
-) -> Iterator[ChangeStep]:
+) -> Iterator[CandidateStep]:
     """Create a local PersistentVolume on one of the closest nodes. Its path is one that no other PVC would get."""
     path = f"/mnt/local-pvs/{claim.namespace}/{claim.name}"
     volumes = context.cluster.objects.all(PersistentVolume).values()
@@ -257,7 +257,7 @@ def _create_local_volume(
         # Only the user knows the path of a block device.
         is_manual = is_path_taken or claim.spec.volume_mode == "Block"
         labels_suffix = "".join(f" and label {key}={value}" for key, value in labels.items())
-        yield ChangeStep(
+        yield CandidateStep(
             FixKind.NEW_VOLUME,
             f"Create a {requested_storage} local PersistentVolume on {node.name} "
             f"with StorageClass {claim_class_name(claim)}" + labels_suffix,

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, ObjectReplacement, PodPatch
 from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
-from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.volumes.claim_sources import claim_from_stateful_set, is_stateful_set_claim
 from kschedctl.causes.volumes.pvc_helpers import (
     create_storage_class_step,
@@ -31,7 +31,7 @@ from kschedctl.workloads.generated_claims import ephemeral_claim
 
 def missing_claim_fixes(
     context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog
-) -> Iterator[ChangeStep | Steps]:
+) -> Iterator[CandidateStep | CandidateSteps]:
     """Create a missing PVC, or correct its name."""
     is_from_stateful_set = is_stateful_set_claim(context, claim_use.key.name)
     if is_from_stateful_set and (template_claim := claim_from_stateful_set(context, claim_use.key.name)) is not None:
@@ -46,7 +46,7 @@ def missing_claim_fixes(
         consequence += " If the PVC was deleted on purpose, delete the Job or recreate it without that volume."
     for storage_class in provisioning_classes(catalog):
         claim = new_claim(claim_use.key.namespace, claim_use.key.name, storage_class.name, None)
-        yield ChangeStep(
+        yield CandidateStep(
             FixKind.CLAIM,
             f"{instruction} PVC {claim.name} with StorageClass {storage_class.name}",
             (ObjectCreation((claim,)), *provisioning_effects(claim, storage_class)),
@@ -62,13 +62,13 @@ def missing_claim_fixes(
         )
         yield (
             step,
-            ChangeStep(FixKind.CLAIM, f"Create PVC {claim.name}", (ObjectCreation((claim,)),), consequence=note),
+            CandidateStep(FixKind.CLAIM, f"Create PVC {claim.name}", (ObjectCreation((claim,)),), consequence=note),
         )
     if not is_from_stateful_set:
         yield from context.typo_steps(f"volumes/{volume_index(context, claim_use)}/")
 
 
-def _claim_free_volume(context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog) -> Iterator[ChangeStep]:
+def _claim_free_volume(context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog) -> Iterator[CandidateStep]:
     """Create a missing PVC for the free PV that is named after it, and that labels can select."""
     claim = new_claim(claim_use.key.namespace, claim_use.key.name, "", None)
     namesakes = (volume for volume in catalog.volumes.values() if claim.name in volume.name)
@@ -84,7 +84,7 @@ def _claim_free_volume(context: FixContext, claim_use: ClaimUse, catalog: Storag
         resources=VolumeResourceRequirements(requests=volume.spec.capacity),
         storage_class_name=volume.spec.storage_class_name,
     )
-    yield ChangeStep(
+    yield CandidateStep(
         FixKind.CLAIM,
         f"Create PVC {claim.name} for the free PV {volume.name}",
         (ObjectCreation((replace(claim, spec=spec),)),),
@@ -94,7 +94,9 @@ def _claim_free_volume(context: FixContext, claim_use: ClaimUse, catalog: Storag
     )
 
 
-def missing_ephemeral_fixes(context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog) -> Iterator[ChangeStep]:
+def missing_ephemeral_fixes(
+    context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog
+) -> Iterator[CandidateStep]:
     """Wait for an ephemeral volume's PVC, or change its StorageClass."""
     if (claim := _claim_from_template(context, claim_use)) is None:
         return
@@ -107,13 +109,13 @@ def missing_ephemeral_fixes(context: FixContext, claim_use: ClaimUse, catalog: S
         edited_claim = replace(claim, spec=replace(claim.spec, storage_class_name=storage_class.name))
         edits = (PodPatch((add_op(storage_class.name, *path),)), ControllerEffect(ObjectCreation((edited_claim,))))
         fix_text = f"Use StorageClass {storage_class.name} for volume {claim_use.volume}"
-        yield ChangeStep(FixKind.STORAGE_CLASS, fix_text, edits, dedup_key=f"class of {claim_use.volume}")
+        yield CandidateStep(FixKind.STORAGE_CLASS, fix_text, edits, dedup_key=f"class of {claim_use.volume}")
 
 
-def _wait_for_claim(claim: PersistentVolumeClaim, controller_name: str) -> ChangeStep:
+def _wait_for_claim(claim: PersistentVolumeClaim, controller_name: str) -> CandidateStep:
     note = f"The {controller_name} controller creates it."
     dedup_key = f"claim {claim.name}"
-    return ChangeStep(
+    return CandidateStep(
         FixKind.WAIT, f"Wait for PVC {claim.name}", (ObjectCreation((claim,)),), consequence=note, dedup_key=dedup_key
     )
 
@@ -129,15 +131,15 @@ def _claim_from_template(context: FixContext, claim_use: ClaimUse) -> Persistent
 
 def delete_conflicting_claim(
     context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim, reason: str
-) -> Iterator[ChangeStep]:
+) -> Iterator[CandidateStep]:
     """Delete a PVC whose name conflicts with the pod's ephemeral volume."""
     replacement_claim = _claim_from_template(context, claim_use)
     if replacement_claim is not None:
-        yield ChangeStep(
+        yield CandidateStep(
             FixKind.CLAIM,
             f"Delete the conflicting PVC {claim.name}",
             (ObjectReplacement(replacement_claim),),
-            changes=(delete_claim(claim),),
+            explicit_changes=(delete_claim(claim),),
             consequence=f"{reason}. To keep its data, rename the pod or the volume instead.",
             loss=StepLoss.DATA,
             risk=Risk.DISRUPTIVE,
@@ -147,17 +149,17 @@ def delete_conflicting_claim(
 
 def recreate_claim(
     claim_use: ClaimUse, claim: PersistentVolumeClaim, catalog: StorageCatalog, reason: str
-) -> Iterator[ChangeStep]:
+) -> Iterator[CandidateStep]:
     """Recreate an unusable PVC under the same name."""
     for storage_class in provisioning_classes(catalog, claim_class_name(claim)):
         if claim_use.ephemeral and storage_class.name != claim_class_name(claim):
             continue
         replacement_claim = new_claim(claim.namespace, claim.name, storage_class.name, claim)
-        yield ChangeStep(
+        yield CandidateStep(
             FixKind.CLAIM,
             f"Recreate PVC {claim.name} with StorageClass {storage_class.name}",
             (ObjectReplacement(replacement_claim),),
-            changes=(delete_claim(claim),) if claim_use.ephemeral else (),  # its controller recreates it
+            explicit_changes=(delete_claim(claim),) if claim_use.ephemeral else (),  # its controller recreates it
             consequence=f"{reason}, and the new volume starts empty",
             risk=Risk.DISRUPTIVE,
             dedup_key=f"claim {claim.name}",

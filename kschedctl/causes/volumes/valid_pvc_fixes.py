@@ -8,10 +8,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.near_misses import closest_value
+from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectCreation, ObjectPatch, ObjectReplacement, Reference
 from kschedctl.causes.steps.kinds import FixKind, StepLoss
-from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.volumes.claim_sources import (
     ClaimSource,
     claim_from_stateful_set,
@@ -46,7 +46,7 @@ _CLASS_NOTE: Final = "That recreates the unbound PVC on different storage."
 
 def valid_claim_fixes(
     context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim, node_rows: Ints, catalog: StorageCatalog
-) -> Iterator[ChangeStep]:
+) -> Iterator[CandidateStep]:
     """Change a PVC's class or size, provide a volume for it, or replace it."""
     claim_source = volume_claim_source(context, claim_use, claim)
     if not claim.spec.volume_name:
@@ -67,7 +67,7 @@ def valid_claim_fixes(
             empty_claim = new_claim(claim.namespace, f"{claim.name}-new", storage_class.name, claim)
             fix_text = f"Replace PVC {claim.name} with an empty one of StorageClass {storage_class.name}"
             edits = ObjectCreation((empty_claim,)), claim_name_patch(context, claim_use, empty_claim.name)
-            yield ChangeStep(FixKind.NEW_CLAIM, fix_text, edits, loss=StepLoss.DATA)
+            yield CandidateStep(FixKind.NEW_CLAIM, fix_text, edits, loss=StepLoss.DATA)
     elif claim_source.template is None and not _is_used_by_other_pods(context, claim_use):
         step = delete_claim_and_data(context, claim)
         own_class = catalog.classes.get(claim_class_name(claim))
@@ -83,7 +83,7 @@ def _lacks_driver(context: FixContext, storage_class: StorageClass, node_rows: I
     return bool(hosts) and hosts.isdisjoint(context.cluster.nodes.names[row] for row in node_rows.tolist())
 
 
-def _after_waiting_class(step: ChangeStep, storage_class: StorageClass) -> ChangeStep:
+def _after_waiting_class(step: CandidateStep, storage_class: StorageClass) -> CandidateStep:
     """Recreate an Immediate StorageClass first, or the new volume may be as far from the pod as the old one."""
     if storage_class.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER or storage_class.provisioner == NO_PROVISIONER:
         return step
@@ -94,7 +94,7 @@ def _after_waiting_class(step: ChangeStep, storage_class: StorageClass) -> Chang
         text=f"Recreate {target} with {WAIT_FOR_FIRST_CONSUMER}, then {lower_first(step.text)}",
         loss=StepLoss.DATA,
         edits=(ObjectPatch(target, operations), *step.edits),
-        changes=(JsonPatch(target.path, operations), *step.changes),
+        explicit_changes=(JsonPatch(target.path, operations), *step.explicit_changes),
     )
 
 
@@ -103,9 +103,11 @@ def _is_used_by_other_pods(context: FixContext, claim_use: ClaimUse) -> bool:
     return any(context.cluster.pods.records[pod_id].full_name != context.record.full_name for pod_id in user_ids)
 
 
-def _change_class(claim: PersistentVolumeClaim, claim_source: ClaimSource, storage_class: StorageClass) -> ChangeStep:
+def _change_class(
+    claim: PersistentVolumeClaim, claim_source: ClaimSource, storage_class: StorageClass
+) -> CandidateStep:
     operation = add_with_parents(to_document(claim), storage_class.name, "spec", "storageClassName")
-    return ChangeStep(
+    return CandidateStep(
         FixKind.STORAGE_CLASS,
         f"Use StorageClass {storage_class.name} for {claim_source.label}",
         (*claim_source.edits(operation), *provisioning_effects(claim, storage_class)),
@@ -114,7 +116,7 @@ def _change_class(claim: PersistentVolumeClaim, claim_source: ClaimSource, stora
     )
 
 
-def delete_claim_and_data(context: FixContext, claim: PersistentVolumeClaim) -> ChangeStep:
+def delete_claim_and_data(context: FixContext, claim: PersistentVolumeClaim) -> CandidateStep:
     """Delete a bound PVC and its pending pod, so that the StatefulSet recreates both."""
     pod = Reference("Pod", claim.namespace, context.pod.name)
     recreated_claim = claim_from_stateful_set(context, claim.name) or replace(
@@ -123,11 +125,11 @@ def delete_claim_and_data(context: FixContext, claim: PersistentVolumeClaim) -> 
         spec=replace(claim.spec, volume_name=""),
         status=PersistentVolumeClaimStatus(phase="Pending"),
     )
-    return ChangeStep(
+    return CandidateStep(
         FixKind.DATA_LOSS,
         f"Delete PVC {claim.name} and its data",
         (ObjectReplacement(recreated_claim),),
-        changes=(delete_claim(claim), Delete(pod.path)),
+        explicit_changes=(delete_claim(claim), Delete(pod.path)),
         consequence=f"The replica starts empty, and PV {claim.spec.volume_name} is deleted "
         f"unless its reclaim policy is Retain.",
         dedup_key=f"claim {claim.name}",

@@ -51,13 +51,15 @@ def fix_report(fix: Fix) -> FixReport:
     steps: list[RemedyChange] = []
     changes: list[FixChange] = []
     corrections: list[Correction] = []
-    for part in fix.parts or [fix]:
-        definitions = part.definitions
+    for single_fix in fix.combined_fixes or [fix]:
+        definitions = single_fix.definitions
         assert definitions is not None
-        steps += _step_reports(part, definitions)
-        if part.scope != "workload" or definitions.can_make(part.changes):
-            changes += (change for step in part.steps for change in _change_reports(step, definitions))
-            corrections += (correction for step in part.steps for correction in _corrections(step, part, definitions))
+        steps += _step_reports(single_fix, definitions)
+        if single_fix.scope != "workload" or definitions.can_make(single_fix.changes):
+            changes += (change for step in single_fix.steps for change in _change_reports(step, definitions))
+            corrections += (
+                correction for step in single_fix.steps for correction in _corrections(step, single_fix, definitions)
+            )
     is_for_workload = fix.scope == "workload"
     return FixReport(
         text=_with_places(fix.steps) if is_for_workload else ". ".join(step.text for step in steps),
@@ -124,7 +126,7 @@ def _by_object(steps: Sequence[ChangeStep]) -> list[ChangeStep]:
 
 
 def _patch_same_object(first: ChangeStep, second: ChangeStep) -> bool:
-    if first.kind != second.kind or any(step.manual or step.needs_person for step in (first, second)):
+    if first.kind != second.kind or any(step.manual_changes or step.needs_person for step in (first, second)):
         return False
     first_objects, second_objects = (
         {change.reference for change in step.changes if isinstance(change, JsonPatch)} for step in (first, second)
@@ -247,7 +249,7 @@ def _step_report(
 
 
 def _has_stand_in(step: ChangeStep) -> bool:
-    return any(part.is_manual or part.kind is FixKind.GATE for part in step.parts or [step])
+    return any(instruction.is_manual or instruction.kind is FixKind.GATE for instruction in step.instructions)
 
 
 def _commands(step: ChangeStep, changes: Sequence[FixChange]) -> list[str]:

@@ -1,4 +1,4 @@
-"""Screen the candidates for a pod group."""
+"""PodSearch the candidates for a pod group."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.candidates import CandidateGenerator
-from kschedctl.advice.fix import Fix
+from kschedctl.advice.fix import CandidateFix
 from kschedctl.advice.group_verifier import GroupVerifier
-from kschedctl.advice.screen import Screen
+from kschedctl.advice.pod_search import PodSearch
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.causes.pods.pod_group_fixes import (
     best_domains,
@@ -24,11 +24,11 @@ from kschedctl.causes.pods.pod_group_fixes import (
     smaller_requests,
     topology_key_fixes,
 )
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext, as_unbound_pod
 from kschedctl.causes.steps.costs import COSTS
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -42,14 +42,14 @@ _FIXABLE_OUTCOMES: Final = (GroupOutcome.UNSCHEDULABLE.value, GroupOutcome.GATED
 _MAX_NODES: Final = 8
 _EXCLUDED_KINDS: Final = (FixKind.PRIORITY, FixKind.NEW_NODE)
 """Priority is set on the group, and new nodes are counted for the whole group."""
-_Candidates = tuple[list[Steps], list[list[ChangeStep]]]
+_Candidates = tuple[list[CandidateSteps], list[list[CandidateStep]]]
 """Independent fixes, and ladders of ever larger changes to bisect."""
 
 
 class GroupAdvice(Struct, frozen=True):
     """The fixes `fixes` for a group, and the equivalent pods (`equivalent_pods`) that a pod patch applies to."""
 
-    fixes: list[Fix]
+    fixes: list[CandidateFix]
     equivalent_pods: Sequence[Pod] = ()
 
 
@@ -64,7 +64,7 @@ def group_suggestions(
 ) -> GroupAdvice:
     """Return fixes that schedule a pod with its group.
 
-    `other_members` are the new pods that are evaluated with it. See `pod_screen` for the remaining arguments.
+    `other_members` are the new pods that are evaluated with it. See `prepare_pod_search` for the remaining arguments.
     """
     with session.cluster.fork():
         # Replace the pending pods with unbound copies that can be patched.
@@ -109,13 +109,13 @@ def _verified_fixes(
     candidates: _Candidates,
     search_limits: SearchLimits,
     costs: Mapping[str, float],
-) -> list[Fix]:
+) -> list[CandidateFix]:
     """Search the candidates, the other topology keys, and the first step of each ladder that works."""
     cluster = verifier.session.cluster
     fixes, step_ladders = candidates
     fixes = [*fixes, *((candidate,) for candidate in topology_key_fixes(cluster, group_summary))]
 
-    def bisect(ladder_length: int, step_at: Callable[[int], ChangeStep | None]) -> None:
+    def bisect(ladder_length: int, step_at: Callable[[int], CandidateStep | None]) -> None:
         lower_index = 0
         upper_index = ladder_length
         best_step = None
@@ -137,7 +137,7 @@ def _verified_fixes(
     bisect(max_min_count, lambda index: lower_min_count(cluster, group_summary, max_min_count - index))
     for step_ladder in step_ladders:
         bisect(len(step_ladder), step_ladder.__getitem__)
-    return Screen(verifier, fixes, search_limits, costs).run()
+    return PodSearch(verifier, fixes, search_limits, costs).run()
 
 
 def _candidate_fixes(
@@ -148,7 +148,7 @@ def _candidate_fixes(
 ) -> _Candidates:
     """Generate candidates for the first unschedulable pod, with the earlier pods on their nodes."""
     session = verifier.session
-    step_ladders = list[list[ChangeStep]]()
+    step_ladders = list[list[CandidateStep]]()
     bound_before = _bound_pod_ids(session)
     with evaluate_pod(session, verifier.pod, members) as decision:
         if isinstance(decision, AdmissionRejection) or decision.framework is None:
@@ -174,12 +174,12 @@ def _bound_pod_ids(session: Session) -> frozenset[int]:
     return frozenset(np.flatnonzero(session.cluster.pods.node >= 0).tolist())
 
 
-def _step_prefixes(steps: Sequence[ChangeStep]) -> list[Steps]:
+def _step_prefixes(steps: Sequence[CandidateStep]) -> list[CandidateSteps]:
     """Return every nonempty prefix."""
     return [tuple(steps[: count + 1]) for count in range(len(steps))]
 
 
-def _combine_across_nodes(fixes: Sequence[Steps]) -> list[Steps]:
+def _combine_across_nodes(fixes: Sequence[CandidateSteps]) -> list[CandidateSteps]:
     """Combine single-node changes of the same kind."""
     single_steps = (steps[0] for steps in fixes if len(steps) == 1)
     node_steps = (step for step in single_steps if step.node_row is not None and not step.dedup_key)
@@ -191,7 +191,7 @@ def _combine_across_nodes(fixes: Sequence[Steps]) -> list[Steps]:
     ]
 
 
-def _reword_for_members(step: ChangeStep, member_count: int) -> ChangeStep:
+def _reword_for_members(step: CandidateStep, member_count: int) -> CandidateStep:
     """Reword a pod patch to cover all equivalent pods."""
     if member_count < 2 or not any(isinstance(edit, PodPatch) for edit in step.edits):
         return step

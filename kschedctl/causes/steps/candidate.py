@@ -1,0 +1,98 @@
+"""A candidate: an untested proposal for getting one pod scheduled.
+
+For a pod that a taint keeps off a node, one candidate is "Tolerate gpu=true:NoSchedule". Its edit patches the pod
+itself, so testing it takes one scheduling cycle and no rollout. A candidate also has the hints with which the search
+ranks, combines and deduplicates proposals.
+
+A user must patch the pod's Deployment instead. So `kschedctl.advice` turns a candidate that works into a `ChangeStep`,
+which has changes to the real objects, and neither edits nor hints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.causes.steps.edits import Edit, ObjectPatch, PodPatch, Reference
+from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep, StepDescription
+from kschedctl.objects.json_patch import Operation
+from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.report_object import NamedObject
+
+if TYPE_CHECKING:
+    from kschedctl.whatif.changes.changes import Change
+
+
+class CandidateStep(StepDescription, frozen=True):
+    """One proposed edit of a pod or of the objects around it.
+
+    Attributes:
+        edits: What the test for one pod does to the cluster. The step's changes are normally derived from the edits.
+        explicit_changes: The step's changes, if they cannot be derived. For example, a scale-down is tested by
+            evicting pods, but the user makes it by lowering `replicas`.
+        cost_factor: A multiplier for the cost of the kind, such as the number of labels to add.
+        dedup_key: Candidates of one kind with the same key are variants of one idea, and only the cheapest that works
+            is reported. An empty key stands for the text.
+        node_row: The row of the only node that the candidate can help, if there is just one.
+        fits_on: The node on which the pod then fits, if the cause that proposes the candidate knows it.
+        with_node_count: Returns the same candidate for another number of nodes, in case one is not enough.
+    """
+
+    # These two fields are repeated so that they can be passed by position.
+    kind: FixKind
+    text: str = ""
+    edits: tuple[Edit, ...] = ()
+    explicit_changes: tuple[Change, ...] = ()
+    cost_factor: float = 1.0
+    dedup_key: str = ""
+    node_row: int | None = None
+    fits_on: str = ""
+    with_node_count: Callable[[int], CandidateStep] | None = None
+
+    @classmethod
+    def from_step(cls, step: ChangeStep) -> CandidateStep:
+        """Return a candidate that makes the changes of a step, so that the step can be ranked among candidates."""
+        return cls(explicit_changes=step.changes, **step.description_fields())
+
+    @property
+    def patches_pod(self) -> bool:
+        """Whether the candidate edits the pod itself, and not only other objects."""
+        return any(isinstance(edit, PodPatch) for edit in self.edits)
+
+
+CandidateSteps = tuple[CandidateStep, ...]
+"""Candidates that are tested together, such as a toleration and a smaller request for a tainted, nearly full node."""
+
+
+class LastResort(Struct, frozen=True):
+    """Disruptive `kinds` of fix that are right on a `condition` which only the user can check."""
+
+    kinds: tuple[FixKind, ...]
+    condition: str
+
+    def with_condition(self, step: CandidateStep) -> CandidateStep:
+        """Return a candidate worded as "If CONDITION, ...". It then counts as a trade-off, so reports may show it."""
+        text = f"If {self.condition}, {lower_first(step.text)}"
+        return replace(step, text=text, risk=Risk.TRADE_OFF, is_last_resort=True)
+
+
+def patch_candidate(
+    kind: FixKind, text: str, target: NamedObject, operation: Operation, consequence: str = ""
+) -> CandidateStep:
+    """Return the candidate that sets or removes one field of the object `target`."""
+    edit = ObjectPatch(Reference(target.kind, target.namespace or "", target.name), (operation,))
+    return CandidateStep(kind, text, (edit,), consequence=consequence)
+
+
+def edits_of(steps: Iterable[CandidateStep]) -> list[Edit]:
+    """Return the edits of some candidates, in order."""
+    return [edit for step in steps for edit in step.edits]
+
+
+def pod_patches(steps: Iterable[CandidateStep]) -> list[list[Operation]]:
+    """Return each JSON Patch that some candidates apply to the pod itself, in order."""
+    return [list(edit.operations) for edit in edits_of(steps) if isinstance(edit, PodPatch)]
