@@ -1,9 +1,16 @@
-"""PodSearch the candidates for one pod in order of cost, by scheduling it in forks of the cluster."""
+"""Find the cheapest changes that let one pod be scheduled.
+
+For a pod that lacks CPU, the candidates may be "Uncordon n6", "Add 1 node" and "Lower the cpu request". The search
+takes them in order of cost, applies each to a fork of the cluster, and runs the scheduler for that one pod. It stops
+once it has enough fixes that no remaining candidate can beat.
+
+This test is quick, but says nothing about the workload's other replicas. So a caller can pass a `confirm` function,
+which repeats the user's whole simulation for the few candidates that pass.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import Any
 
 from msgspec.structs import replace
 
@@ -11,15 +18,21 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.candidates import CandidateGenerator
 from kschedctl.advice.evictions import eviction_risk
 from kschedctl.advice.fix import CandidateFix, Verification
-from kschedctl.advice.harms import gives_way
+from kschedctl.advice.pod_ranking import (
+    best_fixes,
+    candidate_rank,
+    count_at_least_as_good,
+    idea_key,
+    includes_steps,
+    with_final_cost,
+)
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.advice.verifier import FixVerifier
 from kschedctl.causes.pods.pod_setting_fixes import preference_fixes
-from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, LastResort
+from kschedctl.causes.steps.candidate import CandidateSteps, LastResort
 from kschedctl.causes.steps.context import FixContext, as_unbound_pod, typo_steps
 from kschedctl.causes.steps.costs import COSTS, fix_cost
-from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
-from kschedctl.causes.steps.step import highest_risk
+from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -28,8 +41,9 @@ from kschedctl.simulation.session import Session
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
 
 Confirm = Callable[[CandidateFix], CandidateFix | None]
-"""Returns a candidate with what the question shows about it, or None if it is no fix."""
+"""Simulates a fix for all replicas. Returns the fix with that result, or None if it should not be suggested."""
 Allows = Callable[[CandidateSteps], bool]
+"""Returns whether a candidate may be suggested at all."""
 
 
 def any_steps(_: CandidateSteps) -> bool:
@@ -48,16 +62,23 @@ def prepare_pod_search(
     allows: Allows = any_steps,
     last_resort: LastResort | None = None,
 ) -> PodSearch:
-    """Return the screen for a pod that is unschedulable or rejected. No candidate reopens the `closed_nodes`.
+    """Collect the candidates for a pod that is unschedulable or rejected, and return the search that tests them.
 
-    The cluster must be in the state in which `decision` was made, and stay so while the screen runs.
+    Args:
+        session: The cluster. It must stay in the state in which `decision` was made until the search has run.
+        pod: The pod.
+        decision: What the scheduler or admission decided about the pod.
+        limits: When the search stops, and whether it may suggest disruptive fixes.
+        costs: The cost of each kind of fix.
+        closed_nodes: The nodes that the user drains or cordons. No candidate patches them.
+        allows: A filter for the candidates.
+        last_resort: The disruptive kinds of fix to try if nothing else works.
     """
     unbound_pod = as_unbound_pod(pod)
-    candidates = list[CandidateSteps]()
-    last_resorts = list[CandidateSteps]()
+    candidates: list[CandidateSteps] = []
+    last_resorts: list[CandidateSteps] = []
     if isinstance(decision, AdmissionRejection) or decision.framework is None:
-        calls_extenders = session.scheduler.transport is not None and session.scheduler.configuration.extenders
-        candidates += [] if calls_extenders else filter(None, [typo_steps(unbound_pod, session)])
+        candidates = _typo_candidates(session, unbound_pod)
     elif (
         decision.outcome in (Outcome.UNSCHEDULABLE, Outcome.GATED)
         and session.cluster.nodes.count
@@ -65,18 +86,30 @@ def prepare_pod_search(
     ):
         context = FixContext(session, unbound_pod, decision)
         closed = frozenset(closed_nodes)
-        candidates += CandidateGenerator(context, costs, closed, limits=limits).for_any_node()
+        candidates = list(CandidateGenerator(context, costs, closed, limits=limits).for_any_node())
         if last_resort is not None and not limits.allow_disruptive:
             wider_limits = replace(limits, allow_disruptive=True, allow_evictions=False)
-            for steps in CandidateGenerator(context, costs, closed, limits=wider_limits).for_any_node():
-                if len(steps) == 1 and steps[0].kind in last_resort.kinds and allows(steps):
-                    last_resorts.append((last_resort.with_condition(steps[0]),))
+            wider_candidates = CandidateGenerator(context, costs, closed, limits=wider_limits).for_any_node()
+            last_resorts = [
+                (last_resort.with_condition(steps[0]),)
+                for steps in wider_candidates
+                if len(steps) == 1 and steps[0].kind in last_resort.kinds and allows(steps)
+            ]
     verifier = FixVerifier(session, unbound_pod)
     return PodSearch(verifier, filter(allows, candidates), limits, costs, last_resorts=last_resorts)
 
 
+def _typo_candidates(session: Session, pod: Pod) -> list[CandidateSteps]:
+    """Return one candidate that corrects all typos in a pod which never reached the scheduler's filters, or none."""
+    scheduler = session.scheduler
+    if scheduler.transport is not None and scheduler.configuration.extenders:
+        return []  # Testing the corrected pod could call a real extender.
+    corrections = typo_steps(pod, session)
+    return [corrections] if corrections else []
+
+
 def _calls_extenders(session: Session, decision: Decision) -> bool:
-    """Return whether trials would call an extender, which may have side effects."""
+    """Return whether scheduling the pod again would call a real extender, which may have side effects."""
     scheduler = session.scheduler
     return scheduler.transport is not None and bool(scheduler.extenders.interested_clients(decision.pod.pod))
 
@@ -97,14 +130,13 @@ def suggestions_for_node(
 def preferences_for_node(
     session: Session, pod: Pod | PodRecord, node_row: int, competing_rows: Sequence[int]
 ) -> list[CandidateFix]:
-    """Return changes that make a feasible node win: a preferred affinity, or cordoning its rivals."""
+    """Return fixes that make the scheduler pick a feasible node: a preferred affinity, or cordoning better nodes."""
     unbound_pod = as_unbound_pod(pod)
     verifier = FixVerifier(session, unbound_pod)
     node = session.cluster.nodes.objects[node_row]
+    competing_nodes = [session.cluster.nodes.objects[row] for row in competing_rows]
     fixes = []
-    for steps in preference_fixes(
-        to_document(unbound_pod), node, [session.cluster.nodes.objects[row] for row in competing_rows]
-    ):
+    for steps in preference_fixes(to_document(unbound_pod), node, competing_nodes):
         verification = verifier.verify(steps)
         if verification is not None and verification.node == node.name:
             fixes.append(CandidateFix(verifier.compose_steps(steps), fix_cost(steps), verification))
@@ -112,7 +144,16 @@ def preferences_for_node(
 
 
 class PodSearch:
-    """Tries candidates in order of cost until enough schedule the pod, on `node` if that is given."""
+    """Tests candidates in order of cost, until enough of them get the pod scheduled.
+
+    Args:
+        verifier: Schedules the pod with a candidate in a fork of the cluster.
+        candidates: The candidates, in any order.
+        search_limits: When to stop, and whether disruptive fixes count.
+        costs: The cost of each kind of fix.
+        node: The node that a fix must make feasible. By default, any node will do.
+        last_resorts: Candidates that are tested only if no other works.
+    """
 
     def __init__(
         self,
@@ -124,160 +165,104 @@ class PodSearch:
         *,
         last_resorts: Iterable[CandidateSteps] = (),
     ) -> None:
-        self._last_resorts = sorted(last_resorts, key=lambda steps: fix_cost(steps, costs))
         self._verifier = verifier
-        self._search_limits = search_limits
-        self._cost_by_fix_kind = costs
+        self._limits = search_limits
+        self._costs = costs
         self._required_node = node
-        ranked = (
-            ((highest_risk(candidate) is Risk.DISRUPTIVE, fix_cost(candidate, costs)), candidate)
-            for candidate in candidates
-        )
-        self._candidates = sorted(ranked, key=lambda pair: pair[0])
+        self._candidates = sorted(candidates, key=lambda steps: candidate_rank(steps, costs))
+        self._last_resorts = sorted(last_resorts, key=lambda steps: fix_cost(steps, costs))
 
     def run(self, confirm: Confirm | None = None, known: Iterable[CandidateFix] = ()) -> list[CandidateFix]:
-        """Return the best of the candidates and the `known` fixes, cheapest first and disruptive ones last.
-
-        Those that help only some replicas count only if none helps all.
-        """
-        limits = self._search_limits
-        verifier = self._verifier
-        fixes = {_dedup_key(fix.steps): self._rated(fix) for fix in known}
-        for rank, steps in self._candidates:
-            complete = {key: fix for key, fix in fixes.items() if not fix.verification.unscheduled_replicas}
-            if (
-                sum(_fix_rank(fix) <= rank and not _stops_service(fix) for fix in complete.values())
-                >= limits.max_fixes
-            ):
+        """Return the best fixes, cheapest first and disruptive ones last. `known` fixes compete without a test."""
+        limits = self._limits
+        fix_by_idea = {idea_key(fix.steps): with_final_cost(fix, self._costs) for fix in known}
+        for steps in self._candidates:
+            rank = candidate_rank(steps, self._costs)
+            complete_fixes = {idea: fix for idea, fix in fix_by_idea.items() if not _unscheduled_count(fix)}
+            if count_at_least_as_good(complete_fixes.values(), rank) >= limits.max_fixes:
                 break
-            is_affordable = verifier.trial_count < limits.max_trials or verifier.is_cached(steps)
-            if not is_affordable or _is_covered(steps, complete) or (rank[0] and not limits.allow_disruptive):
+            if rank.is_disruptive and not limits.allow_disruptive:
                 continue
-            if (fix := self._screened(steps)) and confirm:
-                fix = confirm(fix)
-            if fix and ((fix := self._rated(fix)).risk is not Risk.DISRUPTIVE or limits.allow_disruptive):
-                key = _dedup_key(tuple(step for step in fix.steps if step.kind != FixKind.ROLLOUT))
-                fixes[key] = min(
-                    fixes.get(key, fix), fix, key=lambda rival: rival.verification.unscheduled_replicas or 0
-                )
-        return self._best(fixes.values()) or self._first_last_resort(confirm)
+            is_affordable = self._verifier.trial_count < limits.max_trials or self._verifier.is_cached(steps)
+            if not is_affordable or _is_redundant(steps, complete_fixes):
+                continue
+            fix = self._test_and_confirm(steps, confirm)
+            if fix is None or (fix.risk is Risk.DISRUPTIVE and not limits.allow_disruptive):
+                continue
+            # `confirm` may have added a rollout strategy, which does not make the fix another idea.
+            idea = idea_key(step for step in fix.steps if step.kind is not FixKind.ROLLOUT)
+            if idea not in fix_by_idea or _unscheduled_count(fix) < _unscheduled_count(fix_by_idea[idea]):
+                fix_by_idea[idea] = fix
+        return best_fixes(fix_by_idea.values(), limits, self._costs) or self._first_last_resort(confirm)
 
     def _first_last_resort(self, confirm: Confirm | None) -> list[CandidateFix]:
-        """Return the cheapest last resort that leaves no replica unscheduled, if there is one."""
-        for steps in self._last_resorts[: self._search_limits.max_fixes]:
-            if (fix := self._screened(steps)) and confirm:
-                fix = confirm(fix)
-            if fix and fix.risk is not Risk.DISRUPTIVE and not fix.verification.unscheduled_replicas:
-                return [self._rated(fix)]
+        """Return a list with the cheapest last resort that leaves no replica unscheduled, or an empty list."""
+        for steps in self._last_resorts[: self._limits.max_fixes]:
+            fix = self._test_and_confirm(steps, confirm)
+            if fix is not None and fix.risk is not Risk.DISRUPTIVE and not _unscheduled_count(fix):
+                return [fix]
         return []
 
-    def _best(self, fixes: Iterable[CandidateFix]) -> list[CandidateFix]:
-        ordered = sorted(fixes, key=_fix_rank)
-        if self._cost_by_fix_kind == COSTS:  # a preemption never precedes a fix of equal risk that needs none
-            ordered.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.steps[0].kind == FixKind.PRIORITY))
-            ordered.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, gives_way(fix.steps)))
-            ordered = _with_nodes_before_outages(ordered)
-            ordered.sort(key=lambda fix: any(change.kind == FixKind.DATA_LOSS for change in fix.steps))
-        if any(not fix.verification.unscheduled_replicas and fix.risk is not Risk.DISRUPTIVE for fix in ordered):
-            ordered = [fix for fix in ordered if not fix.verification.unscheduled_replicas]
-        best = [fix for fix in ordered if not any(self._supersedes(other, fix) for other in ordered)]
-        return best[: self._search_limits.max_fixes]
+    def _test_and_confirm(self, steps: CandidateSteps, confirm: Confirm | None) -> CandidateFix | None:
+        """Test a candidate for one pod and then with `confirm`. Return the fix with its cost if it passes both."""
+        fix = self._test_for_one_pod(steps)
+        if fix is not None and confirm is not None:
+            fix = confirm(fix)
+        return None if fix is None else with_final_cost(fix, self._costs)
 
-    def _supersedes(self, other_fix: CandidateFix, fix: CandidateFix) -> bool:
-        """Return whether `other_fix` is a part of `fix`, or by default, a cheaper alternative to a workaround."""
-        if other_fix.verification.unscheduled_replicas:
-            return False
-        fix_kind = fix.steps[0].kind
-        is_cheaper = not self._search_limits.allow_disruptive and other_fix.cost < fix.cost
-        if is_cheaper and (
-            fix_kind == FixKind.SPREAD_DROP
-            or (fix_kind == FixKind.POD_LIMIT and other_fix.steps[0].kind != FixKind.UNCORDON)
-            or fix_kind == other_fix.steps[0].kind == FixKind.SPREAD_RELAX
-            or (fix_kind == FixKind.LABEL_NODE and other_fix.steps[0].dedup_key == "idle")
-        ):
-            return True
-        return len(other_fix.steps) < len(fix.steps) and _includes_steps(fix.steps, other_fix.steps)
-
-    def _screened(self, steps: CandidateSteps) -> CandidateFix | None:
-        """Check a candidate for one pod, and then for the pods that it evicts."""
-        verification = self._verifier.verify(steps, allow_preemption=steps[0].kind == FixKind.PRIORITY)
-        if verification is None or (self._required_node is not None and self._required_node not in verification.nodes):
+    def _test_for_one_pod(self, steps: CandidateSteps) -> CandidateFix | None:
+        """Return the needed steps as a fix, or None if the pod does not fit or the evictions are unacceptable."""
+        verification = self._schedule_pod(steps, allow_preemption=steps[0].kind is FixKind.PRIORITY)
+        if verification is None:
             return None
         steps, verification = self._drop_unneeded_steps(steps, verification)
         risk = eviction_risk(self._verifier, verification)
-        if risk is not None and steps[0].kind == FixKind.PRIORITY and steps[0].risk is not None:
-            risk = self._preemption_risk(verification, steps[0].risk)
-        if risk is None or (risk is Risk.DISRUPTIVE and not self._search_limits.allow_disruptive):
+        if risk is None:
             return None
-        return CandidateFix(self._verifier.compose_steps(steps), 0, verification, risk)
+        if steps[0].kind is FixKind.PRIORITY and steps[0].risk is not None:
+            # Preemption is the purpose of this step, so the risk that it declares stands unless a pod is lost.
+            risk = steps[0].risk if self._victims_can_restart(verification) else Risk.DISRUPTIVE
+        if risk is Risk.DISRUPTIVE and not self._limits.allow_disruptive:
+            return None
+        return CandidateFix(self._verifier.compose_steps(steps), verification=verification, trial_risk=risk)
 
-    def _preemption_risk(self, verification: Verification, intended_risk: Risk) -> Risk:
-        """Rate a preemption that a fix intends. A victim without a controller would be lost."""
-        victims = (self._verifier.session.find(*victim.split("/", 1)) for victim in verification.victims)
-        is_replaced = (victim and is_recreated(victim.pod) and not is_daemon_set_pod(victim.pod) for victim in victims)
-        return intended_risk if all(is_replaced) else Risk.DISRUPTIVE
+    def _schedule_pod(self, steps: CandidateSteps, *, allow_preemption: bool = False) -> Verification | None:
+        """Return where the pod goes with the steps, or None if it fits on no node, or not on the required node."""
+        verification = self._verifier.verify(steps, allow_preemption=allow_preemption)
+        if verification is None or self._required_node is None:
+            return verification
+        return verification if self._required_node in verification.nodes else None
 
-    def _rated(self, fix: CandidateFix) -> CandidateFix:
-        return replace(fix, cost=self._final_cost(fix.steps, fix.verification))
+    def _victims_can_restart(self, verification: Verification) -> bool:
+        """Return whether every preempted pod has a controller that could replace it on another node."""
+        for full_name in verification.victims:
+            namespace, name = full_name.split("/", 1)
+            victim = self._verifier.session.find(namespace, name)
+            if victim is None or not is_recreated(victim.pod) or is_daemon_set_pod(victim.pod):
+                return False
+        return True
 
     def _drop_unneeded_steps(
         self, steps: CandidateSteps, verification: Verification
     ) -> tuple[CandidateSteps, Verification]:
-        """Drop unnecessary changes."""
-        for step in steps if len(steps) > 1 else ():
-            fewer_steps = tuple(other_step for other_step in steps if other_step is not step)
-            reduced_result = self._verifier.verify(fewer_steps)
-            if reduced_result is not None and (
-                self._required_node is None or self._required_node in reduced_result.nodes
-            ):
-                return self._drop_unneeded_steps(fewer_steps, reduced_result)
+        """Remove one step at a time while the pod still fits. Return the remaining steps and their result."""
+        if len(steps) == 1:
+            return steps, verification
+        for step in steps:
+            other_steps = tuple(other for other in steps if other is not step)
+            result_without_step = self._schedule_pod(other_steps)
+            if result_without_step is not None:
+                return self._drop_unneeded_steps(other_steps, result_without_step)
         return steps, verification
 
-    def _final_cost(self, steps: CandidateSteps, verification: Verification) -> float:
-        """Return the cost, including victims and evicted pods that stay pending."""
-        cost = fix_cost(steps, self._cost_by_fix_kind)
-        if any(step.kind == FixKind.MOVE for step in steps):
-            unscheduled_count = sum(
-                1 for displacement in verification.evicted_pods if displacement.target_node is None
-            )
-            cost += unscheduled_count * (self._cost_by_fix_kind[FixKind.EVICT] - self._cost_by_fix_kind[FixKind.MOVE])
-        return round(cost + 0.5 * len(verification.victims), 2)
+
+def _unscheduled_count(fix: CandidateFix) -> int:
+    """Return how many replicas are known to stay unscheduled with a fix. That is 0 if only one pod was tested."""
+    return fix.verification.unscheduled_replicas or 0
 
 
-def _stops_service(fix: CandidateFix) -> bool:
-    return any(step.loss is StepLoss.OUTAGE for step in fix.steps)
-
-
-def _with_nodes_before_outages(fixes: Sequence[CandidateFix]) -> list[CandidateFix]:
-    """Move the fixes that stop a service behind the one that adds nodes, if there is one."""
-    end = next((index + 1 for index, fix in enumerate(fixes) if fix.kinds == [FixKind.NEW_NODE]), 0)
-    return [*sorted(fixes[:end], key=_stops_service), *fixes[end:]]
-
-
-def _dedup_key(steps: CandidateSteps) -> object:
-    """Return a key that is equal for the same fix on different nodes."""
-    return tuple((step.kind, "" if step.node_row is not None else step.dedup_key or step.text) for step in steps)
-
-
-def _includes_steps(steps: CandidateSteps, required_steps: CandidateSteps) -> bool:
-    """Return whether `steps` include all of `required_steps`."""
-    return all(any(_step_implies(step, other_step) for step in steps) for other_step in required_steps)
-
-
-def _step_implies(step: CandidateStep, other_step: CandidateStep) -> bool:
-    """Return whether a change implies another, as a deeper request cut does."""
-    if (
-        step.kind == other_step.kind in (FixKind.REQUEST, FixKind.NODE_REPAIR)
-        and step.dedup_key == other_step.dedup_key
-    ):
-        return step.cost_factor >= other_step.cost_factor
-    return step.text == other_step.text
-
-
-def _fix_rank(fix: CandidateFix) -> tuple[bool, float]:
-    return fix.risk is Risk.DISRUPTIVE, fix.cost
-
-
-def _is_covered(steps: CandidateSteps, complete: Mapping[Any, CandidateFix]) -> bool:
-    """Return whether a complete fix, by its key, makes a candidate unnecessary."""
-    return _dedup_key(steps) in complete or any(_includes_steps(steps, fix.steps) for fix in complete.values())
+def _is_redundant(steps: CandidateSteps, complete_fix_by_idea: Mapping[object, CandidateFix]) -> bool:
+    """Return whether a candidate only varies or extends a fix that already works, and so needs no test."""
+    if idea_key(steps) in complete_fix_by_idea:
+        return True
+    return any(includes_steps(steps, fix.steps) for fix in complete_fix_by_idea.values())
