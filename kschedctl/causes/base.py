@@ -1,4 +1,15 @@
-"""What all causes have in common. A topic module defines its causes, and `registry.py` lists their detectors."""
+"""What all causes have in common.
+
+A cause is a frozen value that holds facts and words itself from them. For a pod that selects a retired tier of nodes:
+
+    text()        "tier tin was retired", which completes the headline "shop/web would stay pending: ..."
+    details()     "its successor is gold", which becomes a sentence of evidence
+    settings()    the nodeSelector of Deployment shop/web
+    candidates()  a patch that selects tier gold, which is reported only if a simulation shows that it helps
+    hint()        advice in words, for when no fix passes its test
+
+A subclass of `BlockCause` must define only `code` and `text`. `registry.py` lists the functions that detect causes.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +20,6 @@ from typing import TYPE_CHECKING, Self
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.causes.restoration_advice import RestorationAdvice, restoration_advice
 from kschedctl.objects.json_patch import Operation, pointer
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.mismatch import Mismatch, mismatch_settings
@@ -21,6 +31,7 @@ from kschedctl.workloads import WorkloadKey
 
 if TYPE_CHECKING:
     from kschedctl.causes.reasons import ReasonGroup
+    from kschedctl.causes.restoration_advice import RestorationAdvice
     from kschedctl.causes.steps.candidate import CandidateStep, LastResort
 
 
@@ -47,22 +58,22 @@ class FixOrder(Enum):
 
 
 class Remark(Struct, frozen=True):
-    """One fact about a cause.
+    """One fact about a cause, such as "its replicas rise from 2 to 8".
 
     Attributes:
-        code: The kind of fact.
+        code: The kind of fact, such as `Growth`.
         text: The fact as a sentence, without its capital letter and full stop.
-        hint: Advice that follows from it and cannot be simulated. It replaces the cause's.
+        hint: Advice that follows from the fact and cannot be simulated. This hint replaces the cause's own.
         settings: The fields of further objects that are in the way.
-        candidates: Advice that can be simulated. It is given only if it passes its trial.
+        candidates: Fixes that follow from the fact. Each is reported only if it passes a simulation.
         commands: The shell commands for `hint`.
-        reason: The words for the headline, if this fact is the real cause and the filter only its symptom.
-        covers_symptom: Whether `reason` says all that the filter would.
-        is_detail: Whether it only illustrates the reason, so that it is no evidence.
-        is_aside: Whether it does not explain the headline, so that the default view leaves it out.
-        stated_change: The end of the path of a field whose earlier and present values it gives.
-        requirement: The requirement of the pod that it names, so that no other sentence has to.
-        headline_clause: What a headline adds to the filter's words, if this fact is the other half of the cause.
+        reason: The words for the headline, if this fact is the real cause and the filter's rejection only a symptom.
+        covers_symptom: Whether `reason` makes a sentence about the filter's rejection unnecessary.
+        is_detail: Whether the fact only illustrates the headline, and so is not listed as evidence.
+        is_aside: Whether the fact does not explain the headline, so that the default view leaves the fact out.
+        stated_change: If the fact gives a field's old and new value, the end of its path, such as `/spec/replicas`.
+        requirement: The requirement of the pod that the fact names, so that no other sentence has to name it.
+        headline_clause: What the headline adds to the filter's words, if this fact is the other half of the cause.
     """
 
     code: str
@@ -90,8 +101,8 @@ class BlockCause(Struct, frozen=True, kw_only=True):
 
     Attributes:
         code: A stable identifier for scripts.
-        owner: The object that has the setting, unless the workload does.
-        field: The setting's path in that object, or else in the pod, with dots.
+        owner: The object that has the responsible setting. None stands for the pod.
+        field: The setting's path in `owner` or in the pod, with dots, such as `spec.nodeSelector`.
         is_decisive: Whether the diagnosis has reached the faulty setting, so that other changes would only work
             around it. A full cluster is not decisive, but a node pool at its limit is.
         fix_order: The order in which the cause offers its candidates, the general fixes and its hint.
@@ -113,17 +124,17 @@ class BlockCause(Struct, frozen=True, kw_only=True):
 
     @property
     def precise_code(self) -> str:
-        """The identifier that is the same in every command."""
+        """The cause's `type` in reports. Several classes may share a `code`, and override this to differ."""
         return self.code
 
     @property
     def is_comparison(self) -> bool:
-        """Whether it only words its `mismatches`, so that their sides come before its own settings."""
+        """Whether the cause only words its `mismatches`, and knows no deeper setting behind their two sides."""
         return False
 
     @property
     def names_workload(self) -> bool:
-        """Whether `text` itself says what happens to which workload, as that of a finding does."""
+        """Whether `text` is a whole headline, which needs no opening such as "shop/web would stay pending:"."""
         return False
 
     @property
@@ -147,15 +158,19 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         raise NotImplementedError
 
     def evidence(self) -> list[str]:
-        """Return whole sentences that support the reason. A screen shows the first three."""
-        return [as_sentence(fact.text) for fact in self.facts()[1:] if not fact.is_detail]
+        """Return whole sentences that support `text`. A screen shows the first three."""
+        return [as_sentence(fact.text) for fact in self._evidence_facts()]
 
     def asides(self) -> list[str]:
-        """Return the sentences of `evidence` that do not explain the reason. The default view leaves them out."""
-        return [as_sentence(fact.text) for fact in self.facts()[1:] if fact.is_aside and not fact.is_detail]
+        """Return the sentences of `evidence` that do not explain `text`. The default view leaves them out."""
+        return [as_sentence(fact.text) for fact in self._evidence_facts() if fact.is_aside]
+
+    def _evidence_facts(self) -> list[Remark]:
+        facts_after_headline = self.facts()[1:]
+        return [fact for fact in facts_after_headline if not fact.is_detail]
 
     def exact_message(self) -> str:
-        """Return the component's own message with Kubernetes' exact words, if it has one."""
+        """Return the Kubernetes message that the cause reproduces, such as an admission error, or an empty string."""
         return ""
 
     def hint_commands(self) -> list[str]:
@@ -163,7 +178,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         return []
 
     def details(self) -> Iterator[Remark]:
-        """Yield the further facts that its fields hold."""
+        """Yield the supporting facts that follow from the cause's own fields. Other code adds `remarks` later."""
         return iter(())
 
     def summary(self) -> str:
@@ -171,7 +186,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         return self.text()
 
     def key(self) -> str:
-        """Return what is equal for workloads with the same cause on the same nodes."""
+        """Return the string by which reports group workloads that have the same cause on the same nodes."""
         return self.summary()
 
     def hint(self) -> str:
@@ -183,20 +198,23 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         return ""
 
     def stated_changes(self) -> list[str]:
-        """Return the ends of the paths whose earlier values the cause gives, so that a screen need not repeat them."""
+        """Return the path endings of the fields whose old values the facts give, so that no report repeats them."""
         return [fact.stated_change for fact in (*self.details(), *self.remarks) if fact.stated_change]
 
     def own_settings(self) -> Iterator[Setting]:
-        """Yield the responsible fields that it knows without `mismatches`, the most likely first."""
+        """Yield the responsible fields other than those of `mismatches` and `remarks`, the most likely first."""
         if self.owner or self.field:
             yield Setting(object=self.owner, path=pointer(*self.field.split(".")) if self.field else "")
 
     def candidates(self) -> Iterator[CandidateStep]:
-        """Yield the fixes to try before the general ones."""
+        """Yield the cause's own fixes, the best first. By default, these are the fixes that its facts propose."""
         return (step for remark in (*self.details(), *self.remarks) for step in remark.candidates)
 
     def without_failed_repair(self, repair_fails: Callable[[WorkloadKey, Operation], bool]) -> BlockCause:
-        """Return the cause with other advice, if it advises a patch of a node agent that fails its trial."""
+        """Return the cause, with other advice if the patch that it advises for a DaemonSet does not work.
+
+        `repair_fails` simulates a patch of a workload. Most causes advise no such patch, and stay as they are.
+        """
         return self
 
     def last_resort(self) -> LastResort | None:
@@ -204,26 +222,33 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         return None
 
     def facts(self) -> list[Remark]:
-        """Return all that there is to say, the main fact first."""
-        facts = (Remark(self.code, self.text()), *self.supporting_facts())
-        return list({fact.text: fact for fact in facts if fact.text}.values())
+        """Return `text` as a fact, followed by the supporting facts. Empty and repeated texts are left out."""
+        facts = [Remark(self.code, self.text()), *self.supporting_facts()]
+        fact_by_text = {fact.text: fact for fact in facts if fact.text}
+        return list(fact_by_text.values())
 
     def supporting_facts(self) -> Iterator[Remark]:
-        """Yield the facts that follow the reason, the most important first."""
+        """Yield the facts that follow the headline, the most important first."""
         yield from self.details()
-        yield from (replace(remark, text=remark.text or remark.reason) for remark in self.remarks)
+        for remark in self.remarks:
+            # Some remarks have only words for a headline, which serve as evidence here.
+            yield replace(remark, text=remark.text or remark.reason)
 
     def facts_after(self, condition: str) -> Iterator[Remark]:
-        """Yield the facts as those of another cause, under which this one holds on a condition."""
-        first, *others = self.facts()
-        yield replace(first, text=f"{condition}, {first.text}")
-        yield from others
+        """Yield the facts for another cause to quote. The first opens with a `condition`, like "with the old spec"."""
+        main_fact, *other_facts = self.facts()
+        yield replace(main_fact, text=f"{condition}, {main_fact.text}")
+        yield from other_facts
 
     def settings(self) -> list[Setting]:
-        """Return the responsible fields, the most likely first."""
-        own = [*self.own_settings(), *(setting for remark in self.remarks for setting in remark.settings)]
-        compared = mismatch_settings(self.mismatches)
-        return [*compared, *own] if self.is_comparison else [*own, *compared]
+        """Return all responsible fields, the most likely first."""
+        own_settings = list(self.own_settings())
+        for remark in self.remarks:
+            own_settings.extend(remark.settings)
+        compared_settings = mismatch_settings(self.mismatches)
+        if self.is_comparison:
+            return [*compared_settings, *own_settings]
+        return [*own_settings, *compared_settings]
 
     def advice(self) -> str:
         """Return the advice that a report prints: to restore a lost value, or else a remark's hint, or else `hint`."""
@@ -242,6 +267,8 @@ class BlockCause(Struct, frozen=True, kw_only=True):
 
     def _restoration_advice(self) -> RestorationAdvice | None:
         """Return how to restore a label or resource, if the cause is that the cluster has lost one."""
+        from kschedctl.causes.restoration_advice import restoration_advice  # Only a failure needs this import.
+
         return restoration_advice(self.mismatches[0]) if self.mismatches and self.is_comparison else None
 
     def with_remarks(self, *remarks: Remark) -> Self:
@@ -259,7 +286,7 @@ class ComparisonCause(BlockCause, frozen=True, kw_only=True):
 
 
 class WaitLink(Struct, frozen=True):
-    """A `workload` waits for another. `code` is the kind of link, and `text` words it briefly."""
+    """One `workload` waits for another. `code` is the kind of link, such as `Webhook`, and `text` is a sentence."""
 
     workload: WorkloadKey
     waits_for: WorkloadKey
@@ -279,16 +306,16 @@ class BlockedWorkload(Struct, frozen=True):
     """A workload that does not get its pods, or whose pods cannot be evicted.
 
     Attributes:
-        workload: The top of its chain of owners.
-        stage: Where it stops. None if its pods run, but not as a scenario expects.
-        cause: Why.
-        pod_count: How many pods that affects. 0 if it is not known.
-        pod: One of them.
-        during: The event that blocks it, such as `node-loss`, if the question tries several.
-        reasons: Why the nodes reject that pod, if they do.
+        workload: The topmost owner of the pods, such as a Deployment.
+        stage: The stage at which the pods stop. None if the pods run, but not as a scenario expects.
+        cause: Why the pods stop.
+        pod_count: How many pods are affected, or 0 if that is not known.
+        pod: One of the affected pods.
+        during: The disruption that blocks the workload, such as `node-loss`, if the command tries several.
+        reasons: Why the nodes reject `pod`, if they do.
         general_code: The code that the command reports in place of the cause's, such as `survives`.
-        settings: The cause's settings at their owners. `blocked_workloads` sets them.
-        chain: What it waits for, if another workload is blocked too.
+        settings: The cause's settings in the objects that own them. `blocked_workloads` fills in this field.
+        chain: The links to the root cause, if the workload waits for another blocked workload.
     """
 
     workload: WorkloadKey
@@ -304,7 +331,7 @@ class BlockedWorkload(Struct, frozen=True):
 
 
 def named(obj: TopLevel | WorkloadKey) -> NamedObject:
-    """Refer to an object in a cause."""
+    """Return the kind, namespace and name by which a report refers to an object or a workload."""
     if isinstance(obj, WorkloadKey):
         return NamedObject(kind=obj.kind, namespace=obj.namespace or None, name=obj.name)
     return NamedObject(kind=type(obj).__name__, namespace=obj.metadata.namespace or None, name=obj.name)

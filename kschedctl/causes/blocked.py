@@ -1,4 +1,8 @@
-"""The list of blocked workloads, for every command."""
+"""Complete the list of blocked workloads that a command reports.
+
+A command knows, for example, that shop/web fails on its nodeSelector and that shop/api fails on its pod affinity.
+This module adds that the selector is on line 21 of web.yaml, and that shop/api only waits for shop/web.
+"""
 
 from __future__ import annotations
 
@@ -13,15 +17,16 @@ from kschedctl.causes.chain.follow import with_chains
 from kschedctl.causes.pods.replicas_together import with_existing_constraint
 
 _MAX_TRACED_PODS: Final = 100
-"""Each pod without a controller is a workload, so a list can have thousands."""
+"""Tracing a pod's fields is slow, and a list can have thousands of entries, because each bare pod is a workload."""
 
 
 def blocked_workloads(found: Iterable[BlockedWorkload], cluster: BlockedCluster) -> list[BlockedWorkload]:
-    """Return what a command has found, in the same order, with the root causes and their settings."""
+    """Return the workloads that a command has `found`, in the same order, with their settings and root causes."""
     ownership = cluster.session.cluster.objects.ownership
-    found = (with_existing_constraint(entry, ownership) for entry in found)
-    entries = [
-        cluster.traced(entry if index < _MAX_TRACED_PODS else replace(entry, pod=None))
-        for index, entry in enumerate(found)
-    ]
-    return with_chains(entries, cluster)
+    traced_entries = []
+    for index, entry in enumerate(found):
+        entry = with_existing_constraint(entry, ownership)
+        if index >= _MAX_TRACED_PODS:
+            entry = replace(entry, pod=None)
+        traced_entries.append(cluster.traced(entry))
+    return with_chains(traced_entries, cluster)

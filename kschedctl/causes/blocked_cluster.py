@@ -1,4 +1,9 @@
-"""The cluster in which workloads are blocked."""
+"""Complete a cause with what only the whole cluster shows.
+
+A cause may know no more than "the pod's cpu request is too large". `BlockedCluster.traced` adds that LimitRange
+shop/defaults sets the request, and to which value. Some of that work needs simulations from a higher layer, so the
+caller supplies them as functions.
+"""
 
 from __future__ import annotations
 
@@ -28,14 +33,14 @@ class BlockedCluster(Struct, frozen=True, dict=True):
     """The cluster in which workloads are blocked.
 
     Attributes:
-        session: Its settled state.
-        release: The manifests that were applied to it.
-        records: What its components recorded.
-        diagnose: Returns why the nodes reject another unbound pod of the session, if they do.
-        describe: Returns the causes of other pods that the simulation has left without a node.
-        can_roll_back: Returns whether a Deployment gets all its pods at the revision of a ReplicaSet.
-        repair_fails: Returns whether a node agent still lacks pods with a patch.
-        result: The simulation that settled it, if the command ran one.
+        session: The cluster's state at the end of the simulation.
+        release: The manifests that were applied to the cluster.
+        records: The Events and conditions that the real cluster recorded.
+        diagnose: Returns why the nodes reject an unbound pod of the session, or None if they do not.
+        describe: Returns the causes of pods that the simulation has left without a node.
+        can_roll_back: Returns whether a Deployment gets all its pods at the revision of the named ReplicaSet.
+        repair_fails: Returns whether a node agent's DaemonSet still lacks pods after a patch.
+        result: The simulation, if the command ran one.
     """
 
     session: Session
@@ -53,28 +58,44 @@ class BlockedCluster(Struct, frozen=True, dict=True):
 
     @cached_property
     def cache(self) -> dict[Hashable, Any]:
-        """What the lists of several reports on this cluster share."""
+        """Results that are costly to compute, kept for all causes and reports about this cluster."""
         return {}
 
     def traced(self, entry: BlockedWorkload) -> BlockedWorkload:
-        """Return an entry with the settings of its cause, each at its owner and any changed one first."""
-        if isinstance(entry.cause, StageCause):
-            entry = replace(entry, cause=self._with_rollback(entry.cause.in_cluster(entry, self)))
-        entry = replace(entry, cause=entry.cause.without_failed_repair(self.repair_fails))
-        settings = self._owners.trace(entry.cause.settings(), named(entry.workload), entry.pod)
-        changed = Witnesses.of(self.session).changed_settings(entry, settings, self.session)
-        return replace(entry, settings=list(dict.fromkeys([*map(self._owners.described, changed), *settings])))
+        """Return an entry with its advice checked against the cluster, and its `settings` filled in.
 
-    def _with_rollback(self, cause: StageCause) -> StageCause:
-        """A release brings its own template, so only a question about the cluster gets a rollback."""
-        if (self.release and self.release.objects) or not is_template_fault(cause.reason):
+        Each setting names the object to edit. Settings that are known to have changed are the likeliest fault, so they
+        come first.
+        """
+        cause = entry.cause
+        if isinstance(cause, StageCause):
+            cause = self._with_rollback_advice(cause.in_cluster(entry, self))
+        entry = replace(entry, cause=cause.without_failed_repair(self.repair_fails))
+        cause_settings = self._owners.trace(entry.cause.settings(), named(entry.workload), entry.pod)
+        changed_settings = Witnesses.of(self.session).changed_settings(entry, cause_settings, self.session)
+        settings = [self._owners.described(setting) for setting in changed_settings] + cause_settings
+        return replace(entry, settings=list(dict.fromkeys(settings)))
+
+    def _with_rollback_advice(self, cause: StageCause) -> StageCause:
+        """Advise a rollback if the pod template is at fault and the running revision works.
+
+        Manifests bring their own template, which would undo a rollback. With manifests, the cause stays as it is.
+        """
+        applies_manifests = bool(self.release and self.release.objects)
+        if applies_manifests or not is_template_fault(cause.reason):
             return cause
-        key = ("rollback", cause.workload)  # each of its failing pods has a cause
-        if key not in self.cache:
-            running = running_replica_set(cause.workload, self.records.store)
-            passes = running is not None and self.can_roll_back(cause.workload, running)
-            self.cache[key] = running if passes else None
-        if (replica_set := self.cache[key]) is None:
+        replica_set = self._rollback_target(cause.workload)
+        if replica_set is None:
             return cause
-        words = with_rollback(cause.words, cause.workload, replica_set)
-        return replace(cause, reason=replace(cause.reason, wording=words), tested_rollback=replica_set)
+        wording = with_rollback(cause.words, cause.workload, replica_set)
+        return replace(cause, reason=replace(cause.reason, wording=wording), tested_rollback=replica_set)
+
+    def _rollback_target(self, workload: WorkloadKey) -> str | None:
+        """Return the name of the workload's running ReplicaSet, if a simulated rollback to it succeeds."""
+        # Each failing pod of a workload has its own cause, but one simulation serves them all.
+        targets: dict[WorkloadKey, str | None] = self.cache.setdefault("rollback targets", {})
+        if workload not in targets:
+            replica_set = running_replica_set(workload, self.records.store)
+            succeeds = replica_set is not None and self.can_roll_back(workload, replica_set)
+            targets[workload] = replica_set if succeeds else None
+        return targets[workload]

@@ -1,4 +1,14 @@
-"""Choose the cause of an unschedulable pod, for every command."""
+"""Choose the cause of an unschedulable pod, for every command.
+
+The work has two phases, because a simulation goes on after a pod is rejected:
+
+1. `trace_origins` and `find_symptom` run right after the failed attempt. They record the *symptom*, such as "each
+   pod requests 2 cpu, but no node has more than 500m free".
+2. `diagnose` runs if the pod is still pending at the end. It looks for a cause behind the symptom, such as a node
+   pool at its limit, and otherwise keeps the symptom.
+
+`registry.py` lists the functions that know the single causes.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +26,6 @@ from kschedctl.causes.facts import FailedAttempt, Origins, PodFacts
 from kschedctl.causes.nodes.node_selection import with_mislabeled_nodes
 from kschedctl.causes.observations import observed_clause, with_node_scope
 from kschedctl.causes.omissions import InputOmission, input_omission
-from kschedctl.causes.reasons import Narrowing
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import MAX_OBSTACLES
 from kschedctl.causes.symptom import filter_rejection, with_closest_obstacle_first
@@ -33,72 +42,103 @@ from kschedctl.workloads.stateful_set_update import keeps_pending_pods
 def diagnose(facts: PodFacts) -> BlockCause:
     """Return the cause of a pod that stays unschedulable."""
     if isinstance(facts.symptom, InputOmission):
+        # The input lacks an object, so any fault that a detector found in the cluster could be false.
         return facts.symptom
     comparison = compare_with_closest(facts)
-    cause = next(filter(None, (detect(facts) for detect in registry.DETECTORS)), None)
-    cause = cause or with_closest_obstacle_first(facts.symptom, comparison.node)
+    cause = _detect_cause(facts) or with_closest_obstacle_first(facts.symptom, comparison.node)
     for refine in registry.REFINERS:
         cause = refine(cause, facts)
-    cause = with_compared_values(replace(cause, mismatches=comparison.mismatches), facts)
+    cause = replace(cause, mismatches=comparison.mismatches)
+    cause = with_compared_values(cause, facts)
     return with_capacity_advice(cause, facts, comparison.node)
 
 
+def _detect_cause(facts: PodFacts) -> BlockCause | None:
+    """Return the cause from the first detector that recognizes the pod's situation, if any does."""
+    for detect in registry.DETECTORS:
+        if cause := detect(facts):
+            return cause
+    return None
+
+
 def compared_symptom(facts: PodFacts) -> BlockCause:
-    """Return the symptom with both sides, for a pod that gets a node only by preemption."""
+    """Return the symptom, with the fields in which the pod and the closest node disagree.
+
+    This replaces `diagnose` for a pod that gets a node by preemption. That pod is not blocked, so no detector runs.
+    """
     if isinstance(facts.symptom, InputOmission):
         return facts.symptom
     return replace(facts.symptom, mismatches=compare_with_closest(facts).mismatches)
 
 
 def find_symptom(decision: Decision, reasons: Sequence[ReasonGroup], origins: Origins) -> BlockCause:
-    """Return what a failed attempt shows. This reads the pods of the cluster, so call it before that changes."""
-    if origins.daemon_set is None:
-        origins = replace(origins, bystanders=Bystanders(decision.pod.pod, reasons, decision.cluster).to_set_aside())
+    """Return the cause as far as one failed attempt shows it. Call this before the cluster's pods change."""
+    can_change_node = origins.daemon_set is None
+    if can_change_node:
+        bystanders = Bystanders(decision.pod.pod, reasons, decision.cluster)
+        origins = replace(origins, bystanders=bystanders.to_set_aside())
     narrowing = origins.narrow(reasons)
-    attempt = FailedAttempt(decision, reasons, origins, *narrowing.obstacles[0], narrowing)
-    if omission := input_omission(attempt):  # unlike the other detectors, it applies to DaemonSet pods too
+    obstacle = narrowing.main_obstacle
+    attempt = FailedAttempt(decision, reasons, origins, obstacle.reason, obstacle.nodes, narrowing)
+    if omission := input_omission(attempt):
         return omission
-    origins = _with_observations(attempt, narrowing)
-    attempt = replace(attempt, origins=origins)
-    for detect in () if origins.daemon_set else registry.ATTEMPT_DETECTORS:
-        if cause := detect(attempt):
-            return cause
-    origin = attempt.origin
+    attempt = replace(attempt, origins=_origins_with_observations(attempt))
+    if can_change_node:
+        for detect in registry.ATTEMPT_DETECTORS:
+            if cause := detect(attempt):
+                return cause
+    return _rejection_with_remarks(attempt)
+
+
+def _origins_with_observations(attempt: FailedAttempt) -> Origins:
+    """Return the attempt's origins, with a clause for each reported obstacle that says what the nodes have now."""
+    origins = with_node_scope(attempt)
+    clause_by_cause = {}
+    # The loop runs backward, so that the earlier of two obstacles with the same cause keeps its clause.
+    for obstacle in reversed(attempt.narrowing.obstacles[:MAX_OBSTACLES]):
+        attempt_at_obstacle = replace(attempt, main=obstacle.reason, nodes=obstacle.nodes)
+        nodes = origins.named_nodes(obstacle.nodes, attempt.narrowing)
+        clause_by_cause[obstacle.reason.cause] = observed_clause(attempt_at_obstacle, nodes)
+    return replace(origins, observed=clause_by_cause)
+
+
+def _rejection_with_remarks(attempt: FailedAttempt) -> BlockCause:
+    """Return the filter's own rejection as the symptom, with all that the registered functions add to it."""
+    main_origin = attempt.origin
     for refine in registry.ORIGIN_REFINERS:
-        origin = refine(origin, attempt)
+        main_origin = refine(main_origin, attempt)
     for remark_on in registry.REMARKERS:
         attempt = replace(attempt, remarks=(*attempt.remarks, *remark_on(attempt)))
-    origins = replace(origins, by_cause=origins.by_cause | {attempt.main.cause: origin})
-    return with_mislabeled_nodes(filter_rejection(reasons, origins, attempt.remarks))
-
-
-def _with_observations(attempt: FailedAttempt, narrowing: Narrowing) -> Origins:
-    origins = with_node_scope(attempt)
-    observed = {
-        reason.cause: observed_clause(
-            replace(attempt, main=reason, nodes=nodes), origins.named_nodes(nodes, narrowing)
-        )
-        for reason, nodes in reversed(narrowing.obstacles[:MAX_OBSTACLES])
-    }
-    return replace(origins, observed=observed)
+    origins = replace(attempt.origins, by_cause=attempt.origins.by_cause | {attempt.main.cause: main_origin})
+    return with_mislabeled_nodes(filter_rejection(attempt.reasons, origins, attempt.remarks))
 
 
 def trace_origins(reasons: Iterable[ReasonGroup], pod: AdmittedPod, objects: ObjectStore) -> Origins:
-    """Describe where each reason comes from. The work does not depend on the number of nodes."""
-    causes = (reason.cause for reason in reasons if reason.cause.code in registry.DESCRIBERS)
-    traces = ((cause, next(registry.DESCRIBERS[cause.code](cause, pod, objects), None)) for cause in causes)
-    controller = pod.metadata.controller if is_daemon_set_pod(pod) and pinned_node(pod) else None
+    """Find the object and field behind each reason. The work does not depend on the number of nodes."""
+    origin_by_cause = {}
+    for reason in reasons:
+        describe = registry.DESCRIBERS.get(reason.cause.code)
+        origin = next(describe(reason.cause, pod, objects), None) if describe else None
+        if origin is not None:
+            origin_by_cause[reason.cause] = origin
+    controller = pod.metadata.controller
+    daemon_set = None
+    if controller and is_daemon_set_pod(pod) and pinned_node(pod):
+        daemon_set = NamedObject(kind="DaemonSet", namespace=pod.namespace, name=controller.name)
     return Origins(
-        {cause: origin for cause, origin in traces if origin is not None},
-        NamedObject(kind="DaemonSet", namespace=pod.namespace, name=controller.name) if controller else None,
-        _outlives_template(pod, objects),
-        has_controller=pod.metadata.controller is not None,
+        by_cause=origin_by_cause,
+        daemon_set=daemon_set,
+        outlives_template=_outlives_template(pod, objects),
+        has_controller=controller is not None,
     )
 
 
 def _outlives_template(pod: AdmittedPod, objects: ObjectStore) -> bool:
+    """Return whether a pending pod would keep its old spec after its StatefulSet's template is corrected."""
     owner = pod.metadata.controller
-    if owner is None or owner.kind != "StatefulSet" or pod.node_name or not pod.metadata.creation_timestamp:
+    is_pending_in_cluster = bool(pod.metadata.creation_timestamp) and not pod.node_name
+    if owner is None or owner.kind != "StatefulSet" or not is_pending_in_cluster:
         return False
     stateful_set = objects.find(StatefulSet, owner.name, pod.namespace)
-    return stateful_set is None or keeps_pending_pods(stateful_set)  # it does by default
+    # A StatefulSet with default settings keeps its pending pods, so assume the same of one that the input lacks.
+    return stateful_set is None or keeps_pending_pods(stateful_set)

@@ -1,4 +1,12 @@
-"""What detectors read: a pod when the nodes reject it, and the whole cluster once it has settled."""
+"""The inputs of the functions that detect causes.
+
+A pod is examined twice. `FailedAttempt` shows the cluster at the moment when the nodes reject the pod. `PodFacts`
+shows the cluster at the end of the simulation, with what autoscalers decided and what Events say.
+
+Both know where the pod *belongs*, and the *main* reason that stops the pod there. A pod that selects `pool=gpu`
+belongs on the GPU nodes. If those lack memory, the shortage is the main reason, however many nodes fail the selector.
+An `Origin` says where such a requirement comes from, for example that a LimitRange sets the memory request.
+"""
 
 from __future__ import annotations
 
@@ -39,30 +47,30 @@ from kschedctl.workloads.release import ReleaseStep
 
 
 class Origin(Struct, frozen=True):
-    """Where the requirement behind a reason comes from.
+    """Where the requirement behind a reason comes from, and the words for that requirement.
 
     Attributes:
         requirement: A noun phrase for a requirement that selects nodes, such as `nodeSelector pool=gpu`.
-        owner: The object that sets it, unless the workload does.
-        field: Its path in that object.
-        hint: How to change it there.
-        remarks: What the requirement does not say about itself.
-        clause: The whole cause, if the object says more than the reason.
-        is_on_one_host: Whether it is a volume that no new node can reach.
-        bound_claim: The PVC, if the requirement is that of its bound volume, and the pod's other PVCs in that place.
-        immediate_class: The StorageClass that placed that volume without regard to its pod, if one did.
-        setters: The type and name of the containers that determine a request.
-        overhead: The part of that request that the RuntimeClass adds.
+        owner: The object that sets the requirement. None if the workload itself does.
+        field: The path of the requirement in `owner`, with dots.
+        hint: Advice on how to change the requirement.
+        remarks: Further facts about the requirement.
+        clause: Words for the whole rejection, if `owner` shows more than the filter's reason does.
+        is_on_one_host: Whether the requirement is a local volume, which no new node can reach.
+        bound_claim: The PVC whose bound volume sets the requirement, and the pod's other PVCs in the same place.
+        immediate_class: The StorageClass that placed that volume without regard to the pod, if one did.
+        setters: The type and name of each container that contributes to a request.
+        overhead: The amount that the RuntimeClass adds to that request.
         is_static_binding: Whether a PVC waits for one of the PVs that an administrator creates, on any node.
         recurs: Whether the setting would affect other pods too.
         zones: The zones that a requirement on the zone could select instead.
-        path: `field` as a JSON Pointer, if it has list indexes or keys with dots.
-        is_removable: Whether the hint only removes that field.
+        path: `field` as a JSON Pointer, if the path has list indexes or keys with dots.
+        is_removable: Whether `hint` only asks to remove `field`, which a simulation can test.
         demand: The requirement as a clause, such as `its nodeSelector asks for pool=gpu`.
-        scope: What the nodes that meet it have in common, such as `with pool=gpu`.
+        scope: A phrase for the nodes that meet the requirement, such as `with pool=gpu`.
         commands: The shell commands for `hint`.
-        alternative: What to do if the new node that it calls for cannot be had.
-        is_drained: Whether it is a cordon that the question itself sets.
+        is_drained: Whether the reason is a cordon that the simulation has set, as for a drain.
+        alternative: What to do if the user cannot add the node that the requirement calls for.
     """
 
     requirement: str = ""
@@ -93,22 +101,22 @@ class Origin(Struct, frozen=True):
         return self.path or pointer(*self.field.split("."))
 
     def set_by(self, source: Setting) -> Origin:
-        """Return a copy whose owner and field are those of a traced setting."""
-        names = (token for token in pointer_tokens(source.path) if isinstance(token, str))
-        return replace(self, owner=source.object, field=".".join(names), path=source.path)
+        """Return a copy that names `source` as the object and field that set the requirement."""
+        keys_without_indexes = [token for token in pointer_tokens(source.path) if isinstance(token, str)]
+        return replace(self, owner=source.object, field=".".join(keys_without_indexes), path=source.path)
 
 
 class Origins(Struct, frozen=True):
-    """The origins of a pod's reasons.
+    """The origins of a pod's reasons, and all else that is needed to word them after the cluster has changed.
 
     Attributes:
         by_cause: The origin of each reason that has one.
         daemon_set: The DaemonSet that pins the pod to a node, if any.
         outlives_template: Whether the pod exists, and its StatefulSet would not replace it after a template change.
         has_controller: Whether the pod stands for the pods of a workload.
-        scope: What sets apart the nodes where it belongs, such as `in pool gpu`, if that is known.
-        observed: The clauses of the first obstacles with the values on both sides.
-        bystanders: The nodes that are kept for other pods, if this one has no node of its own.
+        scope: A phrase for the nodes where the pod belongs, such as `in pool gpu`, if one is known.
+        observed: For the reported obstacles, a clause that says what the pod needs and what the nodes have.
+        bystanders: The nodes to ignore because taints reserve them for other pods. See `bystanders.py`.
         causes_in_scope: The requirements that `scope` expresses, as `in pool gpu` does for `pool=gpu`.
     """
 
@@ -133,23 +141,28 @@ class Origins(Struct, frozen=True):
         return narrow_to_pinned_nodes(reasons) if self.daemon_set else narrow(reasons, self.bystanders)
 
     def named_nodes(self, nodes: Sequence[str], narrowing: Narrowing) -> NamedNodes:
-        """Name some of the nodes where the pod belongs."""
+        """Choose how a sentence refers to some of the nodes where the pod belongs.
+
+        A subset is listed by name. The whole set reads "all 5 nodes", or "all 3 nodes in pool gpu" if others exist.
+        """
         if len(nodes) < len(narrowing.nodes) or self.daemon_set:
             return NamedNodes(nodes)
-        return NamedNodes(nodes, "" if len(nodes) == len(narrowing.all_nodes) else self.scope or USABLE)
+        if len(nodes) == len(narrowing.all_nodes):
+            return NamedNodes(nodes, scope="")
+        return NamedNodes(nodes, scope=self.scope or USABLE)
 
 
 class FailedAttempt(Struct, frozen=True):
-    """A failed scheduling attempt. It reads the pods of the cluster, so use it before that changes.
+    """A failed scheduling attempt. Its methods read the live simulation, so use them before any pod moves.
 
     Attributes:
         decision: The scheduler's decision.
         reasons: Why the nodes reject the pod.
-        origins: Where those come from.
-        main: What stops the pod where it belongs.
+        origins: Where the requirements behind `reasons` come from.
+        main: The reason that stops the pod where it belongs.
         nodes: The nodes that `main` rejects there.
-        narrowing: Where it belongs.
-        remarks: What is known so far about its surroundings.
+        narrowing: Where the pod belongs, and all obstacles there.
+        remarks: The facts found so far about the nodes and their pods.
     """
 
     decision: Decision
@@ -193,17 +206,17 @@ class FailedAttempt(Struct, frozen=True):
 
     @property
     def is_shortage(self) -> bool:
-        """Whether a pod that could move lacks a resource."""
+        """Whether the main reason is a lack of some resource, and no DaemonSet pins the pod to its node."""
         return self.main.cause.code == CauseCode.INSUFFICIENT_RESOURCE and not self.origins.daemon_set
 
     @property
     def is_drained(self) -> bool:
-        """Whether the question itself cordons all nodes that the pod can use."""
+        """Whether the simulation itself has cordoned all nodes that the pod can use, as for a drain."""
         return self.main.cause.code == CauseCode.CORDONED and all(map(self.is_departing, self.nodes))
 
     @property
     def was_rejected(self) -> bool:
-        """Whether the cluster's own scheduler has failed to place the pod."""
+        """Whether the real cluster's scheduler has rejected the pod too, as its PodScheduled condition shows."""
         source = self.decision.pod.pod.source
         conditions = source.status.conditions if source else ()
         return any((condition.type, condition.status) == ("PodScheduled", "False") for condition in conditions)
@@ -213,13 +226,15 @@ class FailedAttempt(Struct, frozen=True):
         return self.cluster.nodes.objects[self.cluster.nodes.row_of[name]]
 
     def is_departing(self, name: str) -> bool:
-        """Return whether the question cordons a node."""
+        """Return whether the simulation has cordoned a node. A cordon in the input does not count."""
         return has_simulated_cordon(self.node(name))
 
     def pods_on(self, nodes: Iterable[str]) -> Iterator[PodRecord]:
-        """Yield the pods that are bound to some nodes."""
+        """Yield the pods that are bound to the named nodes."""
         cluster = self.cluster
-        return (cluster.pods.records[pod] for node in nodes for pod in cluster.usage.pods[cluster.nodes.row_of[node]])
+        for name in nodes:
+            for pod_id in cluster.usage.pods[cluster.nodes.row_of[name]]:
+                yield cluster.pods.records[pod_id]
 
     def owner_of(self, record: PodRecord) -> WorkloadKey:
         """Return the top of a pod's chain of owners."""
@@ -227,19 +242,19 @@ class FailedAttempt(Struct, frozen=True):
 
 
 class PodFacts(Struct, frozen=True, dict=True):
-    """An unschedulable pod, with all that the input and the simulation show about it.
+    """An unschedulable pod, with all that the input and the finished simulation show about it.
 
     Attributes:
-        session: The cluster, which a detector may fork.
-        pod: The pod.
-        reasons: Why the nodes reject it.
-        symptom: What its last attempt shows.
-        pool_reasons: Why autoscalers add no node for it.
-        records: What components other than kube-scheduler recorded about it and its PVCs.
-        later_steps: The steps of a release that wait for it.
-        is_outdated: Whether the question has just changed its template.
-        is_extra_replica: Whether it is one more pod for a workload of the cluster.
-        is_update: Whether it is from a manifest that updates a workload of the cluster.
+        session: The simulated cluster, which a detector may fork.
+        pod: The scheduler's record of the pod. `pod.pod` has its metadata and its spec after admission.
+        reasons: Why the nodes reject the pod.
+        symptom: The cause as far as the pod's last scheduling attempt shows it.
+        pool_reasons: Why autoscalers add no node for the pod.
+        records: What components other than kube-scheduler recorded about the pod and its PVCs.
+        later_steps: The steps of a release, such as sync waves, that wait for the pod.
+        is_outdated: Whether the simulated changes have just replaced the pod's template.
+        is_extra_replica: Whether the pod is a hypothetical further replica of a workload in the cluster.
+        is_update: Whether the pod is from a manifest that updates a workload in the cluster.
         is_settled: Whether the controllers have done all that they can.
     """
 
@@ -281,7 +296,7 @@ class PodFacts(Struct, frozen=True, dict=True):
     @property
     def main(self) -> ReasonGroup:
         """What stops the pod where it belongs."""
-        return self.narrowing.obstacles[0][0]
+        return self.narrowing.main_obstacle.reason
 
     @cached_property
     def ownership(self) -> Ownership:
@@ -305,10 +320,12 @@ class PodFacts(Struct, frozen=True, dict=True):
 
     @cached_property
     def bound_pods(self) -> list[list[PodRecord]]:
-        """The pods that have a node, by their class."""
+        """All pods that have a node, in groups of equivalent pods, so that a caller can test one pod per group."""
         pods = self.session.cluster.pods
-        bound = (record for record, row in zip(pods.records, pods.node.tolist(), strict=False) if row >= 0)
-        return list(group_pairs((record.pod_class.index, record) for record in bound).values())
+        node_rows = pods.node.tolist()  # The row of a pod without a node is negative.
+        bound = (record for record, row in zip(pods.records, node_rows, strict=False) if row >= 0)
+        pods_by_class = group_pairs((record.pod_class.index, record) for record in bound)
+        return list(pods_by_class.values())
 
     def node_of(self, record: PodRecord) -> Node:
         """Return the node of a bound pod."""
@@ -323,16 +340,18 @@ class PodFacts(Struct, frozen=True, dict=True):
 
     @cached_property
     def nodes(self) -> list[Node]:
-        """The pod's own nodes in service, or else those that come nearest, unless they have been removed since."""
+        """The nodes where the pod belongs, without any that the simulation has removed since the attempt."""
         cluster = self.session.cluster
         rows = (cluster.nodes.row_of.get(name) for name in self.narrowing.nodes)
         return [cluster.nodes.objects[row] for row in rows if row is not None and cluster.present.mask[row]]
 
     @cached_property
     def has_one_obstacle(self) -> bool:
-        """Whether a pod that could move meets the same kind of obstacle on all of its `nodes`."""
-        rejected = rejected_nodes(reason for reason in self.reasons if reason.cause.code == self.main.cause.code)
-        return bool(self.nodes) and rejected.issuperset(self.narrowing.nodes) and not is_daemon_set_pod(self.pod.pod)
+        """Whether the main kind of reason rejects the pod wherever it belongs. This is false for a DaemonSet pod."""
+        if not self.nodes or is_daemon_set_pod(self.pod.pod):
+            return False
+        reasons_like_main = [reason for reason in self.reasons if reason.cause.code == self.main.cause.code]
+        return rejected_nodes(reasons_like_main).issuperset(self.narrowing.nodes)
 
 
 def is_movable(record: PodRecord) -> bool:
@@ -341,14 +360,15 @@ def is_movable(record: PodRecord) -> bool:
 
 
 def pods_by_owner(records: Iterable[PodRecord], cluster: ClusterState) -> dict[WorkloadKey, list[PodRecord]]:
-    """Group pods by the top of their chain of owners, which is looked up once for each template."""
-    owners = dict[int, WorkloadKey]()
-    groups = dict[WorkloadKey, list[PodRecord]]()
+    """Group pods by their topmost owner, which is looked up only once for each pod template."""
+    owner_by_template: dict[int, WorkloadKey] = {}
+    groups: dict[WorkloadKey, list[PodRecord]] = {}
     for record in records:
-        if (owner := owners.get(record.pod_class.template)) is None:
+        owner = owner_by_template.get(record.pod_class.template)
+        if owner is None:
             owner = root_owner(record.pod, cluster.objects)
-            if record.pod.metadata.controller:
-                owners[record.pod_class.template] = owner
+            if record.pod.metadata.controller:  # A bare pod is its own owner, even if other pods look the same.
+                owner_by_template[record.pod_class.template] = owner
         groups.setdefault(owner, []).append(record)
     return groups
 
@@ -356,11 +376,13 @@ def pods_by_owner(records: Iterable[PodRecord], cluster: ClusterState) -> dict[W
 def bound_pods_of(workload: WorkloadKey, cluster: ClusterState) -> list[PodRecord]:
     """Return the pods of a workload that are on a node."""
     pods = cluster.pods
-    # Kubernetes names a ReplicaSet after its Deployment, which spares looking up the owners of all other pods.
+    # Looking up every pod's topmost owner is slow, so first filter the classes of equivalent pods by the name of their
+    # controller. Kubernetes names a ReplicaSet after its Deployment.
     prefix = workload.name if workload.kind in ("Deployment", "StatefulSet") else ""
-    owners = [pod_class.controller for pod_class in pods.classes.since(0)]
-    names = ["" if owner is None else owner.name for owner in owners]
-    is_candidate = np.array([name.startswith(prefix) for name in names], bool)[pods.pod_class] & (pods.node >= 0)
-    return pods_by_owner(map(pods.records.__getitem__, np.flatnonzero(is_candidate).tolist()), cluster).get(
-        workload, []
-    )
+    controllers = [pod_class.controller for pod_class in pods.classes.since(0)]
+    controller_names = ["" if controller is None else controller.name for controller in controllers]
+    class_has_prefix = np.array([name.startswith(prefix) for name in controller_names], bool)
+    is_bound = pods.node >= 0
+    candidate_ids = np.flatnonzero(class_has_prefix[pods.pod_class] & is_bound).tolist()
+    candidates = (pods.records[pod_id] for pod_id in candidate_ids)
+    return pods_by_owner(candidates, cluster).get(workload, [])

@@ -1,9 +1,13 @@
-"""For each kind of rejection: the clause that its reason alone supports, and the step if no fix passes its test."""
+"""The general words for each kind of rejection, used when nothing more specific is known.
+
+Each kind has a template for a clause and one for a hint. For a full node n1, they become "node n1 is at the pod limit"
+and "Add a node like n1, or move one pod off it". `wording_of` picks the templates, and `placeholders` fills them in.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from kschedctl.causes.naming import NamedNodes, domain_noun, title
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
@@ -14,6 +18,14 @@ from kschedctl.objects.units import format_request
 from kschedctl.objects.well_known import HOSTNAME, NOT_READY_TAINT, UNREACHABLE_TAINT, ZONE
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+
+
+class RejectionTemplates(NamedTuple):
+    """The templates for the `clause` that states a rejection, and for the `hint` to give if no fix passes its test."""
+
+    clause: str
+    hint: str
+
 
 STEP_BY_OUTCOME: Final[Mapping[str, str]] = {
     "NoProfile": "Check that a scheduler with that name runs in the cluster; without one, the pod stays Pending. "
@@ -37,126 +49,138 @@ LOCAL_VOLUME_STEPS: Final[Mapping[str, str]] = {
 }
 """The steps for a pod whose volume ties it to one host."""
 
-_SELECTION: Final = ("no node matches {requirement}", "Add a node that matches {requirement}, or correct that rule")
+_SELECTION: Final = RejectionTemplates(
+    "no node matches {requirement}", "Add a node that matches {requirement}, or correct that rule"
+)
 _ANTI_AFFINITY_STEP: Final = "Add {new_domain} for each pending pod, or run fewer of the conflicting pods"
 _UNTOLERATED: Final = "it does not tolerate the taint {key} on {nodes}"
-WORDING: Final[Mapping[str, tuple[str, str]]] = {
-    CauseCode.INSUFFICIENT_RESOURCE: (
+WORDING: Final[Mapping[str, RejectionTemplates]] = {
+    CauseCode.INSUFFICIENT_RESOURCE: RejectionTemplates(
         "there is not enough free {key} on {nodes}",
         "Add a node like {first} with at least {needs} {key} free",
     ),
-    "TooLarge": (
+    "TooLarge": RejectionTemplates(
         "the {key} request is too large for {nodes}, even when empty",
         "Add a node with more than {needs} {key}. If the pod needs less, lower the {request}{ceiling}",
     ),
-    "NotOffered": ("there is no {key} on {nodes}", "Add a node that offers {key} and that the pod can use"),
-    CauseCode.TOO_MANY_PODS: ("{nodes_are} at the pod limit", "Add a node like {first}, or move one pod off it"),
-    CauseCode.CORDONED: ("{nodes_are} cordoned", "Add a node like {first}, or uncordon it when that is safe"),
-    "OutOfService": (
+    "NotOffered": RejectionTemplates(
+        "there is no {key} on {nodes}", "Add a node that offers {key} and that the pod can use"
+    ),
+    CauseCode.TOO_MANY_PODS: RejectionTemplates(
+        "{nodes_are} at the pod limit", "Add a node like {first}, or move one pod off it"
+    ),
+    CauseCode.CORDONED: RejectionTemplates(
+        "{nodes_are} cordoned", "Add a node like {first}, or uncordon it when that is safe"
+    ),
+    "OutOfService": RejectionTemplates(
         "{nodes_are} out of service, with taint {key}",
         "Repair or replace {first}. Do not tolerate this taint",
     ),
-    "ControlPlane": (
+    "ControlPlane": RejectionTemplates(
         _UNTOLERATED,
         "Add a worker node that the pod can use. Remove the taint only if the control plane is meant to run workloads",
     ),
-    CauseCode.UNTOLERATED_TAINT: (
+    CauseCode.UNTOLERATED_TAINT: RejectionTemplates(
         _UNTOLERATED,
         "Add a node without taint {key}. Tolerate it only if those nodes are meant for this workload",
     ),
-    CauseCode.NODE_NAME: ("its spec.nodeName rules out {nodes}", "Correct or remove spec.nodeName"),
+    CauseCode.NODE_NAME: RejectionTemplates("its spec.nodeName rules out {nodes}", "Correct or remove spec.nodeName"),
     CauseCode.NODE_SELECTOR: _SELECTION,
     CauseCode.NODE_AFFINITY: _SELECTION,
-    "Zone": (_SELECTION[0], "Change {requirement} to allow {zones}"),
-    CauseCode.VOLUME_TOPOLOGY: (
+    "Zone": RejectionTemplates(_SELECTION.clause, "Change {requirement} to allow {zones}"),
+    CauseCode.VOLUME_TOPOLOGY: RejectionTemplates(
         "no node can reach {requirement}",
         "Add a node that can reach the volume. To run the pod elsewhere, restore its data to a new PVC",
     ),
-    CauseCode.PROFILE_NODE_AFFINITY: (
+    CauseCode.PROFILE_NODE_AFFINITY: RejectionTemplates(
         "the addedAffinity of its scheduler profile rules out {nodes}",
         "Let the pod select nodes that the profile allows, or set another schedulerName",
     ),
-    CauseCode.NODE_FEATURE: (
+    CauseCode.NODE_FEATURE: RejectionTemplates(
         "it needs the kubelet feature {key}, which is missing on {nodes}",
         "Upgrade or configure the kubelet of {first} to support {key}",
     ),
-    CauseCode.HOST_PORT: (
+    CauseCode.HOST_PORT: RejectionTemplates(
         "its host port {key} is taken{holder} on {nodes}",
         "Use another host port than {key}, or remove hostPort if a Service is enough",
     ),
-    "BalancerPort": (
+    "BalancerPort": RejectionTemplates(
         "{balancer} already uses host port {key} for another LoadBalancer Service on {nodes}",
         "Give the Service another port than {key}, or share that port through an Ingress",
     ),
-    CauseCode.POD_AFFINITY: (
+    CauseCode.POD_AFFINITY: RejectionTemplates(
         "its pod affinity needs a matching pod {together}, which rules out {nodes}",
         "Start a matching pod on a node that this pod can use, or correct the affinity's labelSelector",
     ),
-    CauseCode.POD_ANTI_AFFINITY: ("its anti-affinity to a pod {together} rules out {nodes}", _ANTI_AFFINITY_STEP),
-    CauseCode.EXISTING_POD_ANTI_AFFINITY: (
+    CauseCode.POD_ANTI_AFFINITY: RejectionTemplates(
+        "its anti-affinity to a pod {together} rules out {nodes}", _ANTI_AFFINITY_STEP
+    ),
+    CauseCode.EXISTING_POD_ANTI_AFFINITY: RejectionTemplates(
         "the anti-affinity of running pods keeps it off {nodes}",
         _ANTI_AFFINITY_STEP,
     ),
-    CauseCode.SPREAD_SKEW: (
+    CauseCode.SPREAD_SKEW: RejectionTemplates(
         "one more pod would exceed the maxSkew of its spread over {unit}s",
         "Add capacity for one pod to the {unit} with the fewest replicas",
     ),
-    CauseCode.SPREAD_MIN_DOMAINS: (
+    CauseCode.SPREAD_MIN_DOMAINS: RejectionTemplates(
         "the minDomains of its spread constraint asks for more {unit}s than exist",
         "Add {new_domain} that the pod can use",
     ),
-    CauseCode.SPREAD_LABEL: (
+    CauseCode.SPREAD_LABEL: RejectionTemplates(
         "its spread constraint has topologyKey {key}, but that label is missing on {nodes}",
         "Give the nodes the label {key}, or correct the topologyKey",
     ),
-    CauseCode.PVC_UNUSABLE: (
+    CauseCode.PVC_UNUSABLE: RejectionTemplates(
         "{claim} is not ready for use",
         "Read the status and Events of {claim}. Do not delete it, because a new PVC gets an empty volume",
     ),
-    CauseCode.VOLUME_NOT_FOUND: (
+    CauseCode.VOLUME_NOT_FOUND: RejectionTemplates(
         "the PersistentVolume of {claim} is missing",
         "Restore that PV. Only if its data is not needed, recreate {claim}",
     ),
-    CauseCode.NO_MATCHING_VOLUME: (
+    CauseCode.NO_MATCHING_VOLUME: RejectionTemplates(
         "no PersistentVolume for {claim} is available on {nodes}",
         "Create a PersistentVolume that matches {claim}",
     ),
-    CauseCode.STORAGE_CAPACITY: (
+    CauseCode.STORAGE_CAPACITY: RejectionTemplates(
         "there is not enough storage capacity for {claim} on {nodes}",
         "Add storage for {claim} on {first}. If its disks are not full, repair the CSI driver that publishes "
         "their CSIStorageCapacity",
     ),
-    CauseCode.VOLUME_IN_USE: (
+    CauseCode.VOLUME_IN_USE: RejectionTemplates(
         "another pod uses {claim}, which only one pod can mount",
         "Give each pod its own PVC, or wait until the other pod releases the volume",
     ),
-    CauseCode.VOLUME_ATTACH_LIMIT: (
+    CauseCode.VOLUME_ATTACH_LIMIT: RejectionTemplates(
         "its volumes would exceed the attach limit on {nodes}",
         "Add a node like {first}, or use an instance type that attaches more volumes",
     ),
-    "TooManyVolumes": (
+    "TooManyVolumes": RejectionTemplates(
         "its volumes alone exceed the attach limit of {nodes}",
         "Use an instance type that attaches more volumes, or give each pod fewer",
     ),
-    "LowAttachLimit": (
+    "LowAttachLimit": RejectionTemplates(
         "CSINode {first} has an attach limit of {attach_limit} for {key}, but the pod needs {needs}",
         "Check the volume attach limit that the node plugin of {key} reports as allocatable.count. "
         "If it is right, use an instance type that attaches more volumes",
     ),
-    CauseCode.CSI_DRIVER_MISSING: (
+    CauseCode.CSI_DRIVER_MISSING: RejectionTemplates(
         "its volume needs CSI driver {key}, which is missing on {nodes}",
         "Run the node plugin of CSI driver {key} on {first}",
     ),
-    CauseCode.DEVICES: (
+    CauseCode.DEVICES: RejectionTemplates(
         "the devices that it claims are unavailable on {nodes}",
         "Add a node with matching devices, or correct the ResourceClaim's class and selectors",
     ),
-    "DevicesInUse": (
+    "DevicesInUse": RejectionTemplates(
         "the devices that it claims are in use{holder}",
         "Add a node with such devices, or release those in use{holder}",
     ),
-    CauseCode.RESIZE: ("its new size does not fit on {nodes}", ""),
+    CauseCode.RESIZE: RejectionTemplates("its new size does not fit on {nodes}", ""),
 }
+"""The templates by cause code. A key in quotes is a special case of a code, which `wording_of` recognizes."""
+
 _NODE_STATES: Final = {
     NOT_READY_TAINT: "NotReady",
     UNREACHABLE_TAINT: "unreachable",
@@ -176,82 +200,107 @@ def node_state(taint_key: str) -> str:
     return _NODE_STATES.get(taint_key, "out of service")
 
 
-def wording_of(reason: ReasonGroup) -> tuple[str, str]:
-    """Return the templates for a reason. A custom plugin's own text is its clause."""
+def wording_of(reason: ReasonGroup) -> RejectionTemplates:
+    """Return the templates for a reason. The reason of a custom plugin keeps its own text, and gets no hint."""
+    return WORDING.get(_wording_key(reason)) or RejectionTemplates(clause="{text}", hint="")
+
+
+def _wording_key(reason: ReasonGroup) -> str:
+    """Return a reason's key in `WORDING`: a special case that needs other advice, or else the cause code."""
     cause = reason.cause
-    code = reason.cause.code
-    if code == CauseCode.INSUFFICIENT_RESOURCE and reason.too_large:
-        code = "NotOffered" if reason.max_allocatable == 0 else "TooLarge"
-    elif code == CauseCode.VOLUME_ATTACH_LIMIT and reason.too_large:
-        code = "LowAttachLimit" if (reason.max_allocatable or 0) < _MIN_USUAL_ATTACH_LIMIT else "TooManyVolumes"
-    elif code == CauseCode.UNTOLERATED_TAINT and is_status_taint(cause.key):
-        code = "OutOfService"
-    elif code == CauseCode.UNTOLERATED_TAINT and cause.key.endswith(("/control-plane", "/master")):
-        code = "ControlPlane"
-    elif code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY) and cause.key == ZONE:
-        code = "Zone"
-    elif code == CauseCode.HOST_PORT and _balancer(reason):
-        code = "BalancerPort"
-    elif code == CauseCode.DEVICES and cause.name:
-        code = "DevicesInUse"
-    return WORDING.get(code, ("{text}", ""))
+    if cause.code == CauseCode.INSUFFICIENT_RESOURCE and reason.too_large:
+        return "NotOffered" if reason.max_allocatable == 0 else "TooLarge"
+    if cause.code == CauseCode.VOLUME_ATTACH_LIMIT and reason.too_large:
+        return "LowAttachLimit" if (reason.max_allocatable or 0) < _MIN_USUAL_ATTACH_LIMIT else "TooManyVolumes"
+    if cause.code == CauseCode.UNTOLERATED_TAINT and is_status_taint(cause.key):
+        return "OutOfService"
+    if cause.code == CauseCode.UNTOLERATED_TAINT and cause.key.endswith(("/control-plane", "/master")):
+        return "ControlPlane"
+    if cause.code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY) and cause.key == ZONE:
+        return "Zone"
+    if cause.code == CauseCode.HOST_PORT and _load_balancer_name(cause.name):
+        return "BalancerPort"
+    if cause.code == CauseCode.DEVICES and cause.name:
+        return "DevicesInUse"
+    return cause.code
 
 
 def placeholders(reason: ReasonGroup, nodes: NamedNodes) -> dict[str, str]:
-    """Return the values of a reason for the templates."""
+    """Return the text for each placeholder. A template uses only the few that make sense for its kind of reason."""
     cause = reason.cause
-    needs = reason.needs or 0
+    requested = reason.needs or 0
     free = max(reason.closest_free or 0, 0)
-    unit = domain_noun(cause.key)
+    requested_text, free_text, largest_text, missing_text = format_request(
+        cause.key, requested, free, reason.max_allocatable or 0, requested - free
+    )
+    limits_may_differ = bool(reason.max_allocatable) and len(reason.nodes) > 1
+    domain = domain_noun(cause.key)
     holder = NamedObject(kind=cause.kind, namespace=cause.namespace, name=cause.name)
-    amounts = format_request(cause.key, needs, free, reason.max_allocatable or 0, needs - free)
     return {
-        **dict(zip(("needs", "free", "largest", "missing"), amounts, strict=True)),
+        "needs": requested_text,
+        "free": free_text,
+        "largest": largest_text,
+        "missing": missing_text,
         "key": cause.key,
         "request": f"{cause.key} request",
-        "ceiling": f" to at most {amounts[1]}" if free else "",
-        "attach_limit": f"at most {amounts[2]}" if reason.max_allocatable and reason.nodes[1:] else amounts[2],
+        "ceiling": f" to at most {free_text}" if free else "",
+        "attach_limit": f"at most {largest_text}" if limits_may_differ else largest_text,
         "text": reason.text,
-        "unit": unit,
+        "unit": domain,
         "new_domain": "a node" if cause.key == HOSTNAME else f"a node with another {cause.key}",
         "nodes": str(nodes),
         "nodes_are": nodes.are,
         "first": nodes.names[0],
-        "together": f"{'on' if cause.key == HOSTNAME else 'in'} the same {unit}",
+        "together": "on the same node" if cause.key == HOSTNAME else f"in the same {domain}",
         "claim": f"PVC {cause.name}" if cause.kind == "PersistentVolumeClaim" else "its volume",
         "holder": f" by {title(holder)}" if cause.name else "",
-        "balancer": _balancer(reason),
+        "balancer": _load_balancer_name(cause.name),
     }
 
 
 def request_placeholders(reason: ReasonGroup, setters: Sequence[tuple[str, str]], overhead: int) -> dict[str, str]:
-    """Return the values for a request that is too large, as amounts of the containers that set it."""
-    key = reason.cause.key
-    needs = (reason.needs or 0) - overhead
+    """Return `request` and `ceiling` for a hint such as "lower the cpu request of container app to at most 2".
+
+    Args:
+        reason: The shortage.
+        setters: The type and name of each container that contributes to the request.
+        overhead: What the RuntimeClass adds to the request. The containers cannot use that much of the node.
+    """
+    resource = reason.cause.key
+    requested = (reason.needs or 0) - overhead
     free = (reason.closest_free or 0) - overhead
-    amounts = format_request(key, max(free, 0), needs - free)
-    request = f"{key} request of {' '.join(setters[0])}"
-    ceiling = f" to at most {amounts[0]}"
-    if setters[1:]:
-        request = f"{key} requests of containers {format_names([name for _, name in setters], 4)}"
-        ceiling = f" by {amounts[1]} in total"
+    free_text, excess_text = format_request(resource, max(free, 0), requested - free)
+    if len(setters) > 1:
+        container_names = [name for _, name in setters]
+        request = f"{resource} requests of containers {format_names(container_names, 4)}"
+        ceiling = f" by {excess_text} in total"
+    else:
+        container_type, container_name = setters[0]
+        request = f"{resource} request of {container_type} {container_name}"
+        ceiling = f" to at most {free_text}"
     return {"request": request, "ceiling": ceiling if free > 0 else ""}
 
 
 def shortage_clause(reason: ReasonGroup, nodes: NamedNodes, demand: str) -> str:
-    """Compare a request with the best of some nodes. The amount follows the `demand`, such as `each pod requests`."""
+    """Word a shortage, as in "each pod requests 2 cpu, but no node has more than 500m free".
+
+    `demand` is the opening, here "each pod requests". If even empty nodes are too small, the clause gives their size.
+    """
     resource = reason.cause.key
-    amount, state = (reason.max_allocatable, "allocatable") if reason.too_large else (reason.closest_free, "free")
-    needs, available = format_request(resource, reason.needs or 0, amount or 0)
-    if amount and amount > 0:
-        supply = nodes.have_at_most(
-            f"{available} cpu {state}" if resource == "cpu" and available.isdecimal() else f"{available} {state}"
-        )
+    available = (reason.max_allocatable if reason.too_large else reason.closest_free) or 0
+    requested_text, available_text = format_request(resource, reason.needs or 0, available)
+    if available > 0:
+        if resource == "cpu" and available_text.isdecimal():
+            available_text += " cpu"  # A whole number of cores has no unit of its own.
+        measure = "allocatable" if reason.too_large else "free"
+        supply = nodes.have_at_most(f"{available_text} {measure}")
     else:
         supply = f"{nodes.none} has any" if nodes.is_group else f"{nodes.have} none"
-        supply += "" if reason.too_large else " free"
-    return f"{demand} {needs} {resource}, but {supply}"
+        if not reason.too_large:
+            supply += " free"
+    return f"{demand} {requested_text} {resource}, but {supply}"
 
 
-def _balancer(reason: ReasonGroup) -> str:
-    return next((row.name for row in HOST_PORT_BALANCERS if reason.cause.name.startswith(row.prefix)), "")
+def _load_balancer_name(port_holder: str) -> str:
+    """Recognize a Service load balancer by the name of a host port's holder, or return an empty string."""
+    return next((balancer.name for balancer in HOST_PORT_BALANCERS if port_holder.startswith(balancer.prefix)), "")

@@ -1,8 +1,13 @@
-"""The fields that a pod gets from other objects than its template."""
+"""Find the object that gives a pod a field which its template does not set.
+
+A container without requests may still request 2 cpu, because a LimitRange has that default. A report should then point
+at `defaultRequest.cpu` of the LimitRange, since the user would search the Deployment in vain. Likewise, a RuntimeClass
+adds overhead, node selectors and tolerations, and a Kueue ResourceFlavor adds node selectors and tolerations.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Any, NamedTuple
 
@@ -25,9 +30,14 @@ from kschedctl.workloads.replacement_pods import controller_template_spec
 
 
 class InheritedField(NamedTuple):
-    """The field of a new pod at `path`, and the `source` that gives it its `value`.
+    """A field that a new pod gets from another object.
 
-    A source that is only a fallback stands in for the `usual_source`, which the API server would have filled in.
+    Attributes:
+        path: The field of the pod, as a JSON Pointer.
+        source: The field of the other object that supplies the value.
+        value: The value.
+        usual_source: For a LimitRange, the field that is meant for this default. The API server fills in a missing
+            `defaultRequest` or `default` from other fields such as `max`, and `source` is then that other field.
     """
 
     path: str
@@ -45,23 +55,31 @@ def written_spec(pod: Pod | AdmittedPod, objects: ObjectStore) -> PodSpec:
 
 
 def inherited_fields(spec: PodSpec, namespace: str, objects: ObjectStore | Store) -> Iterator[InheritedField]:
-    """Yield what a RuntimeClass and LimitRanges add to a template today. The first for a path applies."""
-    if runtime_class := objects.find(RuntimeClass, spec.runtime_class_name or ""):
-        for name, amount in runtime_class.overhead.pod_fixed.items() if runtime_class.overhead else ():
-            source = overhead_source(runtime_class.name, name)
-            yield InheritedField(pointer("spec", "overhead", name), source, amount)
-        for key, value in runtime_class.scheduling.node_selector.items() if runtime_class.scheduling else ():
-            source = field_of(runtime_class, "scheduling", "nodeSelector", key)
-            yield InheritedField(pointer("spec", "nodeSelector", key), source, value)
-    everywhere = objects.all(LimitRange) if isinstance(objects, Store) else objects.all(LimitRange).values()
-    limit_ranges = [limit_range for limit_range in everywhere if limit_range.namespace == namespace]
-    for path, container in containers_by_path(spec).items():
+    """Yield what a RuntimeClass and LimitRanges would add to a new pod. If a path repeats, its first field applies."""
+    runtime_class = objects.find(RuntimeClass, spec.runtime_class_name or "")
+    if runtime_class:
+        yield from _runtime_class_fields(runtime_class)
+    all_limit_ranges = objects.all(LimitRange) if isinstance(objects, Store) else objects.all(LimitRange).values()
+    limit_ranges = [limit_range for limit_range in all_limit_ranges if limit_range.namespace == namespace]
+    for container_path, container in containers_by_path(spec).items():
         for limit_range in limit_ranges:
-            yield from _default_resources(path, container, limit_range)
+            yield from _limit_range_defaults(container_path, container, limit_range)
+
+
+def _runtime_class_fields(runtime_class: RuntimeClass) -> Iterator[InheritedField]:
+    """Yield the overhead and the nodeSelector entries that a RuntimeClass adds to its pods."""
+    if runtime_class.overhead:
+        for resource, amount in runtime_class.overhead.pod_fixed.items():
+            source = overhead_source(runtime_class.name, resource)
+            yield InheritedField(pointer("spec", "overhead", resource), source, amount)
+    if runtime_class.scheduling:
+        for label, value in runtime_class.scheduling.node_selector.items():
+            source = field_of(runtime_class, "scheduling", "nodeSelector", label)
+            yield InheritedField(pointer("spec", "nodeSelector", label), source, value)
 
 
 def overhead_source(runtime_class: str, resource: str) -> Setting:
-    """Return the field that sets a pod's overhead. An existing pod shows it even if the input lacks the class."""
+    """Return the RuntimeClass field that sets a pod's overhead. The class need not be in the input."""
     return field_of(missing_object(RuntimeClass, runtime_class), "overhead", "podFixed", resource)
 
 
@@ -70,59 +88,93 @@ def inherited_field(path: str, spec: PodSpec, namespace: str, objects: ObjectSto
     return next((field for field in inherited_fields(spec, namespace, objects) if field.path == path), None)
 
 
-def _default_resources(path: str, container: Container, limit_range: LimitRange) -> Iterator[InheritedField]:
-    own = container.resources
+def _limit_range_defaults(
+    container_path: str, container: Container, limit_range: LimitRange
+) -> Iterator[InheritedField]:
+    """Yield the requests and limits that a LimitRange supplies for a container, in their order of precedence."""
+    resources = container.resources
     for index, item in enumerate(limit_range.spec.limits):
-        limits = {"default": item.default, "max": item.max}
-        requests = {"defaultRequest": item.default_request, **limits, "min": item.min}
-        sides = (("requests", requests, own.requests | own.limits), ("limits", limits, own.limits))
-        for side, amounts_by_field, written in sides if item.type == "Container" else ():
-            for field, amounts in amounts_by_field.items():
-                for name in (name for name in amounts if name not in written):
-                    source = field_of(limit_range, "spec", "limits", index, field, name)
-                    usual = field_of(limit_range, "spec", "limits", index, next(iter(amounts_by_field)), name)
-                    yield InheritedField(path + pointer("resources", side, name), source, amounts[name], usual)
+        if item.type != "Container":
+            continue
+        item_field = field_of(limit_range, "spec", "limits", index)
+        limit_defaults = {"default": item.default, "max": item.max}
+        request_defaults = {"defaultRequest": item.default_request, **limit_defaults, "min": item.min}
+        # A container's own limit also serves as its request, so that resource gets no default request.
+        requested = resources.requests | resources.limits
+        yield from _defaults_for_unset(f"{container_path}/resources/requests", requested, item_field, request_defaults)
+        yield from _defaults_for_unset(
+            f"{container_path}/resources/limits", resources.limits, item_field, limit_defaults
+        )
+
+
+def _defaults_for_unset(
+    path: str, set_resources: Collection[str], item_field: Setting, amounts_by_field: Mapping[str, Mapping[str, Any]]
+) -> Iterator[InheritedField]:
+    """Yield a LimitRange item's amounts for the resources that a container does not set.
+
+    Args:
+        path: The container's requests or limits in the pod.
+        set_resources: The resources that need no default.
+        item_field: The item's place in its LimitRange.
+        amounts_by_field: The item's fields that can supply a default. The usual field precedes its fallbacks.
+    """
+    usual_field = next(iter(amounts_by_field))
+    for field, amounts in amounts_by_field.items():
+        for resource, amount in amounts.items():
+            if resource not in set_resources:
+                source = field_of(item_field, field, resource)
+                usual_source = field_of(item_field, usual_field, resource)
+                yield InheritedField(path + pointer(resource), source, amount, usual_source)
 
 
 class FieldSources:
-    """A pod's template, and the objects that add to it."""
+    """Finds out, for the fields of one pod, whether its template or another object sets them."""
 
     def __init__(self, pod: Pod | AdmittedPod, objects: ObjectStore) -> None:
         self._pod = pod
         self._objects = objects
-        self._written = written_spec(pod, objects)
-        self._document = {"spec": to_document(self._written)}
+        self._template_spec = written_spec(pod, objects)
+        self._template_document = {"spec": to_document(self._template_spec)}
 
     def source_of(self, setting: Setting) -> Setting:
-        """Return the field that gives a field of the pod its value. That of any other object stays as it is."""
-        source = self._source(setting.path) if setting.object is None else None
+        """Redirect a setting of the pod to the field that supplies its value. Other settings stay as they are."""
+        source = self._other_source(setting.path) if setting.object is None else None
         return setting if source is None else replace(setting, object=source.object, path=source.path)
 
-    def _source(self, path: str) -> Setting | None:
-        if path == TOLERATIONS.path:  # whatever selects the nodes should tolerate their taints
-            return None if self._written.tolerations else next((field for field, _ in self._toleration_lists()), None)
-        if self._is_written(path):
+    def _other_source(self, path: str) -> Setting | None:
+        """Return the field that supplies the pod's value at `path`, or None if that path is itself the one to edit."""
+        if path == TOLERATIONS.path:
+            if self._template_spec.tolerations:
+                return None
+            # A missing toleration belongs in the object that sends the pod to the tainted nodes.
+            return next((field for field, _ in self._toleration_lists()), None)
+        if self._is_in_template(path):
             return None
         if path.startswith(f"{TOLERATIONS.path}/"):
-            return self._added_toleration(int(split_pointer(path)[2]))
-        # A limit stands in for a missing request.
-        if self._is_written(limit := path.replace("/resources/requests/", "/resources/limits/")):
-            return Setting(path=limit)
-        return next((field for own_path, field in self._inherited() if own_path == path), None)
+            return self._source_of_toleration(index=int(split_pointer(path)[2]))
+        # The API server copies a container's limit to a missing request.
+        limit_path = path.replace("/resources/requests/", "/resources/limits/")
+        if self._is_in_template(limit_path):
+            return Setting(path=limit_path)
+        return self._inherited_source(path)
 
-    def _is_written(self, path: str) -> bool:
-        return value_at(self._document, path) is not None
+    def _is_in_template(self, path: str) -> bool:
+        return value_at(self._template_document, path) is not None
 
-    def _inherited(self) -> Iterator[tuple[str, Setting]]:
-        for field in inherited_fields(self._written, self._pod.namespace, self._objects):
-            yield field.path, field.source
+    def _inherited_source(self, path: str) -> Setting | None:
+        """Return the field of a RuntimeClass, LimitRange or ResourceFlavor that sets `path` in the pod, if any."""
+        inherited = inherited_field(path, self._template_spec, self._pod.namespace, self._objects)
+        if inherited is not None:
+            return inherited.source
         for flavor in self._flavors:
-            for key in flavor.spec.node_labels:
-                yield pointer("spec", "nodeSelector", key), field_of(flavor, "spec", "nodeLabels", key)
+            for label in flavor.spec.node_labels:
+                if path == pointer("spec", "nodeSelector", label):
+                    return field_of(flavor, "spec", "nodeLabels", label)
+        return None
 
     @cached_property
     def _flavors(self) -> list[ResourceFlavor]:
-        """The flavors whose labels Kueue has added to the pod."""
+        """The ResourceFlavors that Kueue has assigned to the pod, recognized by their labels in its nodeSelector."""
         if not self._objects.has_any(ResourceFlavor) or not queued_job(self._pod.metadata, self._objects.find):
             return []
         selector = (self._pod.spec.node_selector or {}).items()
@@ -132,16 +184,19 @@ class FieldSources:
         ]
 
     def _toleration_lists(self) -> Iterator[tuple[Setting, Sequence[Toleration]]]:
+        """Yield the `tolerations` field and entries of each ResourceFlavor or RuntimeClass that places the pod."""
         for flavor in self._flavors:
             yield field_of(flavor, "spec", "tolerations"), flavor.spec.tolerations
-        runtime_class = self._objects.find(RuntimeClass, self._written.runtime_class_name or "")
+        runtime_class = self._objects.find(RuntimeClass, self._template_spec.runtime_class_name or "")
         scheduling = runtime_class.scheduling if runtime_class else None
         if runtime_class and scheduling and (scheduling.node_selector or scheduling.tolerations):
             yield field_of(runtime_class, "scheduling", "tolerations"), scheduling.tolerations
 
-    def _added_toleration(self, index: int) -> Setting:
-        added = self._pod.spec.tolerations[index : index + 1]
-        for field, tolerations in self._toleration_lists():
-            if added and added[0] in tolerations:
-                return field_of(field, tolerations.index(added[0]))
+    def _source_of_toleration(self, index: int) -> Setting:
+        """Return the entry of another object that added the pod's toleration at `index`, or else the pod's list."""
+        if index < len(self._pod.spec.tolerations):
+            toleration = self._pod.spec.tolerations[index]
+            for list_field, tolerations in self._toleration_lists():
+                if toleration in tolerations:
+                    return field_of(list_field, tolerations.index(toleration))
         return TOLERATIONS

@@ -1,4 +1,9 @@
-"""How the sentences of a cause name objects, nodes and topology domains."""
+"""The phrases with which causes name objects, nodes and topology domains.
+
+All causes share these phrases, so that a report names one thing in one way and stays short on a large cluster. For
+example, `NamedNodes(["a", "b", "c"], "in pool gpu")` prints as "all 3 nodes in pool gpu", and its `lack("that label")`
+gives "no node in pool gpu has that label".
+"""
 
 from __future__ import annotations
 
@@ -42,18 +47,19 @@ def listed(names: Sequence[str], max_names: int = _MAX_VALUES) -> str:
 
 
 def alternatives(values: Sequence[str]) -> str:
-    """Join values as in `a, b or 4 others`."""
+    """Join values as in `a, b or 4 others`. An empty value is shown as a pair of quotes."""
     if len(values) > _MAX_VALUES:
-        values = [*values[: _MAX_VALUES - 1], f"{len(values) - _MAX_VALUES + 1} others"]
+        shown = values[: _MAX_VALUES - 1]
+        values = [*shown, f"{len(values) - len(shown)} others"]
     return join_with_or([value or '""' for value in values])
 
 
 def pools_scope(nodes: Iterable[Node]) -> str:
-    """Name the one or two pools of some nodes, as in `in pool gpu`. Otherwise, return an empty string."""
+    """Return a phrase such as `in pool gpu`. It is empty unless one or two pools cover all of the nodes."""
     pools = sorted({node_pool(node) or "" for node in nodes})
     if "" in pools or len(pools) not in (1, 2):
         return ""
-    return f"in {'pools' if pools[1:] else 'pool'} {listed(pools)}"
+    return f"in pool {pools[0]}" if len(pools) == 1 else f"in pools {listed(pools)}"
 
 
 def domain_noun(topology_key: str) -> str:
@@ -64,7 +70,7 @@ def domain_noun(topology_key: str) -> str:
 def requirement_text(key: str, operator: str, values: Sequence[str]) -> str:
     """Word a requirement on a label, as in `disk=ssd` or `zone a or b`."""
     if operator == "In" and values:
-        noun = "node" if key == "metadata.name" else "zone" if key == ZONE else ""
+        noun = {"metadata.name": "node", ZONE: "zone"}.get(key)
         return f"{noun} {alternatives(values)}" if noun else f"{key}={alternatives(values)}"
     if operator in ("Exists", "DoesNotExist"):
         return f"label {key}" if operator == "Exists" else f"no label {key}"
@@ -76,7 +82,10 @@ def requirement_text(key: str, operator: str, values: Sequence[str]) -> str:
 
 
 def found_label(key: str, values: Sequence[str]) -> str:
-    """Word the values of a label whose key is named elsewhere. A long key is not repeated."""
+    """Word the values that nodes have for a label, as in `disk=ssd`.
+
+    The sentence has already named the key, so a long key gives `the value ssd` instead.
+    """
     is_short = len(key) <= _MAX_REPEATED_KEY_LENGTH or key == ZONE
     return requirement_text(key, "In", values) if is_short else f"the value {alternatives(values)}"
 
@@ -87,28 +96,31 @@ def kubectl_command(*arguments: str, namespace: str | None = None) -> str:
 
 
 class NamedNodes(Struct, frozen=True):
-    """Some nodes in a sentence.
+    """Some nodes as the subject or object of a sentence.
 
     Attributes:
-        names: Their names.
-        scope: What sets them apart, such as `in pool gpu`. It is empty if they are all nodes, and None if they are
-            only some of those that the pod can use.
+        names: The names of the nodes.
+        scope: What sets the nodes apart, such as `in pool gpu`. An empty scope means all nodes of the cluster. None
+            means that no phrase describes the nodes, so a sentence lists their names.
     """
 
     names: Sequence[str]
     scope: str | None = None
 
     def __str__(self) -> str:
+        """Name a single node, list nodes without a scope, or count a group, as in `both nodes in pool gpu`."""
         count = len(self.names)
         if count == 1:
-            return self.names[0] if "node" in self.names[0] else f"node {self.names[0]}"
+            name = self.names[0]
+            return name if "node" in name else f"node {name}"  # This avoids "node node-1".
         if self.scope is None:
             return nodes_phrase(self.names)
-        return f"{'both nodes' if count == 2 else 'all ' + plural(count, 'node')} {self.scope}".rstrip()
+        all_nodes = "both nodes" if count == 2 else f"all {plural(count, 'node')}"
+        return f"{all_nodes} {self.scope}".rstrip()
 
     @property
     def is_group(self) -> bool:
-        """Whether `none` can stand for them."""
+        """Whether there are several nodes and the scope describes them, so a sentence can say `no node in ...`."""
         return self.scope is not None and len(self.names) > 1
 
     @property
@@ -127,13 +139,13 @@ class NamedNodes(Struct, frozen=True):
         return f"{self} {'are' if len(self.names) > 1 else 'is'}"
 
     def lack(self, noun: str) -> str:
-        """Say that none of them has something."""
+        """Say that the nodes lack something, as in `no node has that label` or `node n1 does not have that label`."""
         if self.is_group:
             return f"{self.none} has {noun}"
         return f"{self} {'do' if len(self.names) > 1 else 'does'} not have {noun}"
 
     def have_at_most(self, amount: str) -> str:
-        """Say how much the best of them has."""
+        """Say how much the best node has, as in `no node has more than 1Gi free` or `node n1 has only 1Gi free`."""
         if self.is_group:
             return f"{self.none} has more than {amount}"
         return f"{self.have} {'at most' if len(self.names) > 1 else 'only'} {amount}"

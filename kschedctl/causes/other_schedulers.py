@@ -1,4 +1,8 @@
-"""What a scheduler that is not simulated has recorded about a pod."""
+"""Report the verdict of a scheduler that kschedctl does not simulate.
+
+A pod with `schedulerName: volcano` cannot be evaluated here. But if the pod has a FailedScheduling Event, then its
+scheduler runs and has rejected the pod, and the cause quotes that Event.
+"""
 
 from __future__ import annotations
 
@@ -46,17 +50,16 @@ class SchedulerRefuses(BlockCause, frozen=True, kw_only=True):
 
 
 def scheduler_refusal(records: Records, pod: Pod) -> SchedulerRefuses | None:
-    """Return the verdict on a pending pod. A scheduler may report under another name than the pod's schedulerName."""
-    loaded = records.store.pod((pod.namespace, pod.name))
-    if loaded is None or loaded.spec.node_name or loaded.spec.scheduler_name != pod.spec.scheduler_name:
+    """Return the rejection that a pending pod's Events or its PodScheduled condition record, if there is one."""
+    scheduler = pod.spec.scheduler_name
+    loaded_pod = records.store.pod((pod.namespace, pod.name))
+    if loaded_pod is None or loaded_pod.spec.node_name or loaded_pod.spec.scheduler_name != scheduler:
         return None
-    name = pod.spec.scheduler_name
-    messages = [
-        event.message
-        for event in records.events_of(loaded)
-        if event.component not in AUTOSCALER_COMPONENTS
-        and (event.reason == "FailedScheduling" or (event.is_warning and event.component == name))
-    ]
-    if condition_message := recorded_scheduler_message(loaded):
-        messages.append(bounded(condition_message))
-    return SchedulerRefuses(scheduler=name, message=messages[0]) if messages else None
+    for event in records.events_of(loaded_pod):
+        if event.component in AUTOSCALER_COMPONENTS:
+            continue
+        # A scheduler may report under another name than the schedulerName, so any FailedScheduling Event counts.
+        if event.reason == "FailedScheduling" or (event.is_warning and event.component == scheduler):
+            return SchedulerRefuses(scheduler=scheduler, message=event.message)
+    condition_message = recorded_scheduler_message(loaded_pod)
+    return SchedulerRefuses(scheduler=scheduler, message=bounded(condition_message)) if condition_message else None

@@ -1,4 +1,10 @@
-"""Trace the settings of a cause to the objects that own them, and look up their values, files and lines."""
+"""Trace the settings of a cause to the objects that the user must edit, with their values, files and lines.
+
+A cause names a field of the pod, such as `/spec/nodeSelector/disk`, by a `Setting` without an object. Nobody edits
+that pod. The setting's *owner* is usually the workload, so the result is `/spec/template/spec/nodeSelector/disk` of
+Deployment shop/web, with the value `sdd`, at web.yaml:21. The owner can also be an object that adds the field at
+admission, such as a RuntimeClass.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +33,7 @@ from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.revisions import superseding_deployment
 from kschedctl.workloads.workload import key_of
 
-_COUNTERPARTS: Final = {
+_COUNTERPARTS_OF_DEPLOYMENT_FIELDS: Final = {
     "/spec/replicas": {
         "Job": "/spec/parallelism",
         "CronJob": "/spec/jobTemplate/spec/parallelism",
@@ -38,7 +44,7 @@ _COUNTERPARTS: Final = {
 }
 """What other kinds have in place of a Deployment's field. Empty if they have nothing like it."""
 _BUILT_IN_KINDS: Final = frozenset(kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
-_PARTLY_READ: Final = frozenset({"securityContext", "volumes", "annotations", "env", "hostIPC", "hostPID"})
+_PARTLY_LOADED_FIELDS: Final = frozenset({"securityContext", "volumes", "annotations", "env", "hostIPC", "hostPID"})
 """The input omits fields below these, so one that is absent may still be set."""
 _GITOPS_SOURCES: Final = {
     "helm.toolkit.fluxcd.io/name": "Flux HelmRelease",
@@ -58,63 +64,81 @@ class SettingOwners:
         self._documents: dict[NamedObject, Any] = {}
 
     def trace(self, settings: Iterable[Setting], workload: NamedObject, pod: Pod | None = None) -> list[Setting]:
-        """Return the settings behind a blocked `pod` of a workload, each at its owner."""
-        sources = FieldSources(pod, self._session.cluster.objects) if pod else None
-        traced = []
-        for setting in settings:
-            setting = sources.source_of(setting) if sources else setting
-            if setting.object is None and pod and (in_resource := self._in_custom_resource(setting, workload, pod)):
-                traced.append(in_resource)
-            elif owned := in_workload(setting, workload):
-                if pod and setting.object is None and owned.object and self.document(owned.object) is None:
-                    owned = _with_value_in(pod, setting.path, owned)
-                elif pod and setting.object is None:
-                    owned = self._in_own_template(owned, pod)
-                traced.append(self.described(owned))
-        return list(dict.fromkeys(traced))
+        """Return the settings behind a blocked `pod` of a workload, each at its owner and without duplicates."""
+        if pod is not None:
+            sources = FieldSources(pod, self._session.cluster.objects)
+            settings = [sources.source_of(setting) for setting in settings]
+        traced = [self._at_owner(setting, workload, pod) for setting in settings]
+        return list(dict.fromkeys(setting for setting in traced if setting is not None))
 
-    def _in_own_template(self, setting: Setting, pod: Pod) -> Setting:
-        """Name the ReplicaSet of an old pod, if its Deployment no longer has the same value in that field."""
-        owner = pod.metadata.controller
+    def _at_owner(self, setting: Setting, workload: NamedObject, pod: Pod | None) -> Setting | None:
+        """Return a setting with its owner, value and place, or None if this kind of workload has no such field."""
+        if setting.object is not None:
+            return self.described(setting)
+        custom_resource_setting = self._in_custom_resource(setting, workload, pod) if pod else None
+        if custom_resource_setting is not None:
+            return custom_resource_setting
+        workload_setting = in_workload(setting, workload)
+        if workload_setting is None:
+            return None
+        if pod is None:
+            return self.described(workload_setting)
+        if self.document(workload) is None:
+            return self.described(_with_value_from_pod(pod, setting.path, workload_setting))
+        return self.described(self._in_revision_of_pod(workload_setting, pod))
+
+    def _in_revision_of_pod(self, setting: Setting, pod: Pod) -> Setting:
+        """Move a setting to the ReplicaSet of an old pod, if the Deployment no longer has the value that blocks it."""
+        controller = pod.metadata.controller
         deployment = superseding_deployment(pod, self._session.cluster.objects.ownership.workload)
-        if owner is None or deployment is None or not setting.path.startswith("/spec/template/spec/"):
+        if controller is None or deployment is None or not setting.path.startswith("/spec/template/spec/"):
             return setting
-        replica_set = NamedObject(kind=owner.kind, namespace=pod.namespace, name=owner.name)
-        is_same = value_at(self.document(replica_set), setting.path) == value_at(to_document(deployment), setting.path)
-        return setting if is_same else replace(setting, object=replica_set)
+        replica_set = NamedObject(kind=controller.kind, namespace=pod.namespace, name=controller.name)
+        old_value = value_at(self.document(replica_set), setting.path)
+        current_value = value_at(to_document(deployment), setting.path)
+        return setting if old_value == current_value else replace(setting, object=replica_set)
 
     def _in_custom_resource(self, setting: Setting, workload: NamedObject, pod: Pod) -> Setting | None:
-        """Name a field of the pod by its place in the manifest of a custom resource that holds a whole template."""
-        holder = self._release.embedded_template_for(pod)
-        if holder is None or has_synthesized_template(holder) or setting.path.startswith(WORKLOAD_FIELDS):
+        """Locate a field of the pod in a custom resource's manifest. Return None unless that embeds a pod template."""
+        stand_in = self._release.embedded_template_for(pod)
+        if stand_in is None or has_synthesized_template(stand_in) or setting.path.startswith(WORKLOAD_FIELDS):
             return None
-        path = pointer(*embedded_template_path(holder) or ()) + setting.path
-        return self._located(_with_value_in(pod, setting.path, replace(setting, object=workload, path=path)))
+        template_keys = embedded_template_path(stand_in) or ()
+        in_resource = replace(setting, object=workload, path=pointer(*template_keys) + setting.path)
+        return self._with_file_and_line(_with_value_from_pod(pod, setting.path, in_resource))
 
     def described(self, setting: Setting) -> Setting:
-        """Add the value of a setting, and its place if a manifest has it."""
+        """Return a setting with its current value, and with its file and line if a manifest defines its object."""
         owner = setting.object
         if owner is None:
             return setting
         document = self.document(owner)
         if document is not None and setting.value is None and setting.path:
             setting = replace(setting, value=_value_text(owner.kind, document, setting.path))
-        return self._located(setting)
+        return self._with_file_and_line(setting)
 
-    def _located(self, setting: Setting) -> Setting:
-        owner = setting.object
-        index = self._manifest_indexes.get((owner.kind, owner.namespace or "", owner.name)) if owner else None
+    def _with_file_and_line(self, setting: Setting) -> Setting:
+        """Add where the release's manifests define a setting. A setting of any other object stays as it is."""
+        index = self._manifest_index(setting.object) if setting.object else None
         if index is None or self._release.raw_input is None:
             return setting
         place = self._release.raw_input.place_of(index, pointer_tokens(setting.path))
         return replace(setting, file=place.file, line=place.line)
 
+    def _manifest_index(self, owner: NamedObject) -> int | None:
+        return self._manifest_indexes.get((owner.kind, owner.namespace or "", owner.name))
+
     @cached_property
     def _manifest_indexes(self) -> dict[tuple[str, str, str], int]:
+        """The position of each object in the release, by kind, namespace and name."""
         indexes: dict[tuple[str, str, str], int] = {}
         for index, obj in enumerate(self._release.objects):
-            owner = obj.metadata.controller if embedded_template_path(obj) is not None else None
-            indexes.setdefault((owner.kind, obj.namespace, owner.name) if owner else key_of(obj), index)
+            controller = obj.metadata.controller
+            if controller and embedded_template_path(obj) is not None:
+                # The object stands in for a pod template inside a custom resource, which is what the user wrote.
+                indexes.setdefault((controller.kind, obj.namespace, controller.name), index)
+            else:
+                indexes.setdefault(key_of(obj), index)
         return indexes
 
     def document(self, owner: NamedObject) -> Any:
@@ -125,50 +149,59 @@ class SettingOwners:
         return self._documents[owner]
 
     def _find(self, owner: NamedObject) -> TopLevel | None:
-        """Return an object as the manifests have it, unless a change has edited it since."""
-        if (kind := find_kind(owner.kind)) is None:
+        """Return an object's newest version: as the simulation changed it, else from a manifest, else as loaded."""
+        kind = find_kind(owner.kind)
+        if kind is None:
             return None
         cluster = self._session.cluster
-        if kind.type is Node and (row := cluster.nodes.row_of.get(owner.name)) is not None:
-            return cluster.nodes.objects[row]
-        current = cluster.objects.find(kind.type, owner.name, owner.namespace or "")
-        index = self._manifest_indexes.get((owner.kind, owner.namespace or "", owner.name))
-        loaded = loaded_records(self._session.autoscaling.loaded).store.find(
-            kind.type, owner.name, owner.namespace or ""
-        )
-        is_unapplied = current is None or current == loaded
-        return self._release.objects[index] if index is not None and is_unapplied else current or loaded
+        if kind.type is Node and owner.name in cluster.nodes.row_of:
+            return cluster.nodes.objects[cluster.nodes.row_of[owner.name]]
+        namespace = owner.namespace or ""
+        simulated = cluster.objects.find(kind.type, owner.name, namespace)
+        loaded = loaded_records(self._session.autoscaling.loaded).store.find(kind.type, owner.name, namespace)
+        manifest_index = self._manifest_index(owner)
+        if manifest_index is not None and (simulated is None or simulated == loaded):
+            return self._release.objects[manifest_index]
+        return simulated or loaded
 
 
-def _with_value_in(pod: Pod, path: str, setting: Setting) -> Setting:
-    """Take the value from a pod, for an owner whose own fields are not in the input."""
-    if setting.value is not None or not setting.path or path.startswith(WORKLOAD_FIELDS):
+def _with_value_from_pod(pod: Pod, path_in_pod: str, setting: Setting) -> Setting:
+    """Fill in a setting's value from a pod, for an owner whose own fields are not in the input."""
+    if setting.value is not None or not setting.path or path_in_pod.startswith(WORKLOAD_FIELDS):
         return setting
-    return replace(setting, value=_value_text("Pod", to_document(pod), path))
+    return replace(setting, value=_value_text("Pod", to_document(pod), path_in_pod))
 
 
 def _value_text(kind_name: str, document: Any, path: str) -> str | None:
     """Return the value of a field, an empty string if it is not set, or None if the input does not show which."""
     tokens = pointer_tokens(path)
     if tokens[-1] == "volumes":
-        return None
-    if (value := value_at(document, path)) is not None:
+        return None  # Volumes are loaded incompletely, so the list would not be the one that the user wrote.
+    value = value_at(document, path)
+    if value is not None:
         return value_text(value)
     kind = find_kind(kind_name)
-    is_unread = not _PARTLY_READ.isdisjoint(tokens) or (kind is not None and is_omitted(kind.type, tokens))
+    is_unread = not _PARTLY_LOADED_FIELDS.isdisjoint(tokens) or (kind is not None and is_omitted(kind.type, tokens))
     return None if is_unread else ""
 
 
 def in_workload(setting: Setting, workload: NamedObject) -> Setting | None:
-    """Name a field of the pod by its place in the workload. That of a custom resource is not known here."""
+    """Turn a field of the pod into the field of its workload. A setting that has an object stays as it is.
+
+    Return None if the workload's kind has no such field, as a DaemonSet has no replicas.
+    """
     if setting.object is not None:
         return setting
-    if (counterpart := _COUNTERPARTS.get(setting.path, {}).get(workload.kind)) is not None:
-        return replace(setting, object=workload, path=counterpart) if counterpart else None
+    path_by_kind = _COUNTERPARTS_OF_DEPLOYMENT_FIELDS.get(setting.path, {})
+    if workload.kind in path_by_kind:
+        path = path_by_kind[workload.kind]
+        return replace(setting, object=workload, path=path) if path else None
     if workload.kind not in _BUILT_IN_KINDS:
+        # The layout of a custom resource is not known here, so the setting names the whole object.
         return replace(setting, object=workload, path="", value=None)
-    prefix = "" if setting.path.startswith(WORKLOAD_FIELDS) else pointer(*template_path(workload.kind))
-    return replace(setting, object=workload, path=prefix + setting.path)
+    if setting.path.startswith(WORKLOAD_FIELDS):
+        return replace(setting, object=workload)
+    return replace(setting, object=workload, path=pointer(*template_path(workload.kind)) + setting.path)
 
 
 def deployment_source(obj: TopLevel) -> str:
@@ -176,7 +209,9 @@ def deployment_source(obj: TopLevel) -> str:
     labels_and_annotations = obj.metadata.labels | obj.metadata.annotations
     for gitops_key, source_description in _GITOPS_SOURCES.items():
         if gitops_key in labels_and_annotations:
-            return f"{source_description} {labels_and_annotations[gitops_key].partition(':')[0]}"
+            # Argo CD's tracking id has the form APPLICATION:GROUP/KIND:NAMESPACE/NAME.
+            source_name = labels_and_annotations[gitops_key].partition(":")[0]
+            return f"{source_description} {source_name}"
     if labels_and_annotations.get("app.kubernetes.io/managed-by") == "Helm":
         release_name = labels_and_annotations.get("app.kubernetes.io/instance")
         return f"the values of Helm release {release_name}" if release_name else "the Helm values"

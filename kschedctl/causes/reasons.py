@@ -1,12 +1,18 @@
-"""The reasons for which nodes reject a pod, in the order in which an engineer would ask about them.
+"""Pick the reason that matters from all the reasons for which nodes reject a pod.
 
-Can the pod use its PVCs at all? Does it have nodes of its own, by the rule of `whatif/own_nodes.py`? Are they in
-service? What keeps it off them? Each answer narrows the nodes, and the first reason that leaves none is the cause.
+Suppose that a pod selects `pool=gpu`. Eight nodes fail that selector, and the two GPU nodes lack memory. The selector
+rejects the most nodes, but it is only a *limit*: it says where the pod belongs. The shortage of memory on the
+remaining nodes is the *obstacle*.
+
+`narrow` applies the reasons in the order in which an engineer would ask about them. Which nodes does the pod select
+and tolerate? These are its *own* nodes. Are they in service? What keeps the pod off them? If a reason would leave no
+node at all, that reason is the obstacle. A PVC that the pod cannot use on any node outranks every other obstacle.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from enum import IntEnum
 from functools import lru_cache
 from typing import Annotated, Final, NamedTuple
 
@@ -55,7 +61,7 @@ class ReasonGroup(ReportObject, frozen=True, kw_only=True):
 
     @property
     def marks_foreign_nodes(self) -> bool:
-        """Whether it shows that the nodes are not the pod's own."""
+        """Whether the reason shows that the pod was never meant for the nodes, as a failed nodeSelector does."""
         return marks_foreign_node(self.cause, self.max_allocatable)
 
     @property
@@ -65,33 +71,62 @@ class ReasonGroup(ReportObject, frozen=True, kw_only=True):
 
     @property
     def is_lasting_taint(self) -> bool:
-        """Whether it is a taint that says which pods the nodes are for."""
+        """Whether the reason is a taint that reserves the nodes, as opposed to one for a state such as NotReady."""
         return self.cause.code == CauseCode.UNTOLERATED_TAINT and self.marks_foreign_nodes
 
 
+class PodObstacle(NamedTuple):
+    """A `reason` that stops a pod where it belongs, and the `nodes` there on which no harder reason does."""
+
+    reason: ReasonGroup
+    nodes: list[str]
+
+
 class Narrowing(NamedTuple):
-    """Where a pod belongs, and what stops it there.
+    """Where a pod belongs, and what stops the pod there.
 
     Attributes:
-        all_nodes: Every node that rejects it.
-        nodes: Those where it belongs.
-        limits: The reasons that rule out the others.
-        obstacles: What rejects it where it belongs, with those nodes. The easiest to change is first.
+        all_nodes: Every node that rejects the pod.
+        nodes: The nodes where the pod belongs.
+        limits: The reasons that rule out the other nodes.
+        obstacles: What rejects the pod on `nodes`. The obstacle that is easiest to remove is first.
     """
 
     all_nodes: list[str]
     nodes: list[str]
     limits: list[ReasonGroup]
-    obstacles: list[tuple[ReasonGroup, list[str]]]
+    obstacles: list[PodObstacle]
+
+    @property
+    def main_obstacle(self) -> PodObstacle:
+        """The obstacle that the headline of a report is about."""
+        return self.obstacles[0]
 
 
-class _Rejection(NamedTuple):
-    """All that `narrow` reads of a reason. Thousands of pending workloads have a few distinct lists of these."""
+class _Difficulty(IntEnum):
+    """How hard an obstacle is to remove."""
+
+    NODE_IS_FULL = 0
+    NODE_IS_TOO_SMALL = 1
+    CONSTRAINT = 2
+
+
+class _ReasonKey(NamedTuple):
+    """All that narrowing reads of a reason, in a hashable form that can key a cache."""
 
     code: str
     narrowing_rank: tuple[int, ...]
-    difficulty: int
+    difficulty: _Difficulty
     nodes: tuple[str, ...]
+
+
+class _IndexedNarrowing(NamedTuple):
+    """A `Narrowing` that refers to reasons by their index, so that pods with similar reasons can share it."""
+
+    all_nodes: list[str]
+    nodes: list[str]
+    limit_indexes: list[int]
+    nodes_by_obstacle_index: dict[int, list[str]]
 
 
 def rejected_nodes(reasons: Iterable[ReasonGroup]) -> set[str]:
@@ -101,24 +136,23 @@ def rejected_nodes(reasons: Iterable[ReasonGroup]) -> set[str]:
 
 def main_reason(reasons: Sequence[ReasonGroup]) -> ReasonGroup:
     """Return what stops a pod on the nodes where it belongs."""
-    return narrow(reasons).obstacles[0][0]
+    return narrow(reasons).main_obstacle.reason
 
 
 def narrow(reasons: Sequence[ReasonGroup], ignored_nodes: frozenset[str] = frozenset()) -> Narrowing:
-    """Apply the requirements that select nodes one after another, until one would leave no node."""
-    all_nodes, nodes, limits, obstacles = _narrow_by_position(
-        tuple(
-            _Rejection(reason.cause.code, _narrowing_rank(reason), _difficulty(reason), tuple(reason.nodes))
-            for reason in reasons
-        ),
-        ignored_nodes,
+    """Split a pod's reasons into limits and obstacles. `ignored_nodes` count only if there are no other nodes."""
+    reason_keys = tuple(
+        _ReasonKey(reason.cause.code, _narrowing_rank(reason), _difficulty(reason), tuple(reason.nodes))
+        for reason in reasons
     )
-    ordered = sorted(
-        obstacles, key=lambda pair: not outranks_size(reasons[pair[0]], reasons[obstacles[0][0]], reasons)
-    )
-    return Narrowing(
-        all_nodes, nodes, [reasons[i] for i in limits], [(reasons[i], obstacle) for i, obstacle in ordered]
-    )
+    indexed = _narrow_by_index(reason_keys, ignored_nodes)
+    limits = [reasons[index] for index in indexed.limit_indexes]
+    obstacles = [PodObstacle(reasons[index], nodes) for index, nodes in indexed.nodes_by_obstacle_index.items()]
+    if obstacles:
+        # An attach limit may move to the front. All other obstacles keep their order.
+        easiest = obstacles[0].reason
+        obstacles.sort(key=lambda obstacle: not outranks_size(obstacle.reason, easiest, reasons))
+    return Narrowing(indexed.all_nodes, indexed.nodes, limits, obstacles)
 
 
 def narrow_to_pinned_nodes(reasons: Sequence[ReasonGroup]) -> Narrowing:
@@ -128,72 +162,87 @@ def narrow_to_pinned_nodes(reasons: Sequence[ReasonGroup]) -> Narrowing:
 
 
 def outranks_size(reason: ReasonGroup, shortage: ReasonGroup, reasons: Sequence[ReasonGroup]) -> bool:
-    """Return whether only an attach limit rules out a node, while those with the `shortage` are too small anyway."""
+    """Return whether `reason` is a volume attach limit that should be reported before a `shortage`.
+
+    A shortage usually comes first. But if its nodes are too small even when empty, while another node fails on the
+    attach limit alone, then that other node is closer to taking the pod.
+    """
     if reason.cause.code != CauseCode.VOLUME_ATTACH_LIMIT or shortage.cause.code not in SHORTAGES:
         return False
     return shortage.too_large and bool(only_rejected_by(reason, reasons))
 
 
 def only_rejected_by(reason: ReasonGroup, reasons: Sequence[ReasonGroup]) -> list[str]:
-    """Return the nodes that would take the pod without one of the reasons."""
-    rejected = rejected_nodes(other for other in reasons if other is not reason)
-    return [node for node in reason.nodes if node not in rejected]
+    """Return the nodes that reject the pod for `reason`, and for none of its other `reasons`."""
+    rejected_otherwise = rejected_nodes(other for other in reasons if other is not reason)
+    return [node for node in reason.nodes if node not in rejected_otherwise]
 
 
 @lru_cache(maxsize=256)
-def _narrow_by_position(
-    reasons: tuple[_Rejection, ...], ignored_nodes: frozenset[str]
-) -> tuple[list[str], list[str], list[int], list[tuple[int, list[str]]]]:
-    """Return the fields of a `Narrowing`, with the position of each reason in its place."""
+def _narrow_by_index(reasons: tuple[_ReasonKey, ...], ignored_nodes: frozenset[str]) -> _IndexedNarrowing:
+    """Remove the nodes of one limit after another, and find the obstacles on the nodes that remain.
+
+    The result is cached, because thousands of pending workloads have only a few distinct lists of reasons.
+    """
     all_nodes = list(dict.fromkeys(node for reason in reasons for node in reason.nodes))
     nodes = [node for node in all_nodes if node not in ignored_nodes] or all_nodes
-    limits = list[int]()
-    unusable_claim = next((i for i, reason in enumerate(reasons) if reason.code == CauseCode.PVC_UNUSABLE), None)
-    narrowing = (position for position, reason in enumerate(reasons) if reason.narrowing_rank)
-    for position in sorted(narrowing, key=lambda i: reasons[i].narrowing_rank):
-        rejected = set(reasons[position].nodes)
-        if not (remaining := [node for node in nodes if node not in rejected]):
-            return all_nodes, nodes, limits, [(position if unusable_claim is None else unusable_claim, nodes)]
+    possible_limits = [index for index, reason in enumerate(reasons) if reason.narrowing_rank]
+    possible_limits.sort(key=lambda index: reasons[index].narrowing_rank)
+    limits = []
+    total_obstacles = [index for index, reason in enumerate(reasons) if reason.code == CauseCode.PVC_UNUSABLE]
+    for index in possible_limits:
+        rejected = set(reasons[index].nodes)
+        remaining = [node for node in nodes if node not in rejected]
+        if not remaining:
+            total_obstacles.append(index)
+            break
         if len(remaining) < len(nodes):
             nodes = remaining
-            limits.append(position)
-    return (
-        all_nodes,
-        nodes,
-        limits,
-        _obstacles(reasons, nodes) if unusable_claim is None else [(unusable_claim, nodes)],
-    )
+            limits.append(index)
+    # An unusable PVC, or else a reason that leaves no node, explains all of the remaining nodes by itself.
+    obstacles = {total_obstacles[0]: nodes} if total_obstacles else _group_by_hardest_reason(reasons, nodes)
+    return _IndexedNarrowing(all_nodes, nodes, limits, obstacles)
 
 
-def _obstacles(reasons: Sequence[_Rejection], nodes: Sequence[str]) -> list[tuple[int, list[str]]]:
-    """Assign each node to its hardest reason, and return the easiest of those reasons first."""
-    obstacles = []
-    unexplained = set(nodes)
-    # A resource that every node lacks is the limit, even if some of the nodes lack another one too.
-    ranks = [
-        (reason.difficulty, reason.code in SHORTAGES and unexplained.issubset(reason.nodes)) for reason in reasons
-    ]
-    for position in sorted(range(len(reasons)), key=lambda i: ranks[i], reverse=True):
-        if rejected := [node for node in reasons[position].nodes if node in unexplained]:
-            obstacles.append((position, rejected))
-            unexplained.difference_update(rejected)
-    return sorted(obstacles, key=lambda obstacle: reasons[obstacle[0]].difficulty)
+def _group_by_hardest_reason(reasons: Sequence[_ReasonKey], nodes: Sequence[str]) -> dict[int, list[str]]:
+    """Group nodes by the index of their hardest reason, because removing an easier one would not open the node.
+
+    The group with the easiest reason is first, since its nodes come closest to taking the pod.
+    """
+
+    def hardness(index: int) -> tuple[_Difficulty, bool]:
+        reason = reasons[index]
+        # A resource that every node lacks is the obstacle, even if some of the nodes lack another resource too.
+        is_short_everywhere = reason.code in SHORTAGES and set(nodes).issubset(reason.nodes)
+        return reason.difficulty, is_short_everywhere
+
+    nodes_by_index = {}
+    unassigned = set(nodes)
+    for index in sorted(range(len(reasons)), key=hardness, reverse=True):
+        rejected = [node for node in reasons[index].nodes if node in unassigned]
+        if rejected:
+            nodes_by_index[index] = rejected
+            unassigned.difference_update(rejected)
+    easiest_first = sorted(nodes_by_index, key=lambda index: reasons[index].difficulty)
+    return {index: nodes_by_index[index] for index in easiest_first}
 
 
 def _narrowing_rank(reason: ReasonGroup) -> tuple[int, ...]:
-    """Return when a reason narrows the nodes, or nothing if it never does.
+    """Return the sort key for applying a reason as a limit, or an empty tuple if the reason can never be a limit.
 
-    The last taint is the cause, so those of system nodes go first, and those that report a state last.
+    If taints cover all nodes, the taint that is applied last becomes the obstacle. So the taints of system nodes,
+    which are rarely the fault, come first. Taints for a node's state or removal come last.
     """
     cause = reason.cause
     if not (reason.excludes_nodes or cause.code == CauseCode.POD_AFFINITY):
         return ()
-    step = _NARROWING_ORDER.index(cause.code)
+    position = _NARROWING_ORDER.index(cause.code)
     if cause.code != CauseCode.UNTOLERATED_TAINT:
-        return (step,)
-    return step, not is_system_taint(cause.key), is_status_taint(cause.key), is_removal_taint(cause.key)
+        return (position,)
+    return position, not is_system_taint(cause.key), is_status_taint(cause.key), is_removal_taint(cause.key)
 
 
-def _difficulty(reason: ReasonGroup) -> int:
-    """Rank a shortage, a request that is too large, and a constraint."""
-    return int(reason.too_large) if reason.cause.code in SHORTAGES else 2
+def _difficulty(reason: ReasonGroup) -> _Difficulty:
+    if reason.cause.code not in SHORTAGES:
+        return _Difficulty.CONSTRAINT
+    return _Difficulty.NODE_IS_TOO_SMALL if reason.too_large else _Difficulty.NODE_IS_FULL

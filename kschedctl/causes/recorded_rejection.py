@@ -1,4 +1,4 @@
-"""The cause of a pending pod as kube-scheduler recorded it, for an input that has only a part of the cluster.
+"""The cause of a pending pod as kube-scheduler recorded it, for an input that is too incomplete to simulate.
 
 A message such as `0/4 nodes are available: 1 node(s) had untolerated taint(s), 3 Insufficient cpu` gives each node's
 first failure. The nodes that passed the most filters came closest, so their reason leads: here, the cpu request.
@@ -58,6 +58,8 @@ class RecordedRejection(BlockCause, frozen=True, kw_only=True):
 
 
 class _CountedReason(NamedTuple):
+    """One entry of a message, such as `3 Insufficient cpu`."""
+
     kind: ReasonKind
     text: str
     node_count: int
@@ -66,33 +68,42 @@ class _CountedReason(NamedTuple):
 def recorded_rejection(pod: Pod, message: str, records: Records) -> RecordedRejection:
     """Explain kube-scheduler's message about a pod with what the pod's own namespace shows."""
     parsed = parse_message(message)
-    if not (parsed.nodes and parsed.reasons):  # the pod was rejected before any node was tried
+    if not (parsed.nodes and parsed.reasons):
+        # The scheduler rejected the pod before it tried any node.
         return _claim_rejection(pod, message, records) or _unfamiliar_rejection(pod, message)
     reasons = [_CountedReason(_kind_of(text), text, count) for text, count in parsed.reasons.items()]
-    leading = _leading_reasons(reasons)
-    clauses = [_clause(reason, pod, parsed.nodes, is_first=reason is leading[0]) for reason in leading]
-    main = leading[0]
-    owner = records.store.workload_of(pod)
-    advice = main.kind.advice.format(owner=owner.full_name, **_pod_settings(pod, main))
-    if main.kind.code == CauseCode.NODE_SELECTOR and leading[-1].kind.code == CauseCode.UNTOLERATED_TAINT:
-        advice += ". If a tainted node matches, the pod needs its toleration"
-    elif main.kind.code == CauseCode.INSUFFICIENT_RESOURCE and "/" in main.text:
-        # A device cannot be divided, and its nodes are usually tainted.
-        device = main.text.removeprefix(main.kind.prefix)
-        advice = f"Ask an administrator for a node with free {device}, and whether it needs a toleration"
-    wording = Wording(", and ".join(clauses), (), advice)
+    leading_reasons = _leading_reasons(reasons)
+    main = leading_reasons[0]
+    clauses = [_reason_clause(reason, pod, parsed.nodes, is_first=reason is main) for reason in leading_reasons]
+    wording = Wording(", and ".join(clauses), advice=_advice(leading_reasons, pod, records))
     if main.kind.code in _ONE_POD_PER_NODE:
-        wording = _with_old_pods(wording, pod, main.node_count, records)
-    cause = RecordedRejection(
-        code=main.kind.code, field=main.kind.field, message=message, wording=_with_reactions(wording, pod, records)
-    )
+        wording = _with_rollout_advice(wording, pod, main.node_count, records)
+    wording = _with_cluster_response(wording, pod, records)
+    cause = RecordedRejection(code=main.kind.code, field=main.kind.field, message=message, wording=wording)
     if main.kind.code == CauseCode.NODE_SELECTOR and not pod.spec.node_selector:
+        # kube-scheduler has one text for both a nodeSelector and a node affinity.
         return replace(cause, code=CauseCode.NODE_AFFINITY, field="spec.affinity.nodeAffinity")
     return cause
 
 
+def _advice(leading_reasons: Sequence[_CountedReason], pod: Pod, records: Records) -> str:
+    """Return the next step for the first reason of the headline."""
+    main = leading_reasons[0]
+    is_device_shortage = main.kind.code == CauseCode.INSUFFICIENT_RESOURCE and "/" in main.text
+    if is_device_shortage:
+        # A request for a device cannot be lowered by a fraction, and nodes with devices are usually tainted.
+        device = main.text.removeprefix(main.kind.prefix)
+        return f"Ask an administrator for a node with free {device}, and whether it needs a toleration"
+    workload = records.store.workload_of(pod)
+    advice = main.kind.advice.format(owner=workload.full_name, **_template_values(pod, main))
+    if main.kind.code == CauseCode.NODE_SELECTOR and leading_reasons[-1].kind.code == CauseCode.UNTOLERATED_TAINT:
+        # Taints are checked first, so the message does not show whether the tainted nodes match the selector.
+        advice += ". If a tainted node matches, the pod needs its toleration"
+    return advice
+
+
 def _kind_of(text: str) -> ReasonKind:
-    """Look up a reason. One prefix may continue another, so the longest counts."""
+    """Return the kind whose prefix begins the text of a reason. If several prefixes do, the longest counts."""
     matches = [kind for kind in REASON_KINDS if text.startswith(kind.prefix)]
     return max(matches, key=lambda kind: len(kind.prefix), default=UNFAMILIAR_REASON)
 
@@ -100,31 +111,37 @@ def _kind_of(text: str) -> ReasonKind:
 def _leading_reasons(reasons: Sequence[_CountedReason]) -> list[_CountedReason]:
     """Return the one or two reasons for the headline, the one to act on first."""
     filter_order = [*REASON_KINDS, UNFAMILIAR_REASON]
-    ranked = sorted(reasons, key=lambda reason: (-filter_order.index(reason.kind), -reason.node_count))
-    closest, *others = ranked
+    latest_filter_first = sorted(reasons, key=lambda reason: (-filter_order.index(reason.kind), -reason.node_count))
+    closest, *others = latest_filter_first
     obstacles = [reason for reason in others if not reason.kind.is_routine]
     if not closest.kind.points_elsewhere:
         return [closest, *obstacles[:1]]
     # The pod belongs on other nodes, such as those in its volume's zone, so what rejects it there is the cause.
-    return [obstacles[0], closest] if obstacles else ranked[:2]
+    return [obstacles[0], closest] if obstacles else latest_filter_first[:2]
 
 
-def _clause(reason: _CountedReason, pod: Pod, total: int, *, is_first: bool) -> str:
-    """Word a reason, as in `3 of 4 nodes are at their pod limit`."""
+def _reason_clause(reason: _CountedReason, pod: Pod, total_nodes: int, *, is_first: bool) -> str:
+    """Word a reason, as in `3 of 4 nodes are at the pod limit`. A second clause is shorter: `1 is cordoned`."""
     count = reason.node_count
     if not is_first:
-        nodes = f"{count:,}"
-    elif count < total:
-        nodes = f"{count:,} of {total:,} nodes"
+        subject = f"{count:,}"
+    elif count < total_nodes:
+        subject = f"{count:,} of {total_nodes:,} nodes"
     else:
-        nodes = {1: "the only node", 2: "both nodes"}.get(total, f"all {total:,} nodes")
-    verbs = {"are": "is", "have": "has", "fail": "fails"}
-    agreeing_verbs = verbs if count == 1 else {verb: verb for verb in verbs}
-    return f"{nodes} {reason.kind.predicate.format(**agreeing_verbs, **_pod_settings(pod, reason))}"
+        subject = {1: "the only node", 2: "both nodes"}.get(total_nodes, f"all {total_nodes:,} nodes")
+    if count == 1:
+        verbs = {"are": "is", "have": "has", "fail": "fails"}
+    else:
+        verbs = {"are": "are", "have": "have", "fail": "fail"}
+    predicate = reason.kind.predicate.format(**verbs, **_template_values(pod, reason))
+    return f"{subject} {predicate}"
 
 
-def _pod_settings(pod: Pod, reason: _CountedReason) -> dict[str, str]:
-    """Return the values that the templates of a `ReasonKind` can name."""
+def _template_values(pod: Pod, reason: _CountedReason) -> dict[str, str]:
+    """Return the pod's settings as text, for the placeholders in the templates of a `ReasonKind`.
+
+    `rest` is what follows the kind's prefix, such as `cpu` in `Insufficient cpu`.
+    """
     spec = pod.spec
     rest = bounded(reason.text.removeprefix(reason.kind.prefix))
     constraints = spec.topology_spread_constraints
@@ -143,8 +160,11 @@ def _pod_settings(pod: Pod, reason: _CountedReason) -> dict[str, str]:
     }
 
 
-def _with_old_pods(wording: Wording, pod: Pod, node_count: int, records: Records) -> Wording:
-    """Point at the rollout if a Deployment's old pods are on as many nodes as reject the new one."""
+def _with_rollout_advice(wording: Wording, pod: Pod, node_count: int, records: Records) -> Wording:
+    """Blame the rollout if a Deployment's ready old pods run on as many nodes as reject the new pod.
+
+    With one pod per node, the new pod then waits for an old pod to go, and the rollout waits for the new pod.
+    """
     owner = records.store.workload_of(pod)
     siblings = records.store.descendant_pods(owner) if owner.kind == "Deployment" else ()
     old_pods = [other for other in siblings if other.metadata.controller != pod.metadata.controller]
@@ -160,22 +180,24 @@ def _with_old_pods(wording: Wording, pod: Pod, node_count: int, records: Records
     )
 
 
-def _with_reactions(wording: Wording, pod: Pod, records: Records) -> Wording:
-    """Add what preemption, an autoscaler or a provisioner is doing about the pod."""
-    watch = (kubectl_command("get", "pod", pod.name, "--watch", namespace=pod.namespace),)
-    if node := pod.status.nominated_node_name:
-        return Wording(wording.reason, (f"it is preempting pods on {node}",), "Wait until those pods are gone", watch)
-    latest = next(iter(records.of_unbound_pod(pod)), None)
-    if latest is None:
+def _with_cluster_response(wording: Wording, pod: Pod, records: Records) -> Wording:
+    """Add what preemption, an autoscaler or a provisioner does about the pod. If help is under way, advise waiting."""
+    watch_pod = kubectl_command("get", "pod", pod.name, "--watch", namespace=pod.namespace)
+    if pod.status.nominated_node_name:
+        preemption = f"it is preempting pods on {pod.status.nominated_node_name}"
+        return Wording(wording.reason, (preemption,), "Wait until those pods are gone", (watch_pod,))
+    latest_event = next(iter(records.of_unbound_pod(pod)), None)
+    if latest_event is None:
         return wording
-    evidence = (*wording.evidence, f"an Event says {latest.text}")
-    if latest.reason in SCALE_UP_REASONS and not records.is_older(SILENT_GRACE, latest.time):
-        return Wording(wording.reason, evidence, "Wait for the new node", watch)
+    evidence = (*wording.evidence, f"an Event says {latest_event.text}")
+    is_scaling_up = latest_event.reason in SCALE_UP_REASONS and not records.is_older(SILENT_GRACE, latest_event.time)
+    if is_scaling_up:
+        return Wording(wording.reason, evidence, "Wait for the new node", (watch_pod,))
     return replace(wording, evidence=evidence)
 
 
 def _claim_rejection(pod: Pod, message: str, records: Records) -> RecordedRejection | None:
-    """Find the PVC that the message is about."""
+    """Return the cause for the first missing or unbound PVC that the message is about, or None if there is none."""
     for name in pvc_names(pod):
         claim = records.store.find(PersistentVolumeClaim, name, pod.namespace)
         if f'persistentvolumeclaim "{name}" not found' in message:
@@ -200,6 +222,7 @@ def _missing_claim_wording(name: str, namespace: str) -> Wording:
 
 
 def _unbound_claim_wording(claim: PersistentVolumeClaim, records: Records) -> Wording:
+    """Word that a PVC gets no volume, and quote one of its Events, preferably a warning."""
     events = sorted(records.events_of(claim), key=lambda event: not event.is_warning)
     storage_class = claim.spec.storage_class_name
     if storage_class:
@@ -212,6 +235,7 @@ def _unbound_claim_wording(claim: PersistentVolumeClaim, records: Records) -> Wo
 
 
 def _unfamiliar_rejection(pod: Pod, message: str) -> RecordedRejection:
+    """Return a cause that only quotes a message which has no reasons per node, and refers the user to the Events."""
     reason = bounded(without_post_filter(message)).split("nodes are available: ", 1)[-1].rstrip(". ")
     describe = kubectl_command("describe", "pod", pod.name, namespace=pod.namespace)
     wording = Wording(reason, (), "Read the pod's Events", (describe,))

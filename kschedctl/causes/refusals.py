@@ -1,4 +1,9 @@
-"""Turn a message of the cluster's API server into the data that the simulated one returns."""
+"""Turn an error message of the real API server into the data that the simulated API server returns.
+
+A ReplicaSet's FailedCreate Event may say `exceeded quota: compute, requested: cpu=2, used: cpu=7, limited: cpu=8`.
+This module reads the rule (`quota-exceeded`), the object (ResourceQuota compute) and the amounts from that text. A
+recorded refusal then gets the same cause and fixes as a simulated one.
+"""
 
 from __future__ import annotations
 
@@ -10,13 +15,13 @@ from msgspec.structs import replace
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
 from kschedctl.admission.quota import QuotaShortage
 from kschedctl.apiserver.plugins.pod_security import host_access_step
-from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.simulation.stages import BlockCode, BlockReason
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import setting_of
 
 _NAME: Final = r"(?P<name>[\w.-]{1,253})"
-_RULES: Final = (
+_MESSAGE_PATTERNS: Final = (
     ("insufficient quota to match these scopes", "quota-scope", ""),
     (f"(?:exceeded|failed) quota: {_NAME}", "quota-exceeded", "ResourceQuota"),
     ("violates PodSecurity", "pod-security", ""),
@@ -27,49 +32,71 @@ _RULES: Final = (
     ("failed calling webhook", "webhook-unavailable", ""),
     (" (?:usage|request ratio) per ", "limit-range-rejected", ""),
 )
-"""A part of a message of kube-apiserver 1.34, its rule, and the kind of the object that it names."""
+"""Each row has a pattern for a message of kube-apiserver 1.34, the rule, and the kind of object that is named."""
 _QUOTA_AMOUNTS: Final = r"exceeded quota: \S+, requested: (\S+), used: (\S+), limited: (\S+)$"
 _HOST_ACCESS: Final = r'(?:hostPath volumes|host namespaces|hostPort|privileged) \(|volume type "hostPath"'
 
 
 def with_recorded_rule(reason: BlockReason, message: str, namespace: str) -> BlockReason:
-    """Add the rule and the object that the `message` of an Event, a condition or a dry run names."""
-    for pattern, rule, kind in _RULES:
-        if match := re.search(pattern, message):
-            is_namespaced = kind in ("ResourceQuota", "ServiceAccount")
-            culprit = WorkloadKey(kind, namespace if is_namespaced else "", match["name"]) if kind else None
-            reason = replace(reason, rule=rule, blocker=reason.blocker or culprit)
-            return _with_details(reason, message[match.end() :], namespace)
+    """Add the rule and the object that the `message` of an Event, a condition or a dry run names, if it is known."""
+    for pattern, rule, kind in _MESSAGE_PATTERNS:
+        match = re.search(pattern, message)
+        if match is None:
+            continue
+        is_namespaced = kind in ("ResourceQuota", "ServiceAccount")
+        named_object = WorkloadKey(kind, namespace if is_namespaced else "", match["name"]) if kind else None
+        reason = replace(reason, rule=rule, blocker=reason.blocker or named_object)
+        rest_of_message = message[match.end() :]
+        if rule == "pod-security":
+            return _with_pod_security_label(reason, rest_of_message, namespace)
+        if rule == BlockCode.QUOTA:
+            return _with_unset_resources(reason, rest_of_message)
+        return reason
     return reason
 
 
-def _with_details(reason: BlockReason, details: str, namespace: str) -> BlockReason:
-    if reason.rule == "pod-security":
-        label = setting_of(WorkloadKey("Namespace", "", namespace), "metadata", "labels", ENFORCE_LABEL)
-        settings = (*reason.settings[:1], label, *reason.settings[1:])
-        next_step = host_access_step(namespace) if re.search(_HOST_ACCESS, details) else ""
-        return replace(reason, settings=settings, next_step=next_step)
-    if reason.rule == BlockCode.QUOTA and (unset := details.partition(": must specify ")[2]):
-        entries = [entry.partition(" for: ") for entry in unset.split("; ")]
-        names = dict.fromkeys(name for *_, containers in entries for name in containers.split(",") if name)
-        unset_in = " and ".join(f"container {name}" for name in names)
-        return replace(
-            reason, unset_fields=tuple(entry[0] for entry in entries), unset_in=unset_in, unset_containers=tuple(names)
-        )
-    return reason
+def _with_pod_security_label(reason: BlockReason, violations: str, namespace: str) -> BlockReason:
+    """Name the namespace's enforce label as the second likeliest setting, with advice if the pod needs host access."""
+    label = setting_of(WorkloadKey("Namespace", "", namespace), "metadata", "labels", ENFORCE_LABEL)
+    settings = (*reason.settings[:1], label, *reason.settings[1:])
+    next_step = host_access_step(namespace) if re.search(_HOST_ACCESS, violations) else ""
+    return replace(reason, settings=settings, next_step=next_step)
+
+
+def _with_unset_resources(reason: BlockReason, message: str) -> BlockReason:
+    """Add what a quota requires in `: must specify limits.cpu for: app,proxy; limits.memory for: app`."""
+    _, _, requirements = message.partition(": must specify ")
+    if not requirements:
+        return reason
+    fields = []
+    container_names: list[str] = []
+    for requirement in requirements.split("; "):
+        field, _, names = requirement.partition(" for: ")
+        fields.append(field)
+        container_names.extend(name for name in names.split(",") if name)
+    containers = tuple(dict.fromkeys(container_names))
+    unset_in = " and ".join(f"container {name}" for name in containers)
+    return replace(reason, unset_fields=tuple(fields), unset_in=unset_in, unset_containers=containers)
 
 
 def recorded_shortages(message: str) -> tuple[QuotaShortage, ...]:
-    """Return the limits that a refused pod exceeds. Empty if the message is cut off, or about something else."""
-    if (match := re.search(_QUOTA_AMOUNTS, message)) is None:
+    """Return the quota limits that a refused pod exceeds, or nothing if the message is cut off or unrelated."""
+    match = re.search(_QUOTA_AMOUNTS, message)
+    if match is None:
         return ()
     try:
-        requested, used, hard = (
-            {name: parse_quantity(amount) for name, _, amount in (entry.partition("=") for entry in text.split(","))}
-            for text in match.groups()
-        )
+        requested, used, hard = map(_parse_amounts, match.groups())
     except ValueError:
         return ()
     if not requested.keys() == used.keys() == hard.keys():
         return ()
-    return tuple(QuotaShortage(name, hard[name], used[name], requested[name]) for name in hard)
+    return tuple(QuotaShortage(resource, hard[resource], used[resource], requested[resource]) for resource in hard)
+
+
+def _parse_amounts(text: str) -> dict[str, Quantity]:
+    """Parse a list such as `cpu=2,memory=1Gi`. Raise ValueError if an amount is not a quantity."""
+    amounts = {}
+    for entry in text.split(","):
+        resource, _, amount = entry.partition("=")
+        amounts[resource] = parse_quantity(amount)
+    return amounts

@@ -1,4 +1,14 @@
-"""The detectors of all topics. In each list, an earlier entry takes precedence."""
+"""The functions that `diagnose.py` calls to find the cause of an unschedulable pod.
+
+A new cause needs one entry in `DETECTORS`. For example, `jobs.job_deadlock` returns a cause if two jobs each hold
+resources that the other waits for, and None for any other pod.
+
+The tables are used in this order:
+
+1. When a scheduling attempt fails: `DESCRIBERS`, `ATTEMPT_DETECTORS`, `ORIGIN_REFINERS` and `REMARKERS`. They see the
+   cluster as the scheduler saw it, and their result is called the symptom.
+2. When the simulation has ended and the pod is still pending: `DETECTORS` and `REFINERS`. They may run simulations.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +40,7 @@ DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
     failed_launches.dead_zone_launch,
     jobs.whole_job,
 ]
-"""Find a cause behind what the filters show. A new cause is registered here."""
+"""Each function returns a cause behind the symptom, or None. The first cause wins."""
 
 REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
     daemon_sets.with_other_short_nodes,
@@ -46,7 +56,7 @@ REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
     autoscalers.with_outage,
     preemptors.with_recorded_preemptor,
 ]
-"""Add to whichever cause was found. All of them run."""
+"""Each function gets the cause so far, and returns it unchanged, extended or replaced. All run, in this order."""
 
 ATTEMPT_DETECTORS: Final[list[Callable[[FailedAttempt], BlockCause | None]]] = [
     cluster_changes.lost_zone,
@@ -55,7 +65,10 @@ ATTEMPT_DETECTORS: Final[list[Callable[[FailedAttempt], BlockCause | None]]] = [
     node_agents.unready_nodes,
     cordons.stuck_drain,
 ]
-"""Find a cause that the reasons of a pod that could move would misstate. They run for every attempt that fails."""
+"""Each function returns a cause that the filters' reasons would misstate, or None. The first cause wins.
+
+These functions run for every failed attempt, except those of DaemonSet pods, so they must be fast.
+"""
 
 DESCRIBERS: Final[Mapping[str, Callable[[Cause, AdmittedPod, ObjectStore], Iterator[Origin]]]] = {
     CauseCode.INSUFFICIENT_RESOURCE: shortages.request_origin,
@@ -67,9 +80,10 @@ DESCRIBERS: Final[Mapping[str, Callable[[Cause, AdmittedPod, ObjectStore], Itera
     CauseCode.PVC_UNUSABLE: claims.unusable_claim_origin,
     CauseCode.VOLUME_TOPOLOGY: claims.topology_origin,
 }
-"""Word the requirement behind a reason. The first result counts, and the work does not grow with the cluster.
+"""Each function words the requirement behind one kind of rejection. Only the first origin that it yields counts.
 
-Like the comparisons, they learn which object sets it from `inherited.py` and `volumes/claim_trace.py`.
+The work must not grow with the cluster. To learn which object sets a requirement, the functions
+use `inherited.py` and `volumes/claim_trace.py`.
 """
 
 ORIGIN_REFINERS: Final[list[Callable[[Origin, FailedAttempt], Origin]]] = [
@@ -78,7 +92,7 @@ ORIGIN_REFINERS: Final[list[Callable[[Origin, FailedAttempt], Origin]]] = [
     node_selection.with_open_zones,
     cordons.with_cordon_purpose,
 ]
-"""Add what the nodes show to the origin of the main reason."""
+"""Each function adds what the nodes show, such as the zones with open nodes, to the origin of the main reason."""
 
 REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
     shortages.daemon_overhead,
@@ -105,4 +119,4 @@ REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
     node_selection.default_selector_override,
     default_requests.explicit_request,
 ]
-"""Describe the surroundings of a filter's cause. Each sees the remarks of those before it."""
+"""Each function yields facts about the nodes and pods around a rejection, and sees the remarks yielded so far."""

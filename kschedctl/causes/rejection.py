@@ -1,4 +1,16 @@
-"""The cause that the filters show: the requirements that select nodes, and what rejects the pod on those."""
+"""Word the most common cause: a scheduler filter rejects the pod on the nodes where it belongs.
+
+Suppose that a pod selects `pool=web`, and both nodes of that pool are full. This module uses these terms:
+
+- A *limit* says where the pod belongs. Here the nodeSelector is a limit.
+- An *obstacle* rejects the pod there. The main obstacle, worded, is the *symptom*: "each pod requests 2 cpu, but no
+  node in pool web has more than 500m free".
+- An *origin* says which object and field set a limit or an obstacle, and has words for that requirement.
+- The *lead* is a remark that explains the symptom, and takes its place in the headline: "its replicas rise from 2 to
+  8, and the nodes run out of cpu". Many rejections have no lead.
+
+The other facts become the evidence below the headline. An *aside* is evidence that the default view leaves out.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +20,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.base import BlockCause, Remark, last_remark_with_hint
 from kschedctl.causes.facts import Origin, Origins
 from kschedctl.causes.filter_wording import (
     LOCAL_VOLUME_STEPS,
@@ -19,7 +31,7 @@ from kschedctl.causes.filter_wording import (
     wording_of,
 )
 from kschedctl.causes.naming import USABLE, NamedNodes, alternatives, kubectl_command, listed
-from kschedctl.causes.reasons import SHORTAGES, Narrowing, only_rejected_by
+from kschedctl.causes.reasons import SHORTAGES, Narrowing, PodObstacle, only_rejected_by, rejected_nodes
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.steps.candidate import CandidateStep, LastResort, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind
@@ -31,13 +43,13 @@ from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES
 
-_REQUIREMENTS: Final[dict[str, str]] = {
+_GENERIC_REQUIREMENT_NAMES: Final[dict[str, str]] = {
     CauseCode.VOLUME_TOPOLOGY: "the pod's volume",
     CauseCode.NODE_SELECTOR: "the nodeSelector",
     CauseCode.NODE_AFFINITY: "the node affinity",
     CauseCode.POD_AFFINITY: "the pod affinity",
 }
-_SELF_EXPLAINING: Final = (
+_SELF_EXPLAINING_CAUSES: Final = (
     *SELECTING_CAUSES,
     CauseCode.INSUFFICIENT_RESOURCE,
     CauseCode.CORDONED,
@@ -49,15 +61,29 @@ _SELF_EXPLAINING: Final = (
     CauseCode.NODE_FEATURE,
 )
 """The causes to whose clause the plugin's own text adds nothing."""
-_BESIDE_A_COMPARISON: Final = ("Selection", "Contradiction", "UnmatchedVolume", "IdleNodes", "OtherPool", "NodeLabels")
-_ABOUT_CLOSED_NODES: Final = ("CordonedNodes", "IdleNodes", "LostZone", "NodesDown", "SomeNodesDown")
+_REMARKS_REPLACED_BY_COMPARISON: Final = (
+    "Selection",
+    "Contradiction",
+    "UnmatchedVolume",
+    "IdleNodes",
+    "OtherPool",
+    "NodeLabels",
+)
+_REMARKS_ABOUT_UNAVAILABLE_NODES: Final = ("CordonedNodes", "IdleNodes", "LostZone", "NodesDown", "SomeNodesDown")
 _DIVISIBLE_RESOURCES: Final = ("cpu", "memory", "ephemeral-storage")
-_MAX_REASON_LENGTH: Final = 100
+_MAX_HEADLINE_LENGTH: Final = 100
 MAX_OBSTACLES: Final = 3
 
 
 class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
-    """A filter rejects the pod on the nodes where it belongs. `surroundings` are what those nodes show beside that."""
+    """A filter rejects the pod on the nodes where it belongs.
+
+    Attributes:
+        reasons: All reasons for which nodes reject the pod.
+        narrowing: The same reasons, split into limits and obstacles.
+        origins: Where the requirement behind each reason comes from.
+        surroundings: Facts about the nodes and their pods at the time of the attempt. `remarks` are found later.
+    """
 
     reasons: Sequence[ReasonGroup]
     narrowing: Narrowing
@@ -66,54 +92,56 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     @property
     def main(self) -> ReasonGroup:
-        """The first obstacle."""
-        return self.narrowing.obstacles[0][0]
+        """The reason of the main obstacle."""
+        return self.narrowing.main_obstacle.reason
 
     @cached_property
     def origin(self) -> Origin:
-        """The origin of the first obstacle."""
+        """The origin of the main obstacle."""
         return origin_of(self.main, self.origins)
 
     @cached_property
     def limit_origins(self) -> list[Origin]:
-        """The requirements that select the nodes."""
+        """The origins of the limits by which the pod selects nodes. Taints and cordons are not among them."""
         origins = (origin_of(limit, self.origins) for limit in self.narrowing.limits)
         return [origin for origin in origins if origin.requirement]
 
     @property
     def limit_text(self) -> str:
-        """Those requirements as a noun phrase."""
+        """The requirements that select nodes as one phrase, such as `nodeSelector pool=web and the pod's volume`."""
         return " and ".join(dict.fromkeys(origin.requirement for origin in self.limit_origins))
 
     @property
     def traced_hint(self) -> str:
-        """The advice that follows from the surroundings or the origin."""
-        return next((remark.hint for remark in reversed(self.surroundings) if remark.hint), self.origin.hint)
+        """The specific advice from the surroundings, or else from the origin. It is empty if neither has any."""
+        remark = last_remark_with_hint(self.surroundings)
+        return remark.hint if remark else self.origin.hint
 
     @property
     def recurs(self) -> bool:
-        """Whether the setting behind the first obstacle would block other pods too."""
+        """Whether the setting behind the main obstacle would block other pods too."""
         return self.origin.recurs
 
     @property
     def is_comparison(self) -> bool:
-        """See `BlockCause.is_comparison`. Some origins lie behind both sides, such as a class's binding mode."""
+        """Whether the fault is on one of the compared sides, and not in a third object such as a StorageClass."""
         is_default_selector = self.owner is not None and self.owner.kind == "Namespace"
         return not (self.recurs or self.origin.is_removable or is_default_selector)
 
     @cached_property
     def nodes(self) -> NamedNodes:
-        """The nodes of the first obstacle."""
-        return self.origins.named_nodes(self.narrowing.obstacles[0][1], self.narrowing)
+        """The nodes of the main obstacle."""
+        return self.origins.named_nodes(self.narrowing.main_obstacle.nodes, self.narrowing)
 
     @cached_property
     def lead(self) -> Remark | None:
-        """The fact that is the real cause, if the filter is only its symptom. A later one rests on more evidence."""
+        """The last remark that offers a headline, if any does. A later remark rests on more evidence."""
         remarks = (*self.origin.remarks, *self.surroundings, *self.remarks)
         return next((remark for remark in reversed(remarks) if remark.reason), None)
 
     @cached_property
     def _values(self) -> dict[str, str]:
+        """The values for the placeholders, such as `{nodes}`, in the main obstacle's clause and hint templates."""
         origin = self.origin
         values = placeholders(self.main, self.nodes) | {"requirement": origin.requirement}
         values["zones"] = f"zone {alternatives(origin.zones)}" if origin.zones else "a zone that has nodes"
@@ -122,144 +150,195 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         return values
 
     def text(self) -> str:
-        """See `BlockCause.text`."""
+        """Return the headline: the lead, or else the symptom with what the surroundings add, if that fits."""
         if self.lead:
             return self.lead.reason
-        clauses = [self.symptom_text(), *(remark.headline_clause for remark in self.surroundings)]
-        text = ", and ".join(filter(None, clauses))
-        return text if len(text) <= _MAX_REASON_LENGTH else clauses[0]
+        symptom = self.symptom_text()
+        clauses = [symptom, *(remark.headline_clause for remark in self.surroundings)]
+        headline = ", and ".join(clause for clause in clauses if clause)
+        return headline if len(headline) <= _MAX_HEADLINE_LENGTH else symptom
 
     def symptom_text(self) -> str:
-        """Word the first obstacle."""
-        return self._clause(*self.narrowing.obstacles[0])
+        """Word the main obstacle."""
+        return self._obstacle_clause(self.narrowing.main_obstacle)
 
     def supporting_facts(self) -> Iterator[Remark]:
-        """See `BlockCause.supporting_facts`. What explains the reason precedes what merely surrounds it."""
+        """Yield the facts below the headline. Facts that explain the headline precede those that only surround it."""
         lead = self.lead
-        if lead and not lead.covers_symptom:
-            yield Remark(self.main.cause.code, self.symptom_text())
         if lead:
+            if not lead.covers_symptom:
+                yield Remark(self.main.cause.code, self.symptom_text())
             yield lead
-        # A refiner adds its own evidence right after its reason.
-        start = next((index for index, remark in enumerate(self.remarks) if remark is lead), len(self.remarks))
-        for remark in (*self.remarks[start:], *self.details(), *self.remarks[:start]):
-            if remark is not lead and not self._is_superseded(remark):
+        # The remarks that were added after the lead are its evidence, so they move to the front.
+        lead_index = next((index for index, remark in enumerate(self.remarks) if remark is lead), len(self.remarks))
+        lead_evidence = self.remarks[lead_index:]
+        earlier_remarks = self.remarks[:lead_index]
+        for remark in (*lead_evidence, *self.details(), *earlier_remarks):
+            if remark is not lead and not self._is_superseded_by_lead(remark):
                 yield replace(remark, text=remark.text or remark.reason, is_aside=self._is_aside(remark))
 
     def _is_aside(self, remark: Remark) -> bool:
-        """Return whether a fact is about other nodes or pods, although one setting is known to be at fault.
+        """Return whether the default view should leave out a fact, because it repeats or distracts from the headline.
 
-        A fact that the headline already gives is an aside too.
+        Once a single setting is known to be at fault, facts about other nodes and pods are a distraction.
         """
-        if remark.headline_clause and not self.lead and self.text() != self.symptom_text():
+        is_in_headline = bool(remark.headline_clause) and not self.lead and self.text() != self.symptom_text()
+        if is_in_headline or remark.is_aside:
             return True
-        if remark.is_aside or remark in self.remarks:
-            return remark.is_aside
-        if self.mismatches and self.mismatches[0].distance == Distance.CHANGED:
-            return remark.code not in ("Detail", "DefaultRequest") and not remark.hint
-        if self.lead and self.lead.code == "Comparison":
-            return remark not in self.origin.remarks
-        return self.lead is not None and remark.code in ("IdleNodes", "Contradiction", "NodeLabels")
-
-    def _is_superseded(self, remark: Remark) -> bool:
-        """Return whether a fact only repeats the lead, or supports the symptom that it has replaced."""
-        if self.lead and self.lead.code == "Strategy" and remark.code in ("IdleNodes", "OtherPool"):
-            return True
-        if self.lead is None or not self.lead.covers_symptom or self.lead.code == "Growth":
+        if remark in self.remarks:
+            # The final diagnosis added this remark on purpose.
             return False
-        codes = ("Detail", self.main.cause.code, *(_BESIDE_A_COMPARISON if self.lead.code == "Comparison" else ()))
-        return remark.covers_symptom or remark.code in codes
+        has_changed_setting = bool(self.mismatches) and self.mismatches[0].distance == Distance.CHANGED
+        if has_changed_setting:
+            return remark.code not in ("Detail", "DefaultRequest") and not remark.hint
+        if self.lead is None:
+            return False
+        if self.lead.code == "Comparison":
+            # The headline compares two fields, so only facts about the requirement itself still help.
+            return remark not in self.origin.remarks
+        return remark.code in ("IdleNodes", "Contradiction", "NodeLabels")
+
+    @property
+    def _lead_replaces_symptom(self) -> bool:
+        """Whether the lead names another fault than the symptom. A grown request is still the same shortage."""
+        return self.lead is not None and self.lead.covers_symptom and self.lead.code != "Growth"
+
+    def _is_superseded_by_lead(self, remark: Remark) -> bool:
+        """Return whether to drop a fact, because it repeats the lead or supports a symptom that is not shown."""
+        if self.lead is None:
+            return False
+        if self.lead.code == "Strategy" and remark.code in ("IdleNodes", "OtherPool"):
+            # The rollout strategy is at fault, so free capacity elsewhere is beside the point.
+            return True
+        if not self._lead_replaces_symptom:
+            return False
+        if self.lead.code == "Comparison" and remark.code in _REMARKS_REPLACED_BY_COMPARISON:
+            return True
+        return remark.covers_symptom or remark.code in ("Detail", self.main.cause.code)
 
     def details(self) -> Iterator[Remark]:
-        """See `BlockCause.details`."""
-        obstacles = self.narrowing.obstacles
-        explains_itself = self.main.cause.code in _SELF_EXPLAINING or self._has_low_attach_limit
-        if self._has_low_attach_limit and self.nodes.names[1:]:
-            yield Remark("Detail", f"the limit is too low on {self.nodes}")
-        if not (self.origin.clause or explains_itself or self._is_observed(self.main)):
-            yield Remark("Detail", self.main.eligible_text or self.main.text)
+        """Yield the facts about the main obstacle, and then the facts that say why no other node helps."""
+        yield from self._main_obstacle_details()
         yield from self.origin.remarks
-        for obstacle, nodes in obstacles[1:MAX_OBSTACLES]:
-            # Nodes that have the first obstacle too need no second explanation.
-            is_aside = set(nodes).issubset(self.main.nodes)
-            opening = "other nodes do not help, because " if obstacle is obstacles[1][0] else ""
-            yield Remark(obstacle.cause.code, opening + self._clause(obstacle, nodes), is_aside=is_aside)
+        yield from self._other_obstacle_remarks()
         yield from self._further_shortages()
         yield from self._selection_remarks()
         yield from self.surroundings
-        yield from self._closed_node_remarks()
-        if obstacles[MAX_OBSTACLES:]:
+        yield from self._taint_and_cordon_remarks()
+        if len(self.narrowing.obstacles) > MAX_OBSTACLES:
             yield Remark("OtherReasons", "other nodes fail for other reasons", is_aside=True)
+
+    def _main_obstacle_details(self) -> Iterator[Remark]:
+        """Yield what the symptom leaves out: all nodes with a low attach limit, or the plugin's own explanation."""
+        if self._has_low_attach_limit:
+            if len(self.nodes.names) > 1:
+                yield Remark("Detail", f"the limit is too low on {self.nodes}")
+            return
+        has_specific_clause = bool(self.origin.clause) or self._is_observed(self.main)
+        if not has_specific_clause and self.main.cause.code not in _SELF_EXPLAINING_CAUSES:
+            yield Remark("Detail", self.main.eligible_text or self.main.text)
+
+    def _other_obstacle_remarks(self) -> Iterator[Remark]:
+        """Say what rejects the pod on the rest of the nodes where it belongs."""
+        for index, obstacle in enumerate(self.narrowing.obstacles[1:MAX_OBSTACLES]):
+            opening = "other nodes do not help, because " if index == 0 else ""
+            # Nodes that have the main obstacle too need no second explanation.
+            is_aside = set(obstacle.nodes).issubset(self.main.nodes)
+            yield Remark(obstacle.reason.cause.code, opening + self._obstacle_clause(obstacle), is_aside=is_aside)
 
     @property
     def _has_low_attach_limit(self) -> bool:
+        """Whether the main obstacle is a volume attach limit so low that the CSI driver is probably misconfigured."""
         return wording_of(self.main) is WORDING["LowAttachLimit"]
 
     def _is_observed(self, reason: ReasonGroup) -> bool:
+        """Return whether to word a reason with the clause that was built from the nodes' actual values.
+
+        A host port of a Service load balancer keeps its template, which explains more than naming the port's holder.
+        """
         return bool(self.origins.observed.get(reason.cause)) and wording_of(reason) is not WORDING["BalancerPort"]
 
     @cached_property
-    def _pin(self) -> Origin | None:
-        """The requirement that turns a node out of service into an outage, such as a local volume."""
-        cause = self.main.cause
-        if cause.code != CauseCode.CORDONED:
+    def _tie_to_cordoned_nodes(self) -> Origin | None:
+        """The limit, such as a local volume, that ties the pod to cordoned nodes, if a cordon is the main obstacle."""
+        if self.main.cause.code != CauseCode.CORDONED:
             return None
         return next((origin for origin in self.limit_origins if origin.demand), None)
 
     def _selection_remarks(self) -> Iterator[Remark]:
-        """Say what keeps the pod off other nodes, unless the reason does."""
-        origins = [origin for origin in self.limit_origins if not self._is_named(origin)]
+        """Name the requirements that keep the pod off other nodes, unless another sentence names them."""
+        origins = [origin for origin in self.limit_origins if not self._is_named_elsewhere(origin)]
         demands = [origin.demand or f"it must satisfy {origin.requirement}" for origin in origins]
-        if demands and self.lead and self.lead.code == "EmptiestDomain":  # its reason is about those other nodes
+        if demands and self.lead and self.lead.code == "EmptiestDomain":
+            # The headline is already about the nodes that the requirements rule out.
             yield Remark("Selection", listed(demands))
             return
         for origin, demand in zip(origins, demands, strict=True):
-            yield Remark("Selection", f"{demand}, which rules out other nodes", is_aside=not self._confines(origin))
+            is_aside = not self._contributes_to_cause(origin)
+            yield Remark("Selection", f"{demand}, which rules out other nodes", is_aside=is_aside)
 
-    def _confines(self, origin: Origin) -> bool:
-        """Return whether a requirement is part of the cause: it is a bound volume, or alone rules out a node."""
-        if self.main.cause.code in (CauseCode.UNTOLERATED_TAINT, CauseCode.STORAGE_CAPACITY):
-            key = self.main.cause.key
-            return origin.is_on_one_host or is_status_taint(key) or is_system_taint(key)
-        limits = (limit for limit in self.narrowing.limits if origin_of(limit, self.origins) == origin)
-        return bool(origin.bound_claim) or any(only_rejected_by(limit, self.reasons) for limit in limits)
+    def _contributes_to_cause(self, limit_origin: Origin) -> bool:
+        """Return whether the reader must know a limit to understand why the pod cannot go elsewhere.
 
-    def _is_named(self, limit: Origin) -> bool:
-        """Return whether another sentence shows a requirement already, as `in pool gpu` does for `pool=gpu`."""
-        if self._pin and (limit is self._pin or self._pin.is_on_one_host):
+        That holds for a bound volume, and for a requirement without which some node would take the pod.
+        """
+        main_cause = self.main.cause
+        if main_cause.code in (CauseCode.UNTOLERATED_TAINT, CauseCode.STORAGE_CAPACITY):
+            # These obstacles explain themselves, unless the limit ties the pod to one host or to unsuitable nodes.
+            return limit_origin.is_on_one_host or is_status_taint(main_cause.key) or is_system_taint(main_cause.key)
+        if limit_origin.bound_claim:
             return True
-        if any(limit.requirement == fact.requirement or fact.code == "MislabeledNodes" for fact in self.surroundings):
-            return True
-        in_scope = map(self.origins.by_cause.get, self.origins.causes_in_scope)
-        return limit.owner is None and self.nodes.is_group and limit in in_scope
+        limits = (limit for limit in self.narrowing.limits if origin_of(limit, self.origins) == limit_origin)
+        return any(only_rejected_by(limit, self.reasons) for limit in limits)
 
-    def _closed_node_remarks(self) -> Iterator[Remark]:
-        """Name the taints and cordons on nodes that the pod selects."""
-        limits = self.narrowing.limits
-        if self.origins.daemon_set or any(remark.code in _ABOUT_CLOSED_NODES for remark in self.surroundings):
+    def _is_named_elsewhere(self, limit_origin: Origin) -> bool:
+        """Return whether another sentence already shows a limit, as `in pool gpu` shows the selector `pool=gpu`."""
+        tie = self._tie_to_cordoned_nodes
+        if tie and (limit_origin is tie or tie.is_on_one_host):
+            return True
+        for remark in self.surroundings:
+            if remark.requirement == limit_origin.requirement or remark.code == "MislabeledNodes":
+                return True
+        shown_by_node_phrase = [self.origins.by_cause.get(cause) for cause in self.origins.causes_in_scope]
+        # The phrase for the nodes does not say that another object sets the limit.
+        return limit_origin.owner is None and self.nodes.is_group and limit_origin in shown_by_node_phrase
+
+    def _taint_and_cordon_remarks(self) -> Iterator[Remark]:
+        """Name the taints and cordons on nodes that the pod selects, since the reader expects those nodes to count."""
+        remark_codes = {remark.code for remark in self.surroundings}
+        if self.origins.daemon_set or remark_codes.intersection(_REMARKS_ABOUT_UNAVAILABLE_NODES):
             return
-        named = {node for reason in limits if origin_of(reason, self.origins).requirement for node in reason.nodes}
-        counts_nodes = any(remark.code == "TooFewNodes" for remark in self.surroundings)
-        for reason in limits if self.limit_origins or counts_nodes else ():
-            if nodes := [node for node in reason.nodes if node not in named]:
-                named.update(nodes)
-                values = placeholders(reason, NamedNodes(nodes))
-                if is_system_taint(reason.cause.key):
-                    text = f"the taint {reason.cause.key} reserves {values['nodes']} for system pods"
-                    yield Remark("Selection", text, is_aside=not counts_nodes)
-                elif reason.cause.code not in SHORTAGES and reason.cause not in self.origins.causes_in_scope:
-                    yield Remark("Selection", wording_of(reason)[0].format_map(values))
+        reports_node_count = "TooFewNodes" in remark_codes
+        if not (self.limit_origins or reports_node_count):
+            return
+        limits = self.narrowing.limits
+        explained_nodes = rejected_nodes(limit for limit in limits if origin_of(limit, self.origins).requirement)
+        for limit in limits:
+            nodes = [node for node in limit.nodes if node not in explained_nodes]
+            if not nodes:
+                continue
+            explained_nodes.update(nodes)
+            values = placeholders(limit, NamedNodes(nodes))
+            if is_system_taint(limit.cause.key):
+                text = f"the taint {limit.cause.key} reserves {values['nodes']} for system pods"
+                yield Remark("Selection", text, is_aside=not reports_node_count)
+            elif limit.cause.code not in SHORTAGES and limit.cause not in self.origins.causes_in_scope:
+                yield Remark("Selection", wording_of(limit).clause.format_map(values))
 
     def _further_shortages(self) -> Iterator[Remark]:
-        """Name the other resources that all of the same nodes lack, since freeing one would not do."""
-        for reason in self.reasons if self.main.cause.code == CauseCode.INSUFFICIENT_RESOURCE else ():
-            is_further = reason.cause.code == self.main.cause.code and reason.cause != self.main.cause
-            if is_further and set(reason.nodes).issuperset(self.nodes.names):
+        """Name the other resources that all of the same nodes lack, since freeing one resource would not be enough."""
+        if self.main.cause.code != CauseCode.INSUFFICIENT_RESOURCE:
+            return
+        for reason in self.reasons:
+            is_other_resource = reason.cause.code == self.main.cause.code and reason.cause != self.main.cause
+            if is_other_resource and set(reason.nodes).issuperset(self.nodes.names):
                 yield Remark(reason.cause.code, shortage_clause(reason, self.nodes, "it also requests"))
 
-    def _clause(self, reason: ReasonGroup, names: Sequence[str]) -> str:
+    def _obstacle_clause(self, obstacle: PodObstacle) -> str:
+        """Word an obstacle with the most specific facts that are known. The filter's template is the fallback."""
+        reason = obstacle.reason
         origin = origin_of(reason, self.origins)
-        nodes = self.origins.named_nodes(names, self.narrowing)
+        nodes = self.origins.named_nodes(obstacle.nodes, self.narrowing)
         if reason.cause.code == CauseCode.CORDONED:
             return self._cordon_clause(nodes)
         if origin.clause:
@@ -269,100 +348,123 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         if reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
             subject = "each pod" if self.origins.has_controller else "it"
             return shortage_clause(reason, nodes, origin.demand or f"{subject} requests")
-        if origin.demand and nodes.scope is None:
+        if not origin.demand:
+            values = placeholders(reason, nodes) | {"requirement": origin.requirement}
+            return wording_of(reason).clause.format_map(values)
+        rejects_only_some_nodes = nodes.scope is None
+        if rejects_only_some_nodes:
             return f"{origin.demand}, which rules out {nodes}"
-        if origin.demand:
-            none = f"no node {USABLE}" if self.origins.bystanders.difference(reason.nodes) else "no node"
-            return f"{origin.demand}, which {none} {'can reach' if origin.bound_claim else 'matches'}"
-        return wording_of(reason)[0].format_map(placeholders(reason, nodes) | {"requirement": origin.requirement})
+        matching_reserved_nodes = self.origins.bystanders.difference(reason.nodes)
+        no_node = f"no node {USABLE}" if matching_reserved_nodes else "no node"
+        verb = "can reach" if origin.bound_claim else "matches"
+        return f"{origin.demand}, which {no_node} {verb}"
 
     def _cordon_clause(self, nodes: NamedNodes) -> str:
+        """Say that the pod's nodes are cordoned or being drained, after any requirement that ties the pod to them."""
         state = "being drained" if self.origin.is_drained else "cordoned"
-        if self._pin and self._pin.is_on_one_host:
-            return f"{self._pin.demand}, which is {state}"
-        if self._pin:
-            place = "it can use there" if self._pin.bound_claim else "that matches"
-            subject = f"every node {place} is" if nodes.names[1:] else f"the only node {place}, {nodes.names[0]}, is"
-            return f"{self._pin.demand}, and {subject} {state}"
-        if nodes.names[1:]:
-            return f"{nodes.are} {state}"
-        return f"the only node it can use, {nodes.names[0]}, is {state}"
+        are_several = len(nodes.names) > 1
+        tie = self._tie_to_cordoned_nodes
+        if tie is None:
+            return f"{nodes.are} {state}" if are_several else f"the only node it can use, {nodes.names[0]}, is {state}"
+        if tie.is_on_one_host:
+            return f"{tie.demand}, which is {state}"
+        qualifier = "it can use there" if tie.bound_claim else "that matches"
+        subject = f"every node {qualifier}" if are_several else f"the only node {qualifier}, {nodes.names[0]},"
+        return f"{tie.demand}, and {subject} is {state}"
 
     def summary(self) -> str:
-        """See `BlockCause.summary`."""
+        """Word the main obstacle without naming nodes or PVCs, so that workloads with one cause get one summary."""
         if self.origin.is_static_binding:
             return "no existing PV matches a PVC"
         nodes = "the DaemonSet's nodes" if self.origins.daemon_set else "the usable nodes"
-        generic = {"nodes": nodes, "nodes_are": f"{nodes} are", "holder": "", "claim": "a PVC"}
-        summary = wording_of(self.main)[0].format_map(self._values | generic)
+        generic_values = {"nodes": nodes, "nodes_are": f"{nodes} are", "holder": "", "claim": "a PVC"}
+        summary = wording_of(self.main).clause.format_map(self._values | generic_values)
         code = self.main.cause.code
-        if any(limit.cause.code == CauseCode.VOLUME_TOPOLOGY for limit in self.narrowing.limits):
+        if self._is_limited_by(CauseCode.VOLUME_TOPOLOGY):
             summary += ", and its volume rules out others"
-        elif code == CauseCode.CORDONED and self.limit_origins:  # each selector needs its own change
+        elif code == CauseCode.CORDONED and self.limit_origins:
+            # Each selector needs its own change, so different selectors are different causes.
             summary += f", and {self.limit_text} rules out others"
-        owner = self.origin.owner if code in SHORTAGES else None
-        return f"{summary}, and {owner.kind} {owner.name} sets the request" if owner else summary
+        if code in SHORTAGES and self.origin.owner:
+            summary += f", and {self.origin.owner.kind} {self.origin.owner.name} sets the request"
+        return summary
+
+    def _is_limited_by(self, code: CauseCode) -> bool:
+        return any(limit.cause.code == code for limit in self.narrowing.limits)
 
     def key(self) -> str:
-        """See `BlockCause.key`. Two pools that are both full are two causes."""
-        nodes = self.narrowing.nodes
-        is_local = self.main.cause.code in SHORTAGES and not (self.main.too_large or self.origins.daemon_set)
-        key = f"{self.summary()} on {len(nodes)} from {min(nodes)}" if is_local else self.summary()
-        return (
-            f"{key}, {self.lead.code}"
-            if self.lead and self.lead.covers_symptom and self.lead.code != "Growth"
-            else key
-        )
+        """Return the string by which reports group workloads with the same cause."""
+        key = self.summary()
+        are_nodes_full = self.main.cause.code in SHORTAGES and not self.main.too_large
+        if are_nodes_full and not self.origins.daemon_set:
+            # Two full pools are two causes. The number of nodes and the first name identify a pool.
+            key += f" on {len(self.narrowing.nodes)} from {min(self.narrowing.nodes)}"
+        if self.lead and self._lead_replaces_symptom:
+            key += f", {self.lead.code}"
+        return key
 
     def hint(self) -> str:
-        """See `BlockCause.hint`."""
-        cause = self.main.cause
-        limits = self.narrowing.limits
-        largest = self.main.max_allocatable
-        if self.main.too_large and largest and self.origin.overhead >= largest:
-            return f"Correct overhead.podFixed.{cause.key} in the pod's RuntimeClass, because it alone fills a node"
-        follows_pod = any(
-            (reason.cause.code, reason.cause.key) == (CauseCode.POD_AFFINITY, HOSTNAME) for reason in limits
+        """Return the most specific advice in words. The filter's template is the fallback."""
+        return (
+            self._oversized_request_hint()
+            or self._local_volume_hint()
+            or self.traced_hint
+            or wording_of(self.main).hint.format_map(self._values)
         )
-        if follows_pod and self.main.too_large and not self.traced_hint:
+
+    def _oversized_request_hint(self) -> str:
+        """Return advice for a request that fits no node, if "add a larger node" would mislead. It may be empty."""
+        if not self.main.too_large:
+            return ""
+        resource = self.main.cause.key
+        largest_node_size = self.main.max_allocatable
+        if largest_node_size and self.origin.overhead >= largest_node_size:
+            return f"Correct overhead.podFixed.{resource} in the pod's RuntimeClass, because it alone fills a node"
+        must_share_node = any(
+            limit.cause.code == CauseCode.POD_AFFINITY and limit.cause.key == HOSTNAME
+            for limit in self.narrowing.limits
+        )
+        if must_share_node and not self.traced_hint:
             return (
                 f"Move the pod that the pod affinity matches from {self._values['first']} to a node with enough "
-                f"{cause.key} for both, or relax the affinity. A new node alone does not help"
+                f"{resource} for both, or relax the affinity. A new node alone does not help"
             )
-        return self._local_volume_hint() or self.traced_hint or wording_of(self.main)[1].format_map(self._values)
+        return ""
 
     def alternative(self) -> str:
-        """See `BlockCause.alternative`."""
+        """Return the advice to show beside a fix with a drawback, such as a larger node beside a reduced request."""
         if self.main.too_large and self.last_resort():
             return "Add a node with more than {needs} {key}".format_map(self._values)
         return self.origin.alternative
 
     def last_resort(self) -> LastResort | None:
-        """See `BlockCause.last_resort`. Any advice that is more specific than the filter's own rules it out."""
+        """Allow cutting an oversized request or giving up a zone, unless more specific advice exists."""
+        has_changed_setting = any(mismatch.distance == Distance.CHANGED for mismatch in self.mismatches)
+        if has_changed_setting or self.traced_hint or last_remark_with_hint(self.remarks):
+            return None
+        if self.origins.daemon_set or self._is_limited_by(CauseCode.POD_AFFINITY):
+            return None
         wording = wording_of(self.main)
-        has_changed = any(mismatch.distance == Distance.CHANGED for mismatch in self.mismatches)
-        if has_changed or self.traced_hint or any(remark.hint for remark in self.remarks):
-            return None
-        if self.origins.daemon_set or any(
-            limit.cause.code == CauseCode.POD_AFFINITY for limit in self.narrowing.limits
-        ):
-            return None
-        # The size of a node is no plausible request for a pod that asks for several times as much.
-        is_near = (self.main.needs or 0) <= 2 * (self.main.max_allocatable or 0)
-        if wording is WORDING["TooLarge"] and is_near and self.main.cause.key in _DIVISIBLE_RESOURCES:
-            return LastResort((FixKind.REQUEST,), "the pod can do with less")
-        other_nodes = {node for reason in self.reasons for node in reason.nodes}.difference(self.main.nodes)
-        if wording is WORDING["Zone"] and self.origins.bystanders.issuperset(other_nodes):
-            return LastResort((FixKind.SELECTOR_RELAX, FixKind.SELECTOR_DROP), "the pod may run in another zone")
+        if wording is WORDING["TooLarge"] and self.main.cause.key in _DIVISIBLE_RESOURCES:
+            # The size of a node is no plausible request for a pod that asks for several times as much.
+            nearly_fits = (self.main.needs or 0) <= 2 * (self.main.max_allocatable or 0)
+            if nearly_fits:
+                return LastResort((FixKind.REQUEST,), "the pod can do with less")
+        if wording is WORDING["Zone"]:
+            nodes_in_zone = rejected_nodes(self.reasons).difference(self.main.nodes)
+            # The zone has no nodes, or only nodes that are reserved for other pods.
+            if nodes_in_zone <= self.origins.bystanders:
+                return LastResort((FixKind.SELECTOR_RELAX, FixKind.SELECTOR_DROP), "the pod may run in another zone")
         return None
 
     def hint_commands(self) -> list[str]:
-        """See `BlockCause.hint_commands`."""
+        """Return the commands of the remark or origin that gave the hint, or else one that shows the faulty object."""
         hint = self.hint()
+        hint_sources: list[Remark | Origin] = [*self.surroundings, self.origin]
+        for source in hint_sources:
+            if hint and source.hint == hint:
+                return list(source.commands)
         cause = self.main.cause
-        sources: list[Remark | Origin] = [*self.surroundings, self.origin]
-        if source := next((source for source in sources if source.hint and source.hint == hint), None):
-            return list(source.commands)
         if cause.code == CauseCode.PVC_UNUSABLE and cause.name:
             return [kubectl_command("describe", "pvc", cause.name, namespace=cause.namespace)]
         if wording_of(self.main) is WORDING["OutOfService"]:
@@ -372,30 +474,35 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         return []
 
     def _local_volume_hint(self) -> str:
+        """Return advice for a pod whose volume ties it to one node, so that new nodes do not help. It may be empty."""
         cause = self.main.cause
-        if self.main.too_large or not any(origin.is_on_one_host for origin in (self.origin, *self.limit_origins)):
+        has_local_volume = any(origin.is_on_one_host for origin in (self.origin, *self.limit_origins))
+        if self.main.too_large or not has_local_volume:
             return ""
-        is_own_cordon = cause.code == CauseCode.CORDONED and not self.origin.is_drained
-        if self.traced_hint and (is_own_cordon or cause.code == CauseCode.VOLUME_TOPOLOGY):
+        was_already_cordoned = cause.code == CauseCode.CORDONED and not self.origin.is_drained
+        if self.traced_hint and (was_already_cordoned or cause.code == CauseCode.VOLUME_TOPOLOGY):
+            # The traced hint knows why the node is cordoned or missing.
             return ""
+        # A node that is down gets the same advice as a cordoned node.
         code = CauseCode.CORDONED if is_status_taint(cause.key) else cause.code
         return LOCAL_VOLUME_STEPS.get(code, "").format_map(self._values)
 
     def settings(self) -> list[Setting]:
-        """See `BlockCause.settings`. If a fact of the surroundings is the real cause, its fields go first."""
-        leading = self.lead.settings if self.lead and self.lead in self.surroundings else ()
-        return [*leading, *super().settings()]
+        """Return the responsible fields. If the lead is a fact of the surroundings, its fields come first."""
+        lead_settings = self.lead.settings if self.lead and self.lead in self.surroundings else ()
+        return [*lead_settings, *super().settings()]
 
     def own_settings(self) -> Iterator[Setting]:
-        """See `BlockCause.own_settings`."""
-        if self.owner is not None and self.owner != self.origins.daemon_set and self.field:
-            is_origin = self.owner == self.origin.owner
-            yield Setting(object=self.owner, path=self.origin.pointer if is_origin else pointer(self.field))
+        """Yield the field of another object that sets the requirement, and the pod's field if no mismatch names it."""
+        is_set_by_other_object = self.owner is not None and self.owner != self.origins.daemon_set
+        if is_set_by_other_object and self.field:
+            path = self.origin.pointer if self.owner == self.origin.owner else pointer(self.field)
+            yield Setting(object=self.owner, path=path)
         if self.main.field_path and not self.mismatches:
             yield Setting(path=pointer(*self.main.field_path))
 
     def candidates(self) -> Iterator[CandidateStep]:
-        """See `BlockCause.candidates`."""
+        """Yield the fixes that the facts propose, and then the removal of the origin's field if that is the hint."""
         yield from super().candidates()
         if self.origin.is_removable and self.origin.owner is not None:
             yield patch_candidate(
@@ -406,4 +513,4 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 def origin_of(reason: ReasonGroup, origins: Origins) -> Origin:
     """Return where a reason comes from. A requirement that was not traced gets a general name."""
     origin = origins.by_cause.get(reason.cause, Origin())
-    return replace(origin, requirement=origin.requirement or _REQUIREMENTS.get(reason.cause.code, ""))
+    return replace(origin, requirement=origin.requirement or _GENERIC_REQUIREMENT_NAMES.get(reason.cause.code, ""))

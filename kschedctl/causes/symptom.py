@@ -1,4 +1,9 @@
-"""Build the cause that the filters show, and choose the class that words it best."""
+"""Build the symptom of an unschedulable pod: the cause as far as the scheduler's filters show it.
+
+The usual symptom is a `FilterRejection`, such as "it does not tolerate the taint gpu on node n1". Two situations have
+a subclass with better words: requirements that contradict each other, such as a nodeSelector for zone a and a volume
+in zone b, and a DaemonSet pod, which cannot go to another node.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +24,7 @@ from kschedctl.objects.taint_roles import is_status_taint, is_system_taint
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES
 
-_TEMPLATE_CAUSES: Final = (
+_CAUSES_FIXED_IN_TEMPLATE: Final = (
     CauseCode.NODE_NAME,
     CauseCode.NODE_SELECTOR,
     CauseCode.NODE_AFFINITY,
@@ -37,65 +42,86 @@ _UNTRACED: Final = Origins()
 def filter_rejection(
     reasons: Sequence[ReasonGroup], origins: Origins = _UNTRACED, surroundings: tuple[Remark, ...] = ()
 ) -> FilterRejection:
-    """Return what stops a pod on the nodes where it belongs. There must be a reason."""
-    return _rejection(reasons, origins.narrow(reasons), origins, surroundings)
+    """Return what stops a pod on the nodes where it belongs. `reasons` must not be empty."""
+    return _build_rejection(reasons, origins.narrow(reasons), origins, surroundings)
 
 
 def with_closest_obstacle_first(cause: BlockCause, closest_node: str) -> BlockCause:
-    """If the pod's own nodes fail on different constraints, lead with that of the node which comes closest."""
+    """Rebuild a plain rejection around the obstacle on the node that comes closest to taking the pod.
+
+    This matters if the pod's nodes fail on different constraints, such as a host port on one and an anti-affinity on
+    another. A shortage or a more specific cause is returned unchanged.
+    """
     if type(cause) is not FilterRejection or cause.is_decisive or cause.main.cause.code in SHORTAGES:
         return cause
-    obstacles = sorted(cause.narrowing.obstacles, key=lambda obstacle: closest_node not in obstacle[1])
-    if obstacles[0][0] is cause.main or outranks_size(cause.main, obstacles[0][0], cause.reasons):
+    closest_first = sorted(cause.narrowing.obstacles, key=lambda obstacle: closest_node not in obstacle.nodes)
+    closest_reason = closest_first[0].reason
+    if closest_reason is cause.main or outranks_size(cause.main, closest_reason, cause.reasons):
         return cause
-    return _rejection(cause.reasons, cause.narrowing._replace(obstacles=obstacles), cause.origins, ())
+    narrowing = cause.narrowing._replace(obstacles=closest_first)
+    # The surroundings described the former main obstacle, so they no longer apply.
+    return _build_rejection(cause.reasons, narrowing, cause.origins, surroundings=())
 
 
-def _rejection(
+def _build_rejection(
     reasons: Sequence[ReasonGroup], narrowing: Narrowing, origins: Origins, surroundings: tuple[Remark, ...]
 ) -> FilterRejection:
-    reason = narrowing.obstacles[0][0]
+    """Return the cause for the main obstacle of a narrowing, with the object and field that the obstacle is from."""
+    reason = narrowing.main_obstacle.reason
     origin = origin_of(reason, origins)
-    code = reason.cause.code
-    # More capacity would pay for a mere default, and the repair of one node would leave the fault of all.
-    is_default = code == CauseCode.INSUFFICIENT_RESOURCE and origin.owner is not None
-    is_shared_fault = any(remark.code == "SharedFault" and remark.reason for remark in surroundings)
-    has_candidates = any(remark.candidates for remark in surroundings)
-    hint_removes_cause = (is_default and not has_candidates) or is_shared_fault
     cause = FilterRejection(
-        code=code,
+        code=reason.cause.code,
         owner=origin.owner,
         field=origin.field or ".".join(map(str, reason.field_path)),
+        # If another object, such as a LimitRange, sets a request that fits no node, then that object is at fault.
         is_decisive=origin.owner is not None and reason.too_large,
-        fix_order=FixOrder.HINT_THEN_TESTED if hint_removes_cause else FixOrder.TESTED_THEN_HINT,
-        after_hint=origins.after_template_change if _changes_template(reason, origin) else "",
+        fix_order=_fix_order(reason, origin, surroundings),
+        after_hint=origins.after_template_change if _hint_changes_template(reason, origin) else "",
         reasons=reasons,
         narrowing=narrowing,
         origins=origins,
         surroundings=surroundings,
     )
-    return _most_specific(cause)
+    return _specialize(cause)
 
 
-def _most_specific(cause: FilterRejection) -> FilterRejection:
+def _fix_order(reason: ReasonGroup, origin: Origin, surroundings: Sequence[Remark]) -> FixOrder:
+    """Put the hint first if the fixes that can be tested would leave the real fault in place."""
+    is_inherited_request = reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE and origin.owner is not None
+    if is_inherited_request and not any(remark.candidates for remark in surroundings):
+        # More capacity would pay for a request that the workload never asked for.
+        return FixOrder.HINT_THEN_TESTED
+    if any(remark.code == "SharedFault" and remark.reason for remark in surroundings):
+        # Repairing one node would leave the fault that all of the nodes share.
+        return FixOrder.HINT_THEN_TESTED
+    return FixOrder.TESTED_THEN_HINT
+
+
+def _specialize(cause: FilterRejection) -> FilterRejection:
+    """Return a more specific cause for contradicting requirements, a PVC that needs a static PV, or a DaemonSet."""
+    daemon_set = cause.origins.daemon_set
     if cause.limit_origins and cause.code in SELECTING_CAUSES:
+        # One requirement selects some nodes, and another requirement rejects all of them.
         contradiction = ContradictingRequirements(**asdict(cause))
-        if volume := contradiction.misplaced:
-            owner = NamedObject(kind="StorageClass", name=volume.immediate_class)
-            return replace(contradiction, owner=owner, field="volumeBindingMode")
-        return replace(contradiction, is_decisive=contradiction.is_split or bool(cause.origins.daemon_set))
+        if misplaced_volume := contradiction.misplaced:
+            storage_class = NamedObject(kind="StorageClass", name=misplaced_volume.immediate_class)
+            return replace(contradiction, owner=storage_class, field="volumeBindingMode")
+        return replace(contradiction, is_decisive=contradiction.is_split or daemon_set is not None)
     if cause.origin.is_static_binding:
         return replace(cause, code="StaticBinding", is_decisive=True, rules_out=frozenset({FixKind.STORAGE_CLASS}))
-    if (daemon_set := cause.origins.daemon_set) is not None:
-        pinned = replace(cause, owner=cause.owner or daemon_set, is_decisive=True)
-        return DaemonSetRejection(**asdict(pinned), daemon_set=daemon_set)
+    if daemon_set is not None:
+        cause = replace(cause, owner=cause.owner or daemon_set, is_decisive=True)
+        return DaemonSetRejection(**asdict(cause), daemon_set=daemon_set)
     return cause
 
 
-def _changes_template(reason: ReasonGroup, origin: Origin) -> bool:
-    """Return whether the hint for a reason changes the pod template."""
+def _hint_changes_template(reason: ReasonGroup, origin: Origin) -> bool:
+    """Return whether the hint for a reason asks the user to edit the pod template, and not a node or other object."""
     if reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
-        return origin.owner is None and bool(origin.hint)  # the hint for a LimitRange deletes the pod
+        # The hint for a request from a LimitRange already says to delete the pod.
+        return origin.owner is None and bool(origin.hint)
     if reason.cause.code == CauseCode.UNTOLERATED_TAINT:
+        # No hint advises tolerating the taint of a broken node or a system node.
         return not (is_status_taint(reason.cause.key) or is_system_taint(reason.cause.key))
-    return reason.cause.code in _TEMPLATE_CAUSES and not (origin.owner and origin.owner.kind == "Namespace")
+    is_namespace_default = origin.owner is not None and origin.owner.kind == "Namespace"
+    return reason.cause.code in _CAUSES_FIXED_IN_TEMPLATE and not is_namespace_default

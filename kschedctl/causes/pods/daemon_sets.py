@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import FailedAttempt, PodFacts, is_movable, pods_by_owner
 from kschedctl.causes.naming import NamedNodes, titles
-from kschedctl.causes.reasons import SHORTAGES
+from kschedctl.causes.reasons import SHORTAGES, PodObstacle
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.pod_requests import host_ports
@@ -87,7 +87,7 @@ def with_other_short_nodes(cause: BlockCause, facts: PodFacts) -> BlockCause:
         return cause
     names = list(free_by_node)
     shortage = replace(main, closest_free=max(free_by_node.values()))
-    return replace(cause, narrowing=cause.narrowing._replace(nodes=names, obstacles=[(shortage, names)]))
+    return replace(cause, narrowing=cause.narrowing._replace(nodes=names, obstacles=[PodObstacle(shortage, names)]))
 
 
 def with_other_port_conflicts(cause: BlockCause, facts: PodFacts) -> BlockCause:
