@@ -1,4 +1,10 @@
-"""Compare an object with an earlier version, and turn each difference into an edit that undoes it alone."""
+"""Turn each difference between two versions of an object into an edit that undoes only that difference.
+
+If a release raises a container's cpu request from `500m` to `500` and also adds a nodeSelector, there are two edits:
+"Set resources.requests.cpu back to 500m" and "Remove nodeSelector". Each is a `Suspect` with a JSON Patch, so that a
+simulation can show which change blocks the workload. The lost unit looks like a mistake, and the new selector looks
+intended. Mistakes are tried first.
+"""
 
 from __future__ import annotations
 
@@ -6,10 +12,18 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from copy import deepcopy
-from itertools import chain, product
-from typing import Any, Final, NamedTuple
+from itertools import product
+from typing import Any, Final
 
-from kschedctl.causes.suspect import Suspect, SuspectField, Tokens, field_label, value_text
+from kschedctl.causes.field_differences import (
+    FieldDifference,
+    WrittenAmount,
+    field_differences,
+    is_named_list,
+    parse_amount,
+)
+from kschedctl.causes.suspect import Suspect, SuspectField, field_label, value_text
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import (
     Operation,
     add_with_parents,
@@ -22,28 +36,11 @@ from kschedctl.objects.json_patch import (
     value_at,
 )
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.quantity import parse_quantity
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.replica_sets import HASH_LABEL
 
-_SERVER_DEFAULTS: Final = frozenset(
-    {"default-scheduler", "Always", "TCP", "RollingUpdate", "25%", "OrderedReady", "Filesystem", "Equal", 0, 30}
-)
-"""The API server fills in these values, so a manifest without them has not changed."""
-_WITHOUT_EFFECT: Final = frozenset({"apiVersion", "kind", HASH_LABEL})
-_NOT_SET: Final = _WITHOUT_EFFECT | {"status"}
-_PARTLY_STORED: Final = ("containers", "initContainers", "volumes", "volumeMounts", "webhooks")
 _ENUM_VALUE: Final = re.compile(r"(?:[A-Z][a-z]+)+")
-_AMOUNT: Final = re.compile(r"(\d+(?:\.\d+)?)(m|[kMGTPE]|[KMGTPE]i|%)?")
-_SLIP_RATIO: Final = 100
-
-
-class _Difference(NamedTuple):
-    """A value that differs. None stands for one that is not set, and the index `-` for the end of a list."""
-
-    path: Tokens
-    old: Any
-    new: Any
+_MISTAKEN_GROWTH: Final = 100
+"""An amount that grows by this factor or more is taken for a mistake."""
 
 
 def undone_differences(
@@ -52,212 +49,150 @@ def undone_differences(
     new: Any,
     source: str,
     is_known: Callable[[str], bool],
-    written: Any,
+    document: Any,
     *,
     is_exact: bool = False,
 ) -> list[Suspect]:
-    """Return an edit for each difference between two documents of an object.
+    """Return an undoing edit for each difference between two versions of an object.
 
     Args:
         owner: The object.
-        old: The fields of its earlier version that may matter.
+        old: The fields of the earlier version that may matter, as JSON.
         new: The same fields now.
-        source: Where `old` is from.
-        is_known: Tells whether a string names something in the cluster.
-        written: The whole document that the edits apply to.
-        is_exact: Whether a number that only one side has, and a removed entry with a name, are differences too.
+        source: Where `old` is from, such as `the base revision`.
+        is_known: Returns whether a string names something in the cluster.
+        document: The whole object as the user wrote it. The patches apply to this document.
+        is_exact: Whether both versions record the same fields. See `field_differences`.
     """
-    groups: dict[object, list[_Difference]] = {}
-    for difference in _differences(old, new, (), is_exact):
-        # A request and its limit often change together, and so do the old and the new name of a key.
-        is_entry = isinstance(difference.path[-1], str) and (difference.old is None) != (difference.new is None)
-        value = value_text(difference.new if difference.old is None else difference.old)
-        key = (difference.path[:-1], value) if is_entry else (difference.path[-1], value, value_text(difference.new))
-        groups.setdefault(key if isinstance(difference.path[-1], str) else difference.path, []).append(difference)
-    return [
-        Suspect(
+    differences = field_differences(old, new, (), is_exact)
+    groups = group_pairs((_group_key(difference), difference) for difference in differences)
+    suspects = []
+    for group in groups.values():
+        if not all(_can_be_patched(difference, document) for difference in group):
+            continue
+        operations: list[Operation] = []
+        for difference in group:
+            operations.append(_undo_operation(difference, document))
+            operations += _mount_removals(difference, document)
+        existing_fields_first = sorted(group, key=lambda difference: difference.new is None)
+        suspect = Suspect(
             _undo_text(group),
-            tuple(
-                SuspectField(
-                    owner,
-                    pointer(*difference.path),
-                    field_label(difference.path),
-                    value_text(difference.new),
-                    value_text(difference.old),
-                    source,
-                )
-                for difference in sorted(group, key=lambda difference: difference.new is None)
-            ),
-            tuple(chain(*((_undo(change, written), *_unmounts(change, written)) for change in group))),
+            evidence=tuple(_as_evidence(difference, owner, source) for difference in existing_fields_first),
+            operations=tuple(operations),
             looks_meant=all(_looks_meant(difference, is_known) for difference in group),
             is_difference=True,
         )
-        for group in groups.values()
-        if all(
-            difference.new is None or value_at(written, pointer(*difference.path)) is not None for difference in group
-        )
-    ]
+        suspects.append(suspect)
+    return suspects
 
 
-def in_one_patch(document: Any, operations: Sequence[Operation]) -> list[Operation]:
-    """Order edits that were each written for `document`, so that none moves or overwrites another's field.
-
-    Of two edits of one field, the later one stays.
-    """
-    removals = {op["path"]: op for op in operations if op["op"] == "remove"}
-    ordered: list[Operation] = []
-    patched = deepcopy(document)
-    writes = (op for op in operations if op["op"] != "remove" and op not in ordered)
-    for operation in chain(writes, sorted(removals.values(), key=_position, reverse=True)):
-        is_new = value_at(document, operation["path"]) is None
-        for part in list(merge_add(patched, operation)) if is_new else [operation]:
-            with suppress(LookupError):  # another edit has replaced its parent
-                apply_operation(patched, part)
-                ordered.append(part)
-    return ordered
+def _group_key(difference: FieldDifference) -> object:
+    """Return a key that is equal for differences that are really one change, and must be undone together."""
+    path, old, new = difference
+    if isinstance(path[-1], int):
+        return path
+    if old is None or new is None:
+        # A renamed key shows up as a removal and an addition of the same value in the same map.
+        return path[:-1], value_text(new if old is None else old)
+    # A request and its limit have the same name, and often change between the same two values.
+    return path[-1], value_text(old), value_text(new)
 
 
-def _position(operation: Operation) -> list[tuple[int, str]]:
-    return [(len(token), token) for token in split_pointer(operation["path"])]
+def _can_be_patched(difference: FieldDifference, document: Any) -> bool:
+    """Return False if the new value is not written in the document, so that no patch can replace or remove it."""
+    return difference.new is None or value_at(document, pointer(*difference.path)) is not None
 
 
-def _differences(old: Any, new: Any, path: Tokens, is_exact: bool) -> Iterator[_Difference]:
-    if old == new or (None in (old, new) and _is_default(old, is_exact) and _is_default(new, is_exact)):
-        return
-    if path[-1:] == ("volumeMounts",):  # they go with their volumes
-        return
-    if isinstance(old, dict) and isinstance(new, dict):
-        for key in dict.fromkeys([*new, *old]):
-            if key not in (_WITHOUT_EFFECT if is_exact and not path else _NOT_SET) and not key.startswith("kschedctl"):
-                yield from _differences(old.get(key), new.get(key), (*path, key), is_exact)
-    elif isinstance(old, list) and isinstance(new, list):
-        yield from _list_differences(old, new, path, is_exact)
-    elif isinstance(new, dict) and old is None and len(new) > 1 and isinstance(path[-1], str):
-        yield from _differences({}, new, path, is_exact)  # only one of the new rules may be at fault
-    elif not (new is None and _is_partial(old, path, is_exact)) and not _is_same_amount(old, new):
-        yield from _added_entries(new, path) if old is None else ()
-        yield _Difference(path, old, new)
-
-
-def _is_partial(entries: Any, path: Tokens, is_exact: bool) -> bool:
-    """Return whether only a part of each entry may be known, so that a removed one cannot be restored."""
-    return _is_named(entries) and (not is_exact or path[-1] in _PARTLY_STORED)
-
-
-def _added_entries(added: Any, path: Tokens) -> Iterator[_Difference]:
-    """Yield the entries of the first list in an added value that has several, the last one first."""
-    children = list(added.items() if isinstance(added, dict) else enumerate(added) if isinstance(added, list) else ())
-    if isinstance(added, dict) and "hostPort" in added:  # the container can keep its port
-        yield _Difference((*path, "hostPort"), None, added["hostPort"])
-    elif len(children) == 1:
-        yield from _added_entries(children[0][1], (*path, children[0][0]))
-    elif isinstance(added, list):
-        yield from (_Difference((*path, index), None, child) for index, child in reversed(children))
-
-
-def _list_differences(old: list[Any], new: list[Any], path: Tokens, is_exact: bool) -> Iterator[_Difference]:
-    """Pair the entries by name or position."""
-    if _is_partial(old, path, is_exact) and _is_named(new):
-        old_by_name = {old_item["name"]: old_item for old_item in old}
-        for index, new_item in enumerate(new):
-            if (earlier := old_by_name.get(new_item["name"])) is None:
-                yield from _added_entries(new_item, (*path, index))
-                yield _Difference((*path, index), None, new_item)
-            else:
-                yield from _differences(earlier, new_item, (*path, index), is_exact)
-        return
-    removed = [old_item for old_item in old if old_item not in new]
-    added = [i for i, new_item in enumerate(new) if new_item not in old]
-    if len(removed) == len(added):
-        for earlier, index in zip(removed, added, strict=True):
-            yield from _differences(earlier, new[index], (*path, index), is_exact)
-        return
-    for index in added[:] if is_exact else ():
-        if (earlier := next((entry for entry in removed if _is_edited(entry, new[index])), None)) is not None:
-            removed.remove(earlier)
-            added.remove(index)
-            yield from _differences(earlier, new[index], (*path, index), is_exact)
-    yield from (_Difference((*path, "-"), removed_item, None) for removed_item in removed)
-    yield from (_Difference((*path, index), None, new[index]) for index in added)
-
-
-def _is_edited(old: Any, new: Any) -> bool:
-    """Return whether two entries of a list seem to be one: they have the same name, or mostly the same fields."""
-    if not (isinstance(old, dict) and isinstance(new, dict)):
-        return False
-    if "name" in old and "name" in new:
-        return bool(old["name"] == new["name"])
-    keys = old.keys() | new.keys()
-    return 2 * sum(old.get(key) == new.get(key) for key in keys) > len(keys)
-
-
-def _is_named(value: Any) -> bool:
-    return isinstance(value, list) and all(isinstance(item, dict) and "name" in item for item in value)
-
-
-def _is_default(value: Any, is_exact: bool) -> bool:
-    if isinstance(value, dict | list):
-        return all(_is_default(entry, is_exact) for entry in (value.values() if isinstance(value, dict) else value))
-    return value is None or (not isinstance(value, int if is_exact else bool) and value in _SERVER_DEFAULTS)
-
-
-def _amount(value: Any) -> re.Match[str] | None:
-    return _AMOUNT.fullmatch(str(value)) if isinstance(value, str | int | float) else None
-
-
-def _nanos(amount: re.Match[str]) -> int:
-    return parse_quantity(amount[0].removesuffix("%")).nano
-
-
-def _is_same_amount(old: Any, new: Any) -> bool:
-    before = _amount(old)
-    now = _amount(new)
-    return (
-        before is not None
-        and now is not None
-        and _nanos(before) == _nanos(now)
-        and ("%" in before[0]) == ("%" in now[0])
+def _as_evidence(difference: FieldDifference, owner: WorkloadKey, source: str) -> SuspectField:
+    path, old, new = difference
+    return SuspectField(
+        owner, pointer(*path), field_label(path), now=value_text(new), before=value_text(old), source=source
     )
 
 
-def _looks_meant(difference: _Difference, is_known: Callable[[str], bool]) -> bool:
-    """Judge a change by its form. A slip loses a setting, mistakes a unit, or names something that does not exist."""
+def in_one_patch(document: Any, operations: Sequence[Operation]) -> list[Operation]:
+    """Combine operations that were each written for the unchanged `document` into one valid JSON Patch.
+
+    Removals come last and from the back, so that they shift no list index that another operation uses. If two
+    operations create the same map or list, their contents are merged. Of two writes to one field, the later wins.
+    """
+    writes = [operation for operation in operations if operation["op"] != "remove"]
+    removal_by_path = {operation["path"]: operation for operation in operations if operation["op"] == "remove"}
+    removals = sorted(removal_by_path.values(), key=_path_order, reverse=True)
+    patch: list[Operation] = []
+    patched = deepcopy(document)
+    for operation in (*writes, *removals):
+        if operation in patch:
+            continue
+        is_new_field = value_at(document, operation["path"]) is None
+        merged_operations = list(merge_add(patched, operation)) if is_new_field else [operation]
+        for merged_operation in merged_operations:
+            with suppress(LookupError):  # An earlier operation has replaced the parent of this field.
+                apply_operation(patched, merged_operation)
+                patch.append(merged_operation)
+    return patch
+
+
+def _path_order(operation: Operation) -> list[tuple[int, str]]:
+    """Return a sort key for an operation's path. Lengths are compared first, so that index 10 follows index 9."""
+    return [(len(token), token) for token in split_pointer(operation["path"])]
+
+
+def _looks_meant(difference: FieldDifference, is_known: Callable[[str], bool]) -> bool:
+    """Guess from the two values whether a change was intended.
+
+    A mistake typically loses a setting, gets a unit wrong, or names something that does not exist.
+    """
     path, old, new = difference
-    if "tolerations" in path and old is not None:  # a toleration is not narrowed to keep its own pods pending
+    if "tolerations" in path and old is not None:  # No one edits a toleration to keep their own pods pending.
         return False
     if path[-1] == "image":
         return True
-    if old is None or new is None:
-        return old is None and not (isinstance(new, str) and not _is_choice(new, is_known))
-    if (before := _amount(old)) and (now := _amount(new)):
-        has_other_unit = before[1] == now[1] and "%" not in before[0] + now[0]
-        return not has_other_unit and (_nanos(now) < _SLIP_RATIO * _nanos(before) or not _nanos(before))
-    return not isinstance(new, str) or _is_choice(new, is_known)
+    if new is None:
+        return old is None
+    old_amount = parse_amount(old)
+    new_amount = parse_amount(new)
+    if old_amount and new_amount:
+        return not _is_unit_mistake(old_amount, new_amount)
+    return not isinstance(new, str) or _is_plausible(new, is_known)
 
 
-def _is_choice(value: str, is_known: Callable[[str], bool]) -> bool:
-    return bool(_ENUM_VALUE.fullmatch(value) or _amount(value)) or is_known(value)
+def _is_unit_mistake(old: WrittenAmount, new: WrittenAmount) -> bool:
+    """Return whether a changed amount kept its number, as from `512Mi` to `512Gi`, or grew implausibly."""
+    only_unit_changed = old.number == new.number and not (old.is_percentage or new.is_percentage)
+    return only_unit_changed or (old.nanos > 0 and new.nanos >= _MISTAKEN_GROWTH * old.nanos)
 
 
-def _undo(difference: _Difference, written: Any) -> Operation:
+def _is_plausible(value: str, is_known: Callable[[str], bool]) -> bool:
+    """Return whether a string is unlikely to be a typo: an enum like `NoSchedule`, an amount, or a known name."""
+    return bool(_ENUM_VALUE.fullmatch(value) or parse_amount(value)) or is_known(value)
+
+
+def _undo_operation(difference: FieldDifference, document: Any) -> Operation:
     path, old, new = difference
     if old is None:
         return remove_op(*path)
-    return add_with_parents(written, old, *path) if new is None else replace_op(old, *path)
+    return add_with_parents(document, old, *path) if new is None else replace_op(old, *path)
 
 
-def _unmounts(difference: _Difference, written: Any) -> Iterator[Operation]:
-    """Remove the mounts of the volumes that were added. The API server refuses a mount without its volume."""
+def _mount_removals(difference: FieldDifference, document: Any) -> Iterator[Operation]:
+    """If a difference adds volumes, yield the operations that remove their mounts from all containers.
+
+    Undoing the difference removes the volumes, and the API server rejects a mount without its volume.
+    """
     path, old, new = difference
     if old is not None or "volumes" not in path[-2:]:
         return
-    spec = path[: path.index("volumes")]
-    names = {volume.get("name") for volume in (new if isinstance(new, list) else [new])}
-    for group, field in product(("initContainers", "containers"), ("volumeMounts", "volumeDevices")):
-        for index, container in enumerate(value_at(written, pointer(*spec, group)) or ()):
-            for position, mount in reversed(list(enumerate(container.get(field) or ()))):
-                if mount.get("name") in names:
-                    yield remove_op(*spec, group, index, field, position)
+    spec_path = path[: path.index("volumes")]
+    added_volumes = new if isinstance(new, list) else [new]
+    volume_names = {volume.get("name") for volume in added_volumes}
+    for containers_field, mounts_field in product(("initContainers", "containers"), ("volumeMounts", "volumeDevices")):
+        containers = value_at(document, pointer(*spec_path, containers_field)) or ()
+        for container_index, container in enumerate(containers):
+            mounts = container.get(mounts_field) or ()
+            for mount_index in reversed(range(len(mounts))):  # A removal shifts the later indexes.
+                if mounts[mount_index].get("name") in volume_names:
+                    yield remove_op(*spec_path, containers_field, container_index, mounts_field, mount_index)
 
 
 def _toleration_keys(tolerations: Any) -> list[str]:
@@ -268,24 +203,40 @@ def _toleration_keys(tolerations: Any) -> list[str]:
     return ["=".join(filter(None, [entry["key"], entry.get("value")])) for entry in entries]
 
 
-def _undo_text(group: Sequence[_Difference]) -> str:
-    path, old, new = max(group, key=lambda difference: difference.old is not None)
-    label = " and ".join(
-        dict.fromkeys(
-            field_label(difference.path[:-1] if difference.path[-1] == "-" else difference.path)
-            for difference in group
-        )
-    )
-    if old is None:
-        label += " and volumeMounts" * (label == "volumes")
-        if new and _is_named(new):
-            return f"Remove {format_names([new_item['name'] for new_item in new])} from {label}"
-        entry = new["name"] if _is_named([new]) else value_text(new)
-        return f"Remove {entry} from {label}" if isinstance(path[-1], int) else f"Remove {label}"
+def _undo_text(group: Sequence[FieldDifference]) -> str:
+    """Return the instruction that undoes a group of differences, such as `Set replicas back to 3`."""
+    additions = [difference for difference in group if difference.old is None]
+    with_old_value = [difference for difference in group if difference.old is not None]
+    label = " and ".join(dict.fromkeys(_difference_label(difference) for difference in group))
+    if not with_old_value:
+        return _removal_text(additions[0], label)
+    path, old, new = with_old_value[0]
     if new is not None:
         return f"Set {label} back to {value_text(old)}"
-    if "tolerations" in path[-2:] and (keys := _toleration_keys(old)):
-        return f"Restore the toleration of {format_names(keys, 3)}"
-    if renamed := next((difference for difference in group if difference.old is None), None):
-        return f"Change the key {renamed.path[-1]} in {field_label(path[:-1])} back to {path[-1]}"
-    return f"Restore {value_text(old)} in {label}" if path[-1] == "-" else f"Restore {label}: {value_text(old)}"
+    toleration_keys = _toleration_keys(old) if "tolerations" in path[-2:] else []
+    if toleration_keys:
+        return f"Restore the toleration of {format_names(toleration_keys, 3)}"
+    if additions:  # The removed value is now under another key.
+        return f"Change the key {additions[0].path[-1]} in {field_label(path[:-1])} back to {path[-1]}"
+    if path[-1] == "-":
+        return f"Restore {value_text(old)} in {label}"
+    return f"Restore {label}: {value_text(old)}"
+
+
+def _difference_label(difference: FieldDifference) -> str:
+    """Return the name of the changed field. A removed list entry, whose path ends in `-`, is named by its list."""
+    path = difference.path
+    return field_label(path[:-1] if path[-1] == "-" else path)
+
+
+def _removal_text(addition: FieldDifference, label: str) -> str:
+    """Return the instruction that removes an added value, such as `Remove proxy from containers`."""
+    added = addition.new
+    if label == "volumes":
+        label = "volumes and volumeMounts"
+    if added and is_named_list(added):
+        return f"Remove {format_names([entry['name'] for entry in added])} from {label}"
+    if isinstance(addition.path[-1], int):
+        has_name = isinstance(added, dict) and "name" in added
+        return f"Remove {added['name'] if has_name else value_text(added)} from {label}"
+    return f"Remove {label}"

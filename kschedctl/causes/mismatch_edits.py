@@ -1,4 +1,15 @@
-"""Derive edits from the two sides of a failed comparison: restore the side that changed, or adapt one to the other."""
+"""Propose edits that make the two sides of a failed comparison agree.
+
+A `Mismatch` names a field that `needs` something, such as a pod's nodeSelector `pool: batch`, and the field that `has`
+something else, such as a node's label `pool: bach`. Its `required` is the value with which the `has` side would pass.
+There are two kinds of edits:
+
+- A correction repairs the `has` side, if running pods or the spelling show that this side is wrong.
+- An adaptation changes a side without such evidence, for example by raising the quota of a Kueue queue.
+
+Each edit is a `Suspect`, which the fix search tests by simulation. A method that yields edits yields nothing if its
+case does not apply.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +18,6 @@ from collections.abc import Callable, Iterator, Sequence
 from operator import attrgetter
 from typing import Any, Final
 
-import msgspec
 from msgspec import UNSET, Struct, convert
 from msgspec.structs import replace
 
@@ -61,9 +71,9 @@ _ADAPTABLE: Final = {
     ("ClusterQueue", "borrowingLimit"): (FixKind.QUOTA, ""),
     ("ClusterQueue", "nominalQuota"): (FixKind.QUOTA, ""),
 }
-"""The fields that may give way to a workload without any sign of a slip, with the kind of fix and its consequence."""
+"""The fields that may be adapted to a workload without any sign of a mistake, with the fix's kind and consequence."""
 _RESERVABLE: Final = ("cpu", "memory", "ephemeral-storage")
-_RESERVED_PART: Final = 5
+_RESERVATION_DIVISOR: Final = 5
 """A reservation looks wrong if it leaves less than a fifth of a node, and the fix reserves a fifth."""
 _STAND_INS: Final = {
     "ClusterQueue": "the pods use that queue's quota",
@@ -74,9 +84,18 @@ _STAND_INS: Final = {
 _CEL_STRING: Final = re.compile(r"""(?<=["'])[^"'\s]+(?=["'])""")
 _MAX_MISMATCHES: Final = 8
 
+_Patch = tuple[Operation, ...]
+
 
 class MismatchEdits(Struct, frozen=True):
-    """Finds suspects among the sides of mismatches. `document` returns what a patch of an object applies to."""
+    """Proposes edits for the mismatches of a blocked workload.
+
+    Attributes:
+        cluster: The live objects.
+        document: Returns the JSON that a patch of an object applies to, or None if the object does not exist.
+        vocabulary: The labels and object names that exist.
+        spellings: Decides which of two similar names is the typo.
+    """
 
     cluster: Store
     document: Callable[[WorkloadKey], Any]
@@ -84,74 +103,88 @@ class MismatchEdits(Struct, frozen=True):
     spellings: Spellings
 
     def corrections(self, mismatches: Sequence[Mismatch], running: Sequence[Pod]) -> Iterator[Suspect]:
-        """Yield the edits of what is compared with, where the `running` pods or the spelling show it at fault."""
+        """Yield an edit for each `has` side that is evidently wrong. `running` are the workload's bound pods."""
         for mismatch in _lasting(mismatches):
             owner = _owner(mismatch.has)
             if owner is None or owner.kind not in _SET_BY_USERS:
                 continue
             if not isinstance(mismatch.required, str):
-                yield from self._smaller_reservation(mismatch, owner)
+                yield from self._lower_kubelet_reservation(mismatch, owner)
             elif self._has_changed(mismatch, owner, running):
-                yield from self._edit(mismatch, owner, WITNESSES)
-            elif self._is_typo(mismatch, owner) or self._lacks_hostname(mismatch, owner):
-                yield from self._edit(mismatch, owner, WITNESSES if mismatch.distance == Distance.CHANGED else "")
+                yield from self._set_required_value(mismatch, owner, source=WITNESSES)
+            elif self._is_typo(mismatch) or self._lacks_hostname(mismatch, owner):
+                source = WITNESSES if mismatch.distance == Distance.CHANGED else ""
+                yield from self._set_required_value(mismatch, owner, source)
 
     def _lacks_hostname(self, mismatch: Mismatch, owner: WorkloadKey) -> bool:
+        """Return whether a selector asks for the node `owner` by its name, but the node has no hostname label."""
         is_own_name = (mismatch.key, mismatch.required) == (HOSTNAME, owner.name)
         return is_own_name and mismatch.has is not None and self._value(mismatch.has) is None
 
     def typos(self, mismatches: Sequence[Mismatch]) -> Iterator[str]:
-        """Yield the names that are misspelled on the side which is compared with."""
+        """Yield the misspelled names on the `has` sides, so that no fix copies one into the workload."""
         for mismatch in _lasting(mismatches):
-            if mismatch.distance <= Distance.NEAR and (owner := _owner(mismatch.has)):
-                name, needed = self._names(mismatch, owner)
-                if is_similar(name, needed) and (
-                    mismatch.distance == Distance.CHANGED or self._is_typo(mismatch, owner)
-                ):
-                    yield name
+            owner = _owner(mismatch.has)
+            if owner is None or mismatch.distance > Distance.NEAR:
+                continue
+            actual, needed = self._actual_and_needed_name(mismatch)
+            once_matched = mismatch.distance == Distance.CHANGED
+            if is_similar(actual, needed) and (once_matched or self._is_typo(mismatch)):
+                yield actual
 
-    def _is_typo(self, mismatch: Mismatch, owner: WorkloadKey) -> bool:
+    def _is_typo(self, mismatch: Mismatch) -> bool:
+        """Return whether the `has` side misspells the needed name, judging by the spelling in the cluster."""
         if mismatch.distance > Distance.NEAR:
             return False
-        names = self._names(mismatch, owner)
-        return is_similar(*names) and self.spellings.is_misspelled(
-            *names, in_doubt=mismatch.distance == Distance.CHANGED
-        )
+        actual, needed = self._actual_and_needed_name(mismatch)
+        once_matched = mismatch.distance == Distance.CHANGED
+        return is_similar(actual, needed) and self.spellings.is_misspelled(actual, needed, if_ambiguous=once_matched)
 
-    def _smaller_reservation(self, mismatch: Mismatch, owner: WorkloadKey) -> Iterator[Suspect]:
-        """Free a resource of which a kubelet reserves nearly all."""
+    def _lower_kubelet_reservation(self, mismatch: Mismatch, owner: WorkloadKey) -> Iterator[Suspect]:
+        """If less than a fifth of a node's resource is allocatable, yield an edit that raises that to four fifths.
+
+        The edit covers all nodes with the same capacity and allocatable amount, which probably share a kubelet
+        configuration. The simulation patches their status in place of that configuration.
+        """
         resource = mismatch.key
-        node = self.cluster.find(Node, owner.name) if owner.kind == "Node" and resource in _RESERVABLE else None
-        if node is None or mismatch.has is None or resource not in node.status.capacity:
+        if owner.kind != "Node" or resource not in _RESERVABLE or mismatch.has is None:
+            return
+        node = self.cluster.find(Node, owner.name)
+        if node is None or resource not in node.status.capacity:
             return
         capacity = to_resource_units(resource, parse_quantity(node.status.capacity[resource]))
-        if not 0 < allocatable_amount(node, resource) < capacity // _RESERVED_PART:
+        fifth = capacity // _RESERVATION_DIVISOR
+        if not 0 < allocatable_amount(node, resource) < fifth:
             return
-        amount = capacity - capacity // _RESERVED_PART
-        value = f"{amount}m" if resource == "cpu" else str(parse_quantity(f"{amount // 2**20}Mi"))
+        amount = capacity - fifth
+        new_allocatable = f"{amount}m" if resource == "cpu" else str(parse_quantity(f"{amount // 2**20}Mi"))
         path = mismatch.has.path
-        same_size = self._alike(owner, f"/status/capacity/{resource}")
-        owners = [key for key in self._alike(owner, path) if key in same_size]
+        same_capacity = self._nodes_with_same_value(owner, f"/status/capacity/{resource}")
+        node_keys = [key for key in self._nodes_with_same_value(owner, path) if key in same_capacity]
+        operation = add_op(new_allocatable, *pointer_tokens(path))
         yield Suspect(
-            f"Lower kubeReserved and systemReserved on {format_names([key.name for key in owners], 1)}, "
-            f"so that {value} "
-            f"of {node.status.capacity[resource]} {resource} is allocatable",
-            tuple(SuspectField(key, path, now=value_text(self._value(mismatch.has))) for key in owners),
-            changes=tuple(JsonPatch(f"Node/{key.name}", (add_op(value, *pointer_tokens(path)),)) for key in owners),
+            f"Lower kubeReserved and systemReserved on {format_names([key.name for key in node_keys], 1)}, "
+            f"so that {new_allocatable} of {node.status.capacity[resource]} {resource} is allocatable",
+            evidence=tuple(SuspectField(key, path, now=value_text(self._value(mismatch.has))) for key in node_keys),
+            changes=tuple(JsonPatch(f"Node/{key.name}", (operation,)) for key in node_keys),
             kind=FixKind.RESERVATION,
         )
 
-    def _fewer_devices(self, needs: Setting, holder: WorkloadKey) -> Iterator[Suspect]:
-        """Lower a template's count to the devices that exist, unless a claim shows that one has gone missing."""
+    def _lower_device_count(self, needs: Setting, slice_key: WorkloadKey) -> Iterator[Suspect]:
+        """Yield an edit that lowers a ResourceClaimTemplate's count to the number of devices in a ResourceSlice.
+
+        If a ResourceClaim holds a device that the slice no longer lists, the hardware is at fault, and there is no
+        edit.
+        """
         template = _owner(needs)
-        source = self.cluster.find(ResourceSlice, holder.name)
-        if source is None or template is None or template.kind != "ResourceClaimTemplate":
+        resource_slice = self.cluster.find(ResourceSlice, slice_key.name)
+        if resource_slice is None or template is None or template.kind != "ResourceClaimTemplate":
             return
         count = self._value(needs)
-        available = len(source.spec.devices)
+        available = len(resource_slice.spec.devices)
         if not (isinstance(count, int) and 0 < available < count):
             return
-        if not lost_devices(source, self.cluster.all(ResourceSlice), self.cluster.all(ResourceClaim)):
+        if not lost_devices(resource_slice, self.cluster.all(ResourceSlice), self.cluster.all(ResourceClaim)):
             yield Suspect(
                 f"Lower the device count from {count} to {available}",
                 (SuspectField(template, needs.path, now=str(count)),),
@@ -162,64 +195,99 @@ class MismatchEdits(Struct, frozen=True):
             )
 
     def adaptations(self, mismatches: Sequence[Mismatch], workload: WorkloadKey) -> Iterator[Suspect]:
-        """Yield the edits that make one side match the other, where neither is known to be at fault."""
-        for mismatch in sorted(_lasting(mismatches), key=_adds_quota):
-            if (owner := _owner(mismatch.has)) is None or mismatch.has is None:
-                continue
-            with_owner = naming_owner if _owner(mismatch.needs) != workload else lambda suspect: suspect
-            if mismatch.needs and not mismatch.has.path and mismatch.needs.path.endswith("/claimName"):
-                yield from self._claim_named_as_volume(
-                    in_workload(mismatch.needs, named(workload)) or mismatch.needs, owner
-                )
-            elif not mismatch.has.path:
-                yield from map(with_owner, self._other_name(mismatch, owner))
-            elif mismatch.needs and mismatch.needs.path.endswith("/cel/expression"):
-                yield from map(with_owner, self._other_literal(mismatch.needs, self._value(mismatch.has)))
-            elif mismatch.needs and (owner.kind, mismatch.has.path) == ("PersistentVolume", "/spec/storageClassName"):
-                yield from map(naming_owner, self._same_class(mismatch.needs, mismatch.has))
-            elif mismatch.needs and (owner.kind, mismatch.has.path) == ("ResourceSlice", "/spec/devices"):
-                yield from map(naming_owner, self._fewer_devices(mismatch.needs, owner))
-            elif owner.kind == "ResourceFlavor" and "/nodeTaints/" in mismatch.has.path:
-                yield from self._toleration(mismatch.has, workload)
-            elif mismatch.has.path.endswith("/coveredResources"):
-                yield from self._covered_resource(mismatch, owner)
-            elif owner.kind == "Node" and (number := self._number_in_label(mismatch, workload)):
-                note = "Gt and Lt match only integers. Also correct the label in the node pool's configuration."
-                edits = self._edit(replace(mismatch, required=number), owner)
-                yield from (replace(edit, kind=FixKind.SETTING, note=note) for edit in edits)
-            elif "/labels/" in mismatch.has.path and self._value(mismatch.has) is not None:
-                continue  # other pods may select that value
-            elif mismatch.required is not UNSET and (rule := _adaptation(owner, mismatch.has)):
-                edits = self._edit(mismatch, owner)
-                yield from (replace(edit, looks_meant=True, kind=rule[0], note=rule[1]) for edit in edits)
+        """Yield the edits that make one side match the other, although neither is known to be wrong."""
+        # More quota may promise more than the nodes have, so it comes after other edits, such as borrowing.
+        for mismatch in sorted(_lasting(mismatches), key=_is_about_nominal_quota):
+            yield from self._adapt(mismatch, workload)
         yield from self._lower_parallelism(mismatches, workload)
 
+    def _adapt(self, mismatch: Mismatch, workload: WorkloadKey) -> Iterator[Suspect]:
+        """Yield the adaptations for one mismatch. The kind of field on each side decides which edit applies."""
+        needs = mismatch.needs
+        has = mismatch.has
+        owner = _owner(has)
+        if has is None or owner is None:
+            return
+
+        def naming_other_owner(suspect: Suspect) -> Suspect:
+            """Name the edited object in the text, unless the requirement is in the blocked workload itself."""
+            return suspect if _owner(needs) == workload else naming_owner(suspect)
+
+        is_object_missing = not has.path
+        if is_object_missing and needs and needs.path.endswith("/claimName"):
+            yield from self._use_claim_named_like_volume(in_workload(needs, named(workload)) or needs, owner)
+        elif is_object_missing:
+            yield from map(naming_other_owner, self._refer_to_existing_object(mismatch, owner))
+        elif needs and needs.path.endswith("/cel/expression"):
+            yield from map(naming_other_owner, self._correct_cel_string(needs, self._value(has)))
+        elif needs and owner.kind == "PersistentVolume" and has.path == "/spec/storageClassName":
+            yield from map(naming_owner, self._copy_class_to_volume(needs, has))
+        elif needs and owner.kind == "ResourceSlice" and has.path == "/spec/devices":
+            yield from map(naming_owner, self._lower_device_count(needs, owner))
+        elif owner.kind == "ResourceFlavor" and "/nodeTaints/" in has.path:
+            yield from self._tolerate_flavor_taint(has, workload)
+        elif has.path.endswith("/coveredResources"):
+            yield from self._add_covered_resource(mismatch, owner)
+        elif owner.kind == "Node":
+            yield from self._drop_unit_from_label(mismatch, owner, workload)
+        else:
+            yield from self._adapt_pool_or_queue(mismatch, owner)
+
+    def _adapt_pool_or_queue(self, mismatch: Mismatch, owner: WorkloadKey) -> Iterator[Suspect]:
+        """Yield the edit that gives a NodePool or a queue the required value, if `_ADAPTABLE` lists the field."""
+        has = mismatch.has
+        if has is None or mismatch.required is UNSET:
+            return
+        if "/labels/" in has.path and self._value(has) is not None:
+            return  # Other pods may select the label's current value.
+        for token in pointer_tokens(has.path):
+            if (owner.kind, str(token)) in _ADAPTABLE:
+                fix_kind, consequence = _ADAPTABLE[owner.kind, str(token)]
+                for suspect in self._set_required_value(mismatch, owner):
+                    yield replace(suspect, looks_meant=True, kind=fix_kind, note=consequence)
+                return
+
     def _lower_parallelism(self, mismatches: Sequence[Mismatch], workload: WorkloadKey) -> Iterator[Suspect]:
-        """Run only as many pods of a Job at once as its queue can ever admit."""
+        """Yield edits that lower a Job's parallelism to as many pods as a quota can ever admit, the highest first."""
         path = "/spec/parallelism"
-        now = value_at(self.document(workload), path) if workload.kind == "Job" else None
+        parallelism = value_at(self.document(workload), path) if workload.kind == "Job" else None
+        if not parallelism:
+            return
         counts = {mismatch.fitting_pods for mismatch in mismatches if mismatch.fitting_pods}
-        for count in sorted(counts, reverse=True) if now else ():
+        for count in sorted(counts, reverse=True):
             yield Suspect(
-                f"Lower parallelism from {now} to {count}",
-                (SuspectField(workload, path, "parallelism", str(now)),),
+                f"Lower parallelism from {parallelism} to {count}",
+                (SuspectField(workload, path, "parallelism", str(parallelism)),),
                 (replace_op(count, *pointer_tokens(path)),),
                 looks_meant=True,
                 kind=FixKind.SETTING,
                 note="First check that the Job works with fewer pods at once. If not, it needs a higher nominalQuota.",
             )
 
-    def _number_in_label(self, mismatch: Mismatch, workload: WorkloadKey) -> str:
-        """Return a label without its unit, if pods that compare it as an integer show that it had none."""
-        needs = mismatch.needs and (in_workload(mismatch.needs, named(workload)) or mismatch.needs)
-        rule = self._value(needs) if needs and mismatch.distance == Distance.CHANGED else None
-        if not (mismatch.has and isinstance(rule, dict) and rule.get("operator") in ("Gt", "Lt")):
-            return ""
-        match = re.fullmatch(r"(\d+)[A-Za-z]+", str(self._value(mismatch.has)))
-        return match[1] if match else ""
+    def _drop_unit_from_label(self, mismatch: Mismatch, node: WorkloadKey, workload: WorkloadKey) -> Iterator[Suspect]:
+        """Yield an edit that turns a node label such as `80GB` back into `80`.
 
-    def _covered_resource(self, mismatch: Mismatch, queue: WorkloadKey) -> Iterator[Suspect]:
-        """Give a queue just the quota that a workload needs. Kueue wants it listed in every flavor of the group."""
+        The operators Gt and Lt match only integers. If a pod with such a rule runs on the node, the label had no unit
+        when that pod was scheduled.
+        """
+        if mismatch.needs is None or mismatch.has is None or mismatch.distance != Distance.CHANGED:
+            return
+        rule = self._value(in_workload(mismatch.needs, named(workload)) or mismatch.needs)
+        if not isinstance(rule, dict) or rule.get("operator") not in ("Gt", "Lt"):
+            return
+        match = re.fullmatch(r"(\d+)[A-Za-z]+", str(self._value(mismatch.has)))
+        if match is None:
+            return
+        note = "Gt and Lt match only integers. Also correct the label in the node pool's configuration."
+        for suspect in self._set_required_value(replace(mismatch, required=match[1]), node):
+            yield replace(suspect, kind=FixKind.SETTING, note=note)
+
+    def _add_covered_resource(self, mismatch: Mismatch, queue: WorkloadKey) -> Iterator[Suspect]:
+        """Yield an edit that adds a missing resource to a ClusterQueue, with just the quota that the workload needs.
+
+        Kueue requires a quota in every flavor of the resource group. If the group covers a similar name, the fault is
+        a typo, and there is no edit.
+        """
         assert mismatch.has is not None
         resource = mismatch.key
         path = pointer_tokens(mismatch.has.path)[:-1]
@@ -240,83 +308,136 @@ class MismatchEdits(Struct, frozen=True):
         )
 
     def _value(self, setting: Setting) -> Any:
+        """Return the current value of a field, or None if the field is not set or names no object."""
         owner = _owner(setting)
-        value = owner and value_at(self.document(owner), setting.path)
-        return value["string"] if isinstance(value, dict) and "string" in value else value  # a device's attribute
+        if owner is None:
+            return None
+        value = value_at(self.document(owner), setting.path)
+        is_device_attribute = isinstance(value, dict) and "string" in value
+        return value["string"] if is_device_attribute else value
 
     def _has_changed(self, mismatch: Mismatch, owner: WorkloadKey, running: Sequence[Pod]) -> bool:
-        """A node has witnesses of its own. A namespace had a label if pods ran beside those in it by that label."""
-        if owner.kind != "Namespace" or mismatch.needs is None:
-            return owner.kind != "Node" and mismatch.distance == Distance.CHANGED
-        documents = (self.document(WorkloadKey("Pod", pod.namespace, pod.name)) for pod in running[:1])
-        was_selected = any(value_at(document, mismatch.needs.path) == mismatch.required for document in documents)
-        return was_selected and mismatch.required not in self.vocabulary.other_labels.get(mismatch.key, ())
+        """Return whether running pods show that `owner`, the object on the `has` side, once had the required value.
 
-    def _names(self, mismatch: Mismatch, owner: WorkloadKey) -> tuple[str, str]:
-        """Return the name that an object has and the one that is needed: two keys, or else two values."""
+        The answer for a Node is False, because `witnessed_changes` proposes the edits for changed nodes.
+        """
+        if owner.kind == "Node":
+            return False
+        if owner.kind != "Namespace" or mismatch.needs is None:
+            return mismatch.distance == Distance.CHANGED
+        if not running:
+            return False
+        # A Namespace has lost a label if a pod was scheduled with the same selector, and nothing has that label now.
+        pod_document = self.document(WorkloadKey("Pod", running[0].namespace, running[0].name))
+        was_selected = value_at(pod_document, mismatch.needs.path) == mismatch.required
+        return was_selected and mismatch.required not in self.vocabulary.pod_and_namespace_labels.get(mismatch.key, ())
+
+    def _actual_and_needed_name(self, mismatch: Mismatch) -> tuple[str, str]:
+        """Return the two strings that should be equal: label keys if the keys are similar, or else the values."""
         assert mismatch.has is not None
-        if other_key := _other_key(mismatch):
-            return str(pointer_tokens(other_key.path)[-1]), mismatch.key
+        similar_label = _label_with_similar_key(mismatch)
+        if similar_label:
+            return str(pointer_tokens(similar_label.path)[-1]), mismatch.key
         return str(self._value(mismatch.has) or ""), str(mismatch.required)
 
-    def _edit(self, mismatch: Mismatch, owner: WorkloadKey, source: str = "") -> Iterator[Suspect]:
-        """Set the required value, on a node also on the others that have the same fault."""
+    def _set_required_value(self, mismatch: Mismatch, owner: WorkloadKey, source: str = "") -> Iterator[Suspect]:
+        """Yield the edit that gives the `has` side, a field of `owner`, the required value.
+
+        An edit of a node also covers the other nodes with the same fault. `source` names the evidence that the field
+        once had the required value, if there is any.
+        """
         assert mismatch.has is not None
-        if (document := self.document(owner)) is None:
+        document = self.document(owner)
+        if document is None:
             return
-        tokens = pointer_tokens(mismatch.has.path)
-        now = value_text(value_at(document, mismatch.has.path))
-        value = value_text(mismatch.required)
-        other_key = _other_key(mismatch)
-        label = _label(tokens)
-        text = f"Change {label} from {now} to {value}" if now else f"Set {label} to {value}"
-        operations: tuple[Operation, ...] = (add_with_parents(document, mismatch.required, *tokens),)
-        if mismatch.required is None:
-            text = f"Remove {now} from {label}"
-            if tokens[-2:-1] == ("taints",):
-                text = f"Remove taint {msgspec.convert(value_at(document, mismatch.has.path), Taint)}"
-            operations = (remove_op(*tokens),)
-        elif tokens[-2:-1] == ("requirements",):
-            text = f"Allow {mismatch.key}={mismatch.required['values'][-1]}"
-            operations = (replace_op(mismatch.required, *tokens),)
-        elif other_key:
-            text = f'Change the label key "{self._names(mismatch, owner)[0]}" to "{mismatch.key}"'
-            operations = (remove_op(*pointer_tokens(other_key.path)), *operations)
-        patches = dict.fromkeys(self._alike(owner, (other_key or mismatch.has).path), operations)
-        if other_key and owner.kind == "Node":  # each node keeps its own value
-            old_key = self._names(mismatch, owner)[0]
-            patches = {
-                WorkloadKey("Node", "", node.name): (operations[0], add_op(labels[old_key], *tokens))
-                for node in sorted(self.cluster.nodes, key=attrgetter("name"))
-                if old_key in (labels := node.metadata.labels) and mismatch.key not in labels
-            } or patches
-        evidence = tuple(SuspectField(key, mismatch.has.path, label, now, value, source) for key in patches)
-        if owner.kind == "Node":
-            changes = tuple(JsonPatch(f"Node/{key.name}", patch) for key, patch in patches.items())
-            yield Suspect(f"{text} on {nodes_text([key.name for key in patches])}", evidence, changes=changes)
-        else:
-            yield Suspect(f"{text} in {owner.in_words}", evidence, operations)
+        path = mismatch.has.path
+        field = SuspectField(
+            owner,
+            path,
+            _field_name(pointer_tokens(path)),
+            now=value_text(value_at(document, path)),
+            before=value_text(mismatch.required),
+            source=source,
+        )
+        text, patch = self._instruction_and_patch(mismatch, field, document)
+        if owner.kind != "Node":
+            yield Suspect(f"{text} in {owner.in_words}", (field,), patch)
+            return
+        patches = self._patches_by_node(mismatch, owner, patch)
+        yield Suspect(
+            f"{text} on {nodes_text([node.name for node in patches])}",
+            evidence=tuple(replace(field, owner=node) for node in patches),
+            changes=tuple(JsonPatch(f"Node/{node.name}", node_patch) for node, node_patch in patches.items()),
+        )
 
-    def _alike(self, owner: WorkloadKey, path: str) -> list[WorkloadKey]:
-        if owner.kind != "Node" or pointer_tokens(path)[-1] == HOSTNAME:
-            return [owner]
-        value = value_at(self.document(owner), path)
-        nodes = sorted(WorkloadKey("Node", "", node.name) for node in self.cluster.nodes)
-        return [key for key in nodes if value_at(self.document(key), path) == value]
+    def _instruction_and_patch(self, mismatch: Mismatch, field: SuspectField, document: Any) -> tuple[str, _Patch]:
+        """Return the words and the JSON Patch that give `field` the required value, or remove it if that is None."""
+        tokens = pointer_tokens(field.path)
+        parent_name = tokens[-2] if len(tokens) > 1 else None
+        required = mismatch.required
+        if required is None and parent_name == "taints":
+            return f"Remove taint {convert(value_at(document, field.path), Taint)}", (remove_op(*tokens),)
+        if required is None:
+            return f"Remove {field.now} from {field.label}", (remove_op(*tokens),)
+        if parent_name == "requirements":  # The required value is a NodePool's rule with one more value at its end.
+            return f"Allow {mismatch.key}={required['values'][-1]}", (replace_op(required, *tokens),)
+        write = add_with_parents(document, required, *tokens)
+        similar_label = _label_with_similar_key(mismatch)
+        if similar_label:
+            wrong_key, right_key = self._actual_and_needed_name(mismatch)
+            removal = remove_op(*pointer_tokens(similar_label.path))
+            return f'Change the label key "{wrong_key}" to "{right_key}"', (removal, write)
+        if field.now:
+            return f"Change {field.label} from {field.now} to {value_text(required)}", (write,)
+        return f"Set {field.label} to {value_text(required)}", (write,)
 
-    def _other_name(self, mismatch: Mismatch, missing: WorkloadKey) -> Iterator[Suspect]:
-        """Name a similar object instead of a missing one, or the only one of its kind."""
-        names = self.vocabulary.names(f"{missing.kind}Name", missing.namespace) or set()
+    def _patches_by_node(self, mismatch: Mismatch, owner: WorkloadKey, patch: _Patch) -> dict[WorkloadKey, _Patch]:
+        """Extend the `patch` for the node `owner` to all nodes with the same wrong value or wrong label key."""
+        assert mismatch.has is not None
+        similar_label = _label_with_similar_key(mismatch)
+        if similar_label is None:
+            return dict.fromkeys(self._nodes_with_same_value(owner, mismatch.has.path), patch)
+        wrong_key, right_key = self._actual_and_needed_name(mismatch)
+        remove_wrong_key = patch[0]
+        patches: dict[WorkloadKey, _Patch] = {}
+        for node in sorted(self.cluster.nodes, key=attrgetter("name")):
+            labels = node.metadata.labels
+            if wrong_key in labels and right_key not in labels:
+                # Each node keeps its own value under the corrected key.
+                add_right_key = add_op(labels[wrong_key], *pointer_tokens(mismatch.has.path))
+                patches[WorkloadKey("Node", "", node.name)] = (remove_wrong_key, add_right_key)
+        return patches or dict.fromkeys(self._nodes_with_same_value(owner, similar_label.path), patch)
+
+    def _nodes_with_same_value(self, node_key: WorkloadKey, path: str) -> list[WorkloadKey]:
+        """Return the nodes, sorted, that have the same value at `path` as the given node, and need the same edit."""
+        if pointer_tokens(path)[-1] == HOSTNAME:  # No two nodes should get the same hostname.
+            return [node_key]
+        value = value_at(self.document(node_key), path)
+        all_keys = sorted(WorkloadKey("Node", "", node.name) for node in self.cluster.nodes)
+        return [key for key in all_keys if value_at(self.document(key), path) == value]
+
+    def _refer_to_existing_object(self, mismatch: Mismatch, missing: WorkloadKey) -> Iterator[Suspect]:
+        """Yield an edit that points a dangling reference at an object with a similar name.
+
+        For the kinds in `_STAND_INS`, the only object of the kind is proposed whatever its name.
+        """
+        existing_names = self.vocabulary.names(f"{missing.kind}Name", missing.namespace) or set()
         if mismatch.needs is None or self._value(mismatch.needs) != missing.name:
             return
-        if name := closest_name(missing.name, names):
-            yield self._replacement(mismatch.needs, name, missing.name, name)
-        elif missing.kind in _STAND_INS and len(names) == 1:
-            suspect = self._replacement(mismatch.needs, min(names), missing.name, min(names))
+        similar_name = closest_name(missing.name, existing_names)
+        if similar_name:
+            yield self._replacement(mismatch.needs, similar_name, missing.name, similar_name)
+        elif missing.kind in _STAND_INS and len(existing_names) == 1:
+            (only_name,) = existing_names
+            suspect = self._replacement(mismatch.needs, only_name, missing.name, only_name)
             yield replace(suspect, looks_meant=True, kind=FixKind.SETTING, note=_STAND_INS[missing.kind])
 
-    def _claim_named_as_volume(self, needs: Setting, missing: WorkloadKey) -> Iterator[Suspect]:
-        """A volume is often named after its PVC. One that a pod uses holds the data of another workload."""
+    def _use_claim_named_like_volume(self, needs: Setting, missing: WorkloadKey) -> Iterator[Suspect]:
+        """Yield an edit that replaces the claimName of a missing PVC with the name of the pod's volume.
+
+        A volume is often named after its PVC. That PVC must exist and be unused, since a used PVC holds the data of
+        another workload.
+        """
         name = self._value(replace(needs, path=needs.path.replace("/persistentVolumeClaim/claimName", "/name")))
         pods = (pod for pod in self.cluster.pods if pod.namespace == missing.namespace)
         is_used = any(use.key.name == name for pod in pods for use in claim_uses(pod))
@@ -324,39 +445,56 @@ class MismatchEdits(Struct, frozen=True):
             note = "no pod uses that PVC, but check that its data is meant for this workload"
             yield replace(self._replacement(needs, name, missing.name, name), kind=FixKind.SETTING, note=note)
 
-    def _same_class(self, in_claim: Setting, in_volume: Setting) -> Iterator[Suspect]:
-        """Give a PV without an existing StorageClass that of the PVC which selects it by label."""
-        classes = self.vocabulary.names("storageClassName", "") or set()
-        old = self._value(in_volume)
-        name = self._value(in_claim)
-        if old not in classes and name in classes and self._value(replace(in_claim, path="/spec/selector")):
-            suspect = self._replacement(in_volume, name, old or '""', name)
+    def _copy_class_to_volume(self, claim_field: Setting, volume_field: Setting) -> Iterator[Suspect]:
+        """Yield an edit that gives a PV the storageClassName of a PVC. The arguments are those two fields.
+
+        The PV is taken to be wrong only if its class does not exist, the PVC's class does, and the PVC selects its PV
+        by label.
+        """
+        existing_classes = self.vocabulary.names("storageClassName", "") or set()
+        volume_class = self._value(volume_field)
+        claim_class = self._value(claim_field)
+        claim_selector = self._value(replace(claim_field, path="/spec/selector"))
+        if volume_class not in existing_classes and claim_class in existing_classes and claim_selector:
+            suspect = self._replacement(volume_field, claim_class, volume_class or '""', claim_class)
             yield replace(suspect, note="the PVC binds to the PV that it selects, and gets its data")
 
-    def _toleration(self, has: Setting, workload: WorkloadKey) -> Iterator[Suspect]:
-        """Tolerate a taint of a flavor, if nodes have it too. The pod search sees no pod that Kueue holds."""
-        fields = self._value(replace(has, path=pointer(*pointer_tokens(has.path)[:3])))
-        taint = convert(fields or {}, Taint)
+    def _tolerate_flavor_taint(self, has: Setting, workload: WorkloadKey) -> Iterator[Suspect]:
+        """Yield an edit that makes a workload tolerate a ResourceFlavor's taint, if some node has the taint too.
+
+        The usual toleration fix starts from a pod that the scheduler rejects, and Kueue holds this workload before
+        that.
+        """
+        taint_path = pointer_tokens(has.path)[:3]  # The path may go on below /spec/nodeTaints/INDEX.
+        taint_fields = self._value(replace(has, path=pointer(*taint_path)))
+        taint = convert(taint_fields or {}, Taint)
         if is_maintenance_taint(taint):
             return
         document = self.document(workload)
-        spec = (*template_path(workload.kind), "spec")
-        if value_at(document, pointer(*spec)) and any(taint in node.spec.taints for node in self.cluster.nodes):
-            evidence = SuspectField(workload, pointer(*spec, "tolerations"))
-            operation = add_with_parents(document, fields, *spec, "tolerations", "-")
+        spec_path = (*template_path(workload.kind), "spec")
+        if value_at(document, pointer(*spec_path)) and any(taint in node.spec.taints for node in self.cluster.nodes):
+            evidence = SuspectField(workload, pointer(*spec_path, "tolerations"))
+            operation = add_with_parents(document, taint_fields, *spec_path, "tolerations", "-")
             yield Suspect(f"Tolerate {taint}", (evidence,), (operation,), kind=FixKind.TOLERATION)
 
-    def _other_literal(self, needs: Setting, value: Any) -> Iterator[Suspect]:
+    def _correct_cel_string(self, needs: Setting, device_value: Any) -> Iterator[Suspect]:
+        """Yield edits that replace a quoted string in a device selector with the value that a device has.
+
+        The string must be a typo, such as `a10O` for `a100`, or the name of a related driver. A value that would need
+        escaping in CEL is not used.
+        """
         expression = self._value(needs)
-        if not (isinstance(expression, str) and isinstance(value, str)) or re.search(r"""["'\\]""", value):
+        if not (isinstance(expression, str) and isinstance(device_value, str)) or re.search(
+            r"""["'\\]""", device_value
+        ):
             return
         for literal in dict.fromkeys(_CEL_STRING.findall(expression)):
-            if is_similar(literal, value) and not self.spellings.is_misspelled(value, literal):
-                corrected = re.sub(rf"""(?<=["']){re.escape(literal)}(?=["'])""", value, expression)
-                yield self._replacement(needs, corrected, literal, value)
-            elif self._is_renamed_driver(needs, literal, value):
-                suspect = self._replacement(needs, expression.replace(literal, value), literal, value)
-                text = f"If {value} is the right driver, select it"
+            if is_similar(literal, device_value) and not self.spellings.is_misspelled(device_value, literal):
+                corrected = re.sub(rf"""(?<=["']){re.escape(literal)}(?=["'])""", device_value, expression)
+                yield self._replacement(needs, corrected, literal, device_value)
+            elif self._is_renamed_driver(needs, literal, device_value):
+                suspect = self._replacement(needs, expression.replace(literal, device_value), literal, device_value)
+                text = f"If {device_value} is the right driver, select it"
                 note = f"Otherwise, install or repair driver {literal}."
                 yield replace(suspect, text=text, looks_meant=True, kind=FixKind.SETTING, note=note)
 
@@ -367,43 +505,44 @@ class MismatchEdits(Struct, frozen=True):
             return False
         # The first two labels give the kind of device and its vendor, as in gpu.nvidia.com.
         is_same_family = wanted.split(".")[:2] == present.split(".")[:2]
-        return is_same_family and not self.spellings.is_misspelled(present, wanted, in_doubt=True)
+        return is_same_family and not self.spellings.is_misspelled(present, wanted, if_ambiguous=True)
 
-    def _replacement(self, needs: Setting, value: str, old_name: str, name: str) -> Suspect:
-        owner = _owner(needs)
+    def _replacement(self, field: Setting, new_value: str, old_name: str, new_name: str) -> Suspect:
+        """Return the edit that sets `field` to `new_value`, worded as a change from `old_name` to `new_name`.
+
+        The value and the new name differ only if the name is a string inside a CEL expression.
+        """
+        owner = _owner(field)
         assert owner is not None
-        tokens = pointer_tokens(needs.path)
-        label = _label(tokens)
-        evidence = SuspectField(owner, needs.path, label, value_text(self._value(needs)), value)
-        operation = add_with_parents(self.document(owner), value, *tokens)
-        subject = label if value == name else f"a string in {label}"
-        return Suspect(f"Change {subject} from {old_name} to {name}", (evidence,), (operation,))
+        tokens = pointer_tokens(field.path)
+        label = _field_name(tokens)
+        evidence = SuspectField(owner, field.path, label, now=value_text(self._value(field)), before=new_value)
+        operation = add_with_parents(self.document(owner), new_value, *tokens)
+        subject = label if new_value == new_name else f"a string in {label}"
+        return Suspect(f"Change {subject} from {old_name} to {new_name}", (evidence,), (operation,))
 
 
 def _lasting(mismatches: Sequence[Mismatch]) -> list[Mismatch]:
+    """Return the first few mismatches that would remain even if all other pods were gone."""
     return [mismatch for mismatch in mismatches if mismatch.distance != Distance.TRANSIENT][:_MAX_MISMATCHES]
 
 
-def _adds_quota(mismatch: Mismatch) -> bool:
-    """New quota may promise more than the nodes have, so a queue first borrows what exists."""
+def _is_about_nominal_quota(mismatch: Mismatch) -> bool:
     return mismatch.has is not None and mismatch.has.path.endswith("/nominalQuota")
 
 
 def _owner(setting: Setting | None) -> WorkloadKey | None:
+    """Return the key of the object that has a field, or None if there is no field or it belongs to the pod."""
     obj = setting.object if setting else None
     return None if obj is None else WorkloadKey(obj.kind, obj.namespace or "", obj.name)
 
 
-def _label(tokens: Tokens) -> str:
+def _field_name(tokens: Tokens) -> str:
     return f"label {tokens[-1]}" if tokens[-2:-1] == ("labels",) else field_label(tokens)
 
 
-def _other_key(mismatch: Mismatch) -> Setting | None:
-    """Return the label whose key is nearly the one that is missing."""
+def _label_with_similar_key(mismatch: Mismatch) -> Setting | None:
+    """If the `has` side is a missing label, return the same object's label with nearly that key, if there is one."""
     if (has := mismatch.has) is None or "/labels/" not in has.path:
         return None
     return next((other for other in mismatch.via if other.object == has.object and "/labels/" in other.path), None)
-
-
-def _adaptation(owner: WorkloadKey, has: Setting) -> tuple[FixKind, str] | None:
-    return next(filter(None, (_ADAPTABLE.get((owner.kind, str(token))) for token in pointer_tokens(has.path))), None)

@@ -1,7 +1,16 @@
-"""Collect what may have changed about a blocked workload.
+"""List the settings that may have broken a blocked workload, each with the edit that would correct it.
 
-The input usually holds a state that worked: the base revision, the live object, the running revision, or running pods
-on nodes that no longer suit them.
+The input usually holds a state that worked. For example, the new pods of a Deployment request `cpu: 500` and stay
+pending, while its running pods request `cpu: 500m`. That request is a suspect, with the edit "Set
+resources.requests.cpu back to 500m". Suspects come from:
+
+- differences from an earlier version of the workload, or of another object that is being applied;
+- running pods whose nodes or classes no longer suit them, which shows that the node or class was edited;
+- names that match nothing in the cluster, but nearly do;
+- the workload's mismatches: pairs of a field that `needs` something and a field that `has` something else.
+
+Nothing is simulated here. The fix search tries the suspects in order, so probable mistakes come before the changes
+that look intended (`Suspect.looks_meant`).
 """
 
 from __future__ import annotations
@@ -15,21 +24,21 @@ from msgspec.structs import replace
 
 from kschedctl.causes.comparisons.running_pods import compare_running_pods
 from kschedctl.causes.differences import undone_differences
+from kschedctl.causes.earlier_versions import EarlierVersion, compared_fields, earlier_versions, stored_versions
 from kschedctl.causes.mismatch_edits import MismatchEdits
 from kschedctl.causes.near_misses import Vocabulary, near_misses
 from kschedctl.causes.spellings import Spellings
 from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField, Tokens, value_text
 from kschedctl.causes.witnessed_changes import NodeChanges, object_suspects
 from kschedctl.causes.witnesses import Witnesses
-from kschedctl.objects.apps import ReplicaSet, StatefulSet
-from kschedctl.objects.core import Namespace, RuntimeClass
+from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.core import RuntimeClass
 from kschedctl.objects.dra import ResourceSlice
-from kschedctl.objects.json_patch import add_op, apply_patch, pointer, remove_op, split_pointer, to_document, value_at
+from kschedctl.objects.json_patch import add_op, pointer, remove_op, split_pointer, to_document, value_at
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.mismatch import REPLICAS, Distance, Mismatch
-from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.security_fields import security_template
@@ -45,24 +54,24 @@ from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet, names_of
 from kschedctl.workloads.pod_template import template_path
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.revisions import outdated_pods
-from kschedctl.workloads.stateful_set import REVISION_LABEL
 from kschedctl.workloads.workload import pod_template
 
 T = TypeVar("T", bound=TopLevel)
 
-_SET_BY_OTHERS: Final = ("nodeName", "hostname", "subdomain", "priority", "preemptionPolicy", "overhead", "volumes")
-"""What controllers and admission put in the spec of a pod, whatever its template says."""
 _PUBLISHED_BY_DRIVERS: Final = (CsiStorageCapacity, ResourceSlice)
 _MAX_REFERENCES: Final = 20
 
 
 class WhatChanged:
-    """Finds suspects in a cluster, a `release` for it, and the `base` revision of that release.
+    """Finds the suspects for each blocked workload.
 
-    `restorations` undo what has blocked each workload since an earlier snapshot, and `mismatches` are the
-    comparisons that each fails.
+    Args:
+        session: The simulated cluster, whose labels, taints and names count as known.
+        cluster: The live objects.
+        release: The manifests that are being applied.
+        base: The same manifests at an earlier revision, if the user gave one.
+        restorations: For each workload, the edits that `--since` has found to unblock it.
+        mismatches: For each workload, the comparisons that it fails, the likeliest fault first.
     """
 
     def __init__(
@@ -75,64 +84,69 @@ class WhatChanged:
         mismatches: Mapping[WorkloadKey, Sequence[Mismatch]],
     ) -> None:
         self._mismatches = mismatches
-        self._since = restorations
+        self._restorations = restorations
         self._cluster = cluster
         self._release = release
         self._vocabulary = Vocabulary(session, (*release.objects, *names_of(release.skipped_objects)))
         self._node_changes = NodeChanges(Witnesses.of(session, with_handwritten=True))
-        self._manifests = {_key(obj): obj for obj in release.objects}
-        self._base = {_key(obj): obj for obj in base.objects} if base else {}
-        self._edits = MismatchEdits(
+        self._manifests = {_object_key(obj): obj for obj in release.objects}
+        self._base = {_object_key(obj): obj for obj in base.objects} if base else {}
+        self._mismatch_edits = MismatchEdits(
             cluster, cache(self.document), self._vocabulary, Spellings(cluster, release.objects)
         )
         self._suspects: dict[WorkloadKey, list[Suspect]] = {}
         self._typos: dict[WorkloadKey, set[str]] = {}
 
     def suspects(self, key: WorkloadKey, *, with_images: bool = False) -> list[Suspect]:
-        """Return the suspects for a workload, the likeliest first. Only a policy can object to an image."""
+        """Return the suspects for a workload, the likeliest first.
+
+        A changed image is guessed at only `with_images`: an admission policy can reject an image, but no node filter
+        does.
+        """
         if key not in self._suspects:
-            obj = self._manifests.get(key) or self._cluster.ownership.workload(key)
-            own = self._own_suspects(key, obj) if obj is not None and embedded_template_path(obj) is None else []
-            others = (suspect for suspect in self._changes_to_others if suspect.evidence[0].owner != key)
-            unique: dict[object, Suspect] = {}
-            for suspect in (*own, *others):
-                if not _is_version_of_job(suspect.evidence[0]):
-                    unique.setdefault(_effect(suspect), suspect)
-            self._suspects[key] = sorted(unique.values(), key=_rank)
-        unproven = (
-            suspect
-            for suspect in self._suspects[key]
-            if with_images or not suspect.evidence[0].path.endswith("/image")
-        )
+            self._suspects[key] = self._collect_suspects(key)
+        unproven = self._suspects[key]
+        if not with_images:
+            unproven = [suspect for suspect in unproven if not suspect.evidence[0].path.endswith("/image")]
         return [*self.proven(key), *unproven]
 
     def proven(self, key: WorkloadKey) -> list[Suspect]:
-        """Return the suspects that the comparison with an earlier snapshot has singled out.
+        """Return the edits that `--since` has already found, by simulation, to unblock a workload.
 
-        Running pods can show that one of them is a slip, although its form looks meant.
+        `--since` judges only by the old and new values whether a change was intended. If an earlier call of `suspects`
+        has found the same field to be a mistake, that finding wins.
         """
-        slips = {_field(suspect) for suspect in self._suspects.get(key, ()) if not suspect.looks_meant}
-        return [
-            replace(suspect, is_difference=False, looks_meant=suspect.looks_meant and _field(suspect) not in slips)
-            for suspect in self._since.get(key, ())
-        ]
+        known_suspects = self._suspects.get(key, ())
+        mistaken_fields = {_edited_field(suspect) for suspect in known_suspects if not suspect.looks_meant}
+        proven = []
+        for suspect in self._restorations.get(key, ()):
+            looks_meant = suspect.looks_meant and _edited_field(suspect) not in mistaken_fields
+            proven.append(replace(suspect, is_difference=False, looks_meant=looks_meant))
+        return proven
 
     def copies_typo(self, key: WorkloadKey, changes: Iterable[Change], evidence: Iterable[SuspectField]) -> bool:
-        """Return whether some changes write a name that is misspelled where the cluster has it."""
+        """Return whether a fix for a workload would spread a typo instead of correcting it.
+
+        If a node is labeled `pool=bach`, changing a nodeSelector from `batch` to `bach` gets the pod scheduled, but is
+        bad advice. `changes` and `evidence` are the fix's changes and the fields that it edits.
+        """
         if key not in self._typos:
-            self._typos[key] = set(self._edits.typos(self._mismatches.get(key, ())))
-        patches = (change.operations for change in changes if isinstance(change, JsonPatch))
-        written = (operation for patch in patches for operation in patch if operation["op"] != "remove")
-        names = (name for op in written for name in _strings([op.get("value"), split_pointer(op["path"])[-1]]))
+            self._typos[key] = set(self._mismatch_edits.typos(self._mismatches.get(key, ())))
+        if not self._typos[key].isdisjoint(_strings_written_by(changes)):
+            return True
+        spellings = self._mismatch_edits.spellings
+        # In a field without a source, `before` is not an earlier value but the value that the fix proposes.
         guesses = (field for field in evidence if not field.source and field.owner.kind != "Node")
-        return not self._typos[key].isdisjoint(names) or any(
-            is_similar(field.before, field.now)
-            and self._edits.spellings.is_misspelled(field.before, field.now, in_doubt=True)
-            for field in guesses
+        return any(
+            is_similar(guess.before, guess.now) and spellings.is_misspelled(guess.before, guess.now, if_ambiguous=True)
+            for guess in guesses
         )
 
     def has_new_taint(self, key: WorkloadKey) -> bool:
-        """Return whether the nodes of a workload were tainted after its pods were scheduled, and for no other pod."""
+        """Return whether a suspect of the workload is a taint that was added to its nodes.
+
+        Such a taint is probably meant to keep pods away, so the caller does not suggest tolerating it.
+        """
         return any(
             isinstance(change, TaintNodes)
             for suspect in self.suspects(key)
@@ -141,264 +155,304 @@ class WhatChanged:
         )
 
     def removals(self, key: WorkloadKey, settings: Iterable[Setting]) -> Iterator[Suspect]:
-        """Yield the removal of each refused field of a security context, of which a snapshot has no earlier value."""
+        """Yield an edit that removes each security field among the pod `settings` that admission has rejected.
+
+        A snapshot has no earlier value of such a field to restore.
+        """
         for setting in settings:
             path = (*template_path(key.kind), *split_pointer(setting.path))
             value = value_at(self.document(key), pointer(*path))
-            # Without its privileges, such a container is sure to fail.
-            is_optional = "securityContext" in path and path[-1] != "privileged"
-            if value is not None and (is_optional or self._is_new_host_access(key, path)):
-                label = ".".join(map(str, path[path.index("securityContext") if is_optional else -1 :]))
-                evidence = SuspectField(key, pointer(*path), label, value_text(value))
-                yield Suspect(f"Remove {label}: {evidence.now}", (evidence,), (remove_op(*path),), looks_meant=True)
+            if value is None:
+                continue
+            # A privileged container is sure to fail without its privileges.
+            if "securityContext" in path and path[-1] != "privileged":
+                label = ".".join(map(str, path[path.index("securityContext") :]))
+            elif self._is_new_host_access(key, path):
+                label = str(path[-1])
+            else:
+                continue
+            evidence = SuspectField(key, pointer(*path), label, now=value_text(value))
+            yield Suspect(f"Remove {label}: {evidence.now}", (evidence,), (remove_op(*path),), looks_meant=True)
 
     def _is_new_host_access(self, key: WorkloadKey, path: Tokens) -> bool:
+        """Return whether `path` leads to hostIPC or hostPID, and the live workload is known to do without it."""
+        field_name = path[-1]
         live = self._cluster.ownership.workload(key)
-        template = security_template(pod_template(live)) if live and path[-1] in ("hostIPC", "hostPID") else None
-        return template is not None and not template["spec"].get(path[-1])
+        if live is None or field_name not in ("hostIPC", "hostPID"):
+            return False
+        live_template = security_template(pod_template(live))
+        return live_template is not None and not live_template["spec"].get(field_name)
 
     def misspelled_labels(self, key: WorkloadKey, settings: Iterable[Setting]) -> Iterator[Suspect]:
-        """Yield the correction of each pod label whose key is nearly one that a policy reads."""
+        """Yield edits that rename a pod label, such as `taem` if a policy requires `team`.
+
+        `settings` are the fields that the admission policy reads.
+        """
         path = (*template_path(key.kind), "metadata", "labels")
         labels = value_at(self.document(key), pointer(*path)) or {}
-        for name in (split_pointer(setting.path)[-1] for setting in settings if "/labels/" in setting.path):
-            if name not in labels and (typo := closest_name(name, labels)):
-                evidence = SuspectField(key, pointer(*path, typo), "label", typo, name)
-                operations = (remove_op(*path, typo), add_op(labels[typo], *path, name))
-                note = "anything that selects the old key no longer matches"
-                yield Suspect(f'Change the label key "{typo}" to "{name}"', (evidence,), operations, note=note)
+        required_keys = [split_pointer(setting.path)[-1] for setting in settings if "/labels/" in setting.path]
+        for required_key in required_keys:
+            if required_key in labels:
+                continue
+            typo = closest_name(required_key, labels)
+            if typo:
+                yield Suspect(
+                    f'Change the label key "{typo}" to "{required_key}"',
+                    evidence=(SuspectField(key, pointer(*path, typo), "label", now=typo, before=required_key),),
+                    operations=(remove_op(*path, typo), add_op(labels[typo], *path, required_key)),
+                    note="anything that selects the old key no longer matches",
+                )
 
     def label_changes(self, key: WorkloadKey) -> list[Suspect]:
-        """Return the edits that restore the labels of a workload itself, which only a policy can object to."""
+        """Return the edits that undo the release's changes to a workload's own `metadata.labels`.
+
+        `suspects` leaves these labels out, because only an admission policy can object to them.
+        """
         old = self._base.get(key) or self._cluster.ownership.workload(key)
-        if old is None or (new := self._manifests.get(key)) is None:
+        new = self._manifests.get(key)
+        if old is None or new is None:
             return []
-        before, now = ({"metadata": {"labels": obj.metadata.labels}} for obj in (old, new))
+        old_fields = {"metadata": {"labels": old.metadata.labels}}
+        new_fields = {"metadata": {"labels": new.metadata.labels}}
         source = "the base revision" if key in self._base else "the cluster"
-        return undone_differences(key, before, now, source, self._vocabulary.has, self.document(key))
+        return undone_differences(key, old_fields, new_fields, source, self._vocabulary.has, self.document(key))
 
     def document(self, key: WorkloadKey) -> Any:
-        """Return the document that a patch of an object applies to."""
+        """Return the JSON to patch for an object: its manifest as written, or else the live object, or else None."""
         obj = self._manifests.get(key) or self._cluster.ownership.workload(key)
         if obj is None and (kind := find_kind(key.kind)):
             obj = self._cluster.find(kind.type, key.name, key.namespace)
-        return obj and (self._written.get(id(obj)) or to_document(obj))
+        return obj and (self._manifest_documents.get(id(obj)) or to_document(obj))
 
     @cached_property
-    def _written(self) -> Mapping[int, Any]:
+    def _manifest_documents(self) -> Mapping[int, Any]:
         return self._release.documents_by_id()
 
-    def _own_suspects(self, key: WorkloadKey, obj: TopLevel) -> list[Suspect]:
-        if not isinstance(obj, (Pod, *WORKLOAD_TYPES)):
+    def _collect_suspects(self, key: WorkloadKey) -> list[Suspect]:
+        """Return the workload's own suspects and the release's changes to other objects, ranked, each edit once."""
+        workload = self._manifests.get(key) or self._cluster.ownership.workload(key)
+        suspects: list[Suspect] = []
+        # A template that is embedded in a custom resource is not at the paths that these edits would patch.
+        if workload is not None and embedded_template_path(workload) is None:
+            suspects += self._own_suspects(key, workload)
+        suspects += [suspect for suspect in self._release_changes if suspect.evidence[0].owner != key]
+
+        suspect_by_effect: dict[object, Suspect] = {}
+        for suspect in suspects:
+            if not _is_version_label_of_job(suspect.evidence[0]):
+                suspect_by_effect.setdefault(_effect(suspect), suspect)
+        return sorted(suspect_by_effect.values(), key=_rank)
+
+    def _own_suspects(self, key: WorkloadKey, workload: TopLevel) -> list[Suspect]:
+        """Return the suspects in a workload and in the objects that it depends on, the best supported first.
+
+        An edit may be listed twice. The caller keeps the first.
+        """
+        if not isinstance(workload, (Pod, *WORKLOAD_TYPES)):
             return []
-        spec = obj.spec if isinstance(obj, Pod) else pod_template(obj).spec
-        differences = [
-            suspect for old, source in self._versions(key, obj) for suspect in self._undone(key, old, obj, source)
-        ]
-        running = [pod for pod in self._cluster.descendant_pods(key) if pod.spec.node_name]
-        failed = compare_running_pods(running, obj, spec, self._cluster)
-        witnessed = [
-            *self._node_changes.suspects(self._with_runtime_class(spec), running),
-            *object_suspects(failed, lambda other: _fields(self._live(other)), self._restored),
-        ]
+        spec = workload.spec if isinstance(workload, Pod) else pod_template(workload).spec
         mismatches = self._mismatches.get(key, ())
-        if not _is_about_count(mismatches):  # fewer replicas would only avoid the pod that meets the fault
+
+        differences: list[Suspect] = []
+        for version in earlier_versions(key, workload, self._base.get(key), self._cluster):
+            differences += self._edits_back_to(version, key, workload)
+        if not _may_depend_on_replicas(mismatches):  # Fewer replicas would only avoid the pod that meets the fault.
             differences = [suspect for suspect in differences if suspect.evidence[0].path != REPLICAS.path]
-        references = chain(self._references(spec, key.namespace, obj), self._demanding_objects(mismatches, key))
-        in_others = [
-            suspect
-            for other in islice(references, _MAX_REFERENCES)
-            for suspect in near_misses(_key(other), other, (), self._vocabulary)
+
+        running = [pod for pod in self._cluster.descendant_pods(key) if pod.spec.node_name]
+        running_mismatches = compare_running_pods(running, workload, spec, self._cluster)
+        shown_by_running_pods = [
+            *self._node_changes.suspects(self._with_runtime_class(spec), running),
+            *object_suspects(running_mismatches, self._live_fields, self._restore_live_object),
         ]
+
+        dependencies = chain(
+            self._referenced_objects(spec, key.namespace, workload), self._objects_with_requirements(mismatches, key)
+        )
+        typos_in_dependencies: list[Suspect] = []
+        for dependency in islice(dependencies, _MAX_REFERENCES):
+            typos_in_dependencies += near_misses(_object_key(dependency), dependency, (), self._vocabulary)
+
         return [
-            *(suspect for suspect in differences if not suspect.looks_meant and _replaces_values(suspect)),
-            *self._edits.corrections(mismatches, running),
-            *(suspect for suspect in witnessed if not suspect.looks_meant),
+            # A difference that is undone by a removal comes later, because correcting a value loses less.
+            *(suspect for suspect in differences if not suspect.looks_meant and _writes_a_value(suspect)),
+            *self._mismatch_edits.corrections(mismatches, running),
+            *(suspect for suspect in shown_by_running_pods if not suspect.looks_meant),
             *near_misses(key, spec, (*template_path(key.kind), "spec"), self._vocabulary),
-            *(
-                replace(suspect, text=f"{suspect.text} in {suspect.evidence[0].owner.in_words}")
-                for suspect in in_others
-            ),
-            *self._edits.adaptations(mismatches, key),
+            *map(_with_owner_in_text, typos_in_dependencies),
+            *self._mismatch_edits.adaptations(mismatches, key),
             *differences,
-            *(suspect for suspect in witnessed if suspect.looks_meant),
+            *(suspect for suspect in shown_by_running_pods if suspect.looks_meant),
         ]
 
     def _with_runtime_class(self, spec: PodSpec) -> PodSpec:
+        """Return a pod spec with the nodeSelector and tolerations that admission adds from its RuntimeClass."""
         runtime_class = self._cluster.find(RuntimeClass, spec.runtime_class_name or "")
         if runtime_class is None or (scheduling := runtime_class.scheduling) is None:
             return spec
         selector = (spec.node_selector or {}) | scheduling.node_selector
         return replace(spec, node_selector=selector, tolerations=(*spec.tolerations, *scheduling.tolerations))
 
-    def _demanding_objects(self, mismatches: Sequence[Mismatch], key: WorkloadKey) -> Iterator[TopLevel]:
-        """Yield the other objects that need something for a workload, such as its ClusterQueue."""
-        sides = (side for mismatch in mismatches for side in mismatch.sides())
-        demands = (side for side in sides if side.side == "needs" or side.path.endswith("/nominalQuota"))
-        for owner in dict.fromkeys(side.object for side in demands):
-            kind = find_kind(owner.kind) if owner and owner.kind != key.kind else None
-            if owner and kind and kind.type not in (*WORKLOAD_TYPES, *_PUBLISHED_BY_DRIVERS):
-                yield from filter(None, [self._find(kind.type, owner.name, owner.namespace or "")])
+    def _objects_with_requirements(self, mismatches: Sequence[Mismatch], key: WorkloadKey) -> Iterator[TopLevel]:
+        """Yield the objects that state a failed requirement or a quota for a workload, such as its ClusterQueue.
 
-    def _live(self, key: WorkloadKey) -> TopLevel:
+        The caller searches them for typos. Workloads are left out, and so are objects that a driver would overwrite.
+        """
+        settings = (setting for mismatch in mismatches for setting in mismatch.sides())
+        owners = (
+            setting.object for setting in settings if setting.side == "needs" or setting.path.endswith("/nominalQuota")
+        )
+        for owner in dict.fromkeys(owners):
+            if owner is None or owner.kind == key.kind:
+                continue
+            kind = find_kind(owner.kind)
+            if kind is None or kind.type in (*WORKLOAD_TYPES, *_PUBLISHED_BY_DRIVERS):
+                continue
+            obj = self._find_manifest_or_live(kind.type, owner.name, owner.namespace or "")
+            if obj is not None:
+                yield obj
+
+    def _live_object(self, key: WorkloadKey) -> TopLevel:
+        """Return an object that is known to exist in the cluster, ignoring any manifest for it."""
         kind = find_kind(key.kind)
         obj = self._cluster.find(kind.type, key.name, key.namespace) if kind else None
         assert obj is not None
         return obj
 
-    def _restored(self, key: WorkloadKey, old: Any) -> list[Suspect]:
-        suspects = self._undone(key, old, self._live(key), WITNESSES)
-        return [
-            replace(suspect, text=f"{suspect.text} in {suspect.evidence[0].owner.in_words}") for suspect in suspects
-        ]
+    def _live_fields(self, key: WorkloadKey) -> Any:
+        return compared_fields(self._live_object(key))
 
-    def _references(self, spec: PodSpec, namespace: str, obj: TopLevel) -> Iterator[TopLevel]:
-        """Yield the RuntimeClass and the unbound PVCs of a workload, with their StorageClasses and available PVs."""
-        sources = filter(None, (volume.persistent_volume_claim for volume in spec.volumes))
-        existing_claims = (self._find(PersistentVolumeClaim, source.claim_name, namespace) for source in sources)
-        claims = [claim for claim in existing_claims if claim and claim.status.phase != "Bound"]
-        templates = obj.spec.volume_claim_templates if isinstance(obj, StatefulSet) else ()
-        classes = dict.fromkeys(map(claim_class_name, (*claims, *templates)))
-        volumes = (*self._cluster.all(PersistentVolume), *self._manifests.values()) if classes else ()
-        yield from filter(None, [self._find(RuntimeClass, spec.runtime_class_name or ""), *claims])
-        yield from filter(None, (self._find(StorageClass, name) for name in classes))
-        for bound_volume in volumes:
-            if (
-                isinstance(bound_volume, PersistentVolume)
-                and not bound_volume.spec.claim_ref
-                and volume_class_name(bound_volume) in classes
-            ):
-                yield bound_volume
+    def _restore_live_object(self, key: WorkloadKey, old_fields: Any) -> list[Suspect]:
+        """Return the edits that give a live object the `old_fields` that running pods show it to have had."""
+        suspects = self._edits_back_to(EarlierVersion(old_fields, WITNESSES), key, self._live_object(key))
+        return [_with_owner_in_text(suspect) for suspect in suspects]
 
-    def _find(self, kind: type[T], name: str, namespace: str = "") -> T | None:
+    def _referenced_objects(self, spec: PodSpec, namespace: str, workload: TopLevel) -> Iterator[TopLevel]:
+        """Yield a workload's RuntimeClass and unbound PVCs, their StorageClasses, and the classes' unclaimed PVs.
+
+        A typo in any of these objects can keep the workload's pods pending.
+        """
+        runtime_class = self._find_manifest_or_live(RuntimeClass, spec.runtime_class_name or "")
+        if runtime_class is not None:
+            yield runtime_class
+
+        unbound_claims = []
+        for volume in spec.volumes:
+            if volume.persistent_volume_claim is None:
+                continue
+            claim_name = volume.persistent_volume_claim.claim_name
+            claim = self._find_manifest_or_live(PersistentVolumeClaim, claim_name, namespace)
+            if claim is not None and claim.status.phase != "Bound":
+                unbound_claims.append(claim)
+        yield from unbound_claims
+
+        claim_templates = workload.spec.volume_claim_templates if isinstance(workload, StatefulSet) else ()
+        class_names = dict.fromkeys(claim_class_name(claim) for claim in (*unbound_claims, *claim_templates))
+        if not class_names:
+            return
+        for class_name in class_names:
+            storage_class = self._find_manifest_or_live(StorageClass, class_name)
+            if storage_class is not None:
+                yield storage_class
+        for obj in (*self._cluster.all(PersistentVolume), *self._manifests.values()):
+            if isinstance(obj, PersistentVolume) and not obj.spec.claim_ref and volume_class_name(obj) in class_names:
+                yield obj
+
+    def _find_manifest_or_live(self, kind: type[T], name: str, namespace: str = "") -> T | None:
         applied = self._manifests.get(WorkloadKey(kind.__name__, namespace, name))
         return applied if isinstance(applied, kind) else self._cluster.find(kind, name, namespace)
 
     @cached_property
-    def _changes_to_others(self) -> list[Suspect]:
-        """The release's changes to any object. They were not made for the blocked workload, so they look meant."""
-        changed = (
-            (key, old, obj, source)
-            for key, obj in self._manifests.items()
-            if not isinstance(obj, WORKLOAD_TYPES) or embedded_template_path(obj) is None
-            for old, source in islice(self._stored_versions(key, obj), 1)
-            if old != _fields(obj)
+    def _release_changes(self) -> list[Suspect]:
+        """The edits that each undo one change of the release, in any object.
+
+        They serve as suspects for the other workloads, as a lowered ResourceQuota does. Such a change had a purpose of
+        its own, so all are marked as intended.
+        """
+        suspects: list[Suspect] = []
+        for key, manifest in self._manifests.items():
+            if isinstance(manifest, WORKLOAD_TYPES) and embedded_template_path(manifest) is not None:
+                continue
+            version = next(stored_versions(key, manifest, self._base.get(key), self._cluster), None)
+            if version is not None and version.fields != compared_fields(manifest):
+                suspects += self._edits_back_to(version, key, manifest)
+        return [replace(_with_owner_in_text(suspect), looks_meant=True) for suspect in suspects]
+
+    def _edits_back_to(self, version: EarlierVersion, key: WorkloadKey, obj: TopLevel) -> list[Suspect]:
+        """Return one undoing edit for each difference between an object and its earlier version."""
+        return undone_differences(
+            key, version.fields, compared_fields(obj), version.source, self._vocabulary.has, self.document(key)
         )
-        suspects = (suspect for arguments in changed for suspect in self._undone(*arguments))
-        return [
-            replace(suspect, text=f"{suspect.text} in {suspect.evidence[0].owner.in_words}", looks_meant=True)
-            for suspect in suspects
-        ]
-
-    def _undone(self, key: WorkloadKey, old: Any, obj: TopLevel, source: str) -> list[Suspect]:
-        return undone_differences(key, old, _fields(obj), source, self._vocabulary.has, self.document(key))
-
-    def _stored_versions(self, key: WorkloadKey, obj: TopLevel) -> Iterator[tuple[Any, str]]:
-        if key in self._base:
-            yield _fields(self._base[key]), "the base revision"
-        if (live := self._cluster.find(type(obj), key.name, key.namespace)) is not None and live is not obj:
-            yield _fields(live), "the cluster"
-
-    def _versions(self, key: WorkloadKey, obj: TopLevel) -> Iterator[tuple[Any, str]]:
-        """Yield the earlier versions of an object. The running revision differs from it only in its template."""
-        yield from self._stored_versions(key, obj)
-        if key.kind in ("Deployment", "StatefulSet", "DaemonSet") and (running := self._running_spec(key)) is not None:
-            fields = _fields(obj)
-            current = fields["spec"]["template"].get("spec", {})
-            spec = running if key.kind == "Deployment" else _as_template(running, current, key.kind)
-            yield apply_patch(fields, [add_op(spec, "spec", "template", "spec")]), "the running revision"
-
-    def _running_spec(self, key: WorkloadKey) -> Any:
-        """Return the pod spec of the ready pods, if the workload is rolling out another revision."""
-        pods = self._cluster.descendant_pods(key)
-        live = self._cluster.ownership.workload(key)
-        if live is None:
-            return None
-        old_pods = [
-            pod
-            for pod in outdated_pods(live, self._cluster.replica_sets_of(live), self._cluster.pods_of)
-            if pod.spec.node_name
-        ]
-        if not old_pods:
-            pending = {pod.metadata.labels.get(REVISION_LABEL) for pod in pods if not pod.spec.node_name}
-            old_pods = [pod for pod in pods if pending and pod.metadata.labels.get(REVISION_LABEL) not in pending]
-        pod = max(old_pods, key=lambda pod: (is_ready(pod), pod.metadata.creation_timestamp or ""), default=None)
-        if pod is None or (owner := pod.metadata.controller) is None:
-            return None
-        if key.kind != "Deployment":
-            return to_document(pod).get("spec", {})
-        replica_set = self._cluster.find(ReplicaSet, owner.name, key.namespace)
-        return value_at(to_document(replica_set), "/spec/template/spec") if replica_set else None
 
 
-def _strings(value: Any) -> Iterator[str]:
+def _with_owner_in_text(suspect: Suspect) -> Suspect:
+    """Name the edited object in a suspect's text, for an edit that is not to the blocked workload."""
+    return replace(suspect, text=f"{suspect.text} in {suspect.evidence[0].owner.in_words}")
+
+
+def _strings_written_by(changes: Iterable[Change]) -> Iterator[str]:
+    """Yield every key and string value that the JSON Patches among `changes` write."""
+    patches = (change for change in changes if isinstance(change, JsonPatch))
+    for patch in patches:
+        for operation in patch.operations:
+            if operation["op"] != "remove":
+                yield from _nested_strings(operation.get("value"))
+                yield split_pointer(operation["path"])[-1]
+
+
+def _nested_strings(value: Any) -> Iterator[str]:
+    """Yield the strings at any depth of a JSON value, including the keys of maps."""
     if isinstance(value, str):
         yield value
-    elif isinstance(value, dict | list | tuple):
-        for entry in value.items() if isinstance(value, dict) else value:
-            yield from _strings(entry)
+    elif isinstance(value, dict):
+        yield from _nested_strings(list(value.items()))
+    elif isinstance(value, list | tuple):
+        for entry in value:
+            yield from _nested_strings(entry)
 
 
-def _key(obj: TopLevel) -> WorkloadKey:
-    return WorkloadKey(
-        obj.kind or type(obj).__name__, obj.namespace if KIND_BY_TYPE[type(obj)].namespaced else "", obj.name
-    )
+def _object_key(obj: TopLevel) -> WorkloadKey:
+    """Return the kind, namespace and name of any object. A cluster-scoped object has an empty namespace."""
+    namespace = obj.namespace if KIND_BY_TYPE[type(obj)].namespaced else ""
+    return WorkloadKey(obj.kind or type(obj).__name__, namespace, obj.name)
 
 
-def _fields(obj: TopLevel) -> Any:
-    """Return what a user sets in an object."""
-    document = to_document(obj)
-    field = "annotations" if isinstance(obj, StorageClass) else "labels"
-    values = document.get("metadata", {}).get(field, {}) if isinstance(obj, Namespace | Node | StorageClass) else {}
-    return {**document, "metadata": {field: values}}
-
-
-def _is_about_count(mismatches: Sequence[Mismatch]) -> bool:
-    """Return whether a workload's number of pods has a say in its failure, or may."""
-    first = next(iter(mismatches), None)
-    return first is None or first.distance == Distance.TRANSIENT or REPLICAS in (first.needs, first.has, *first.via)
+def _may_depend_on_replicas(mismatches: Sequence[Mismatch]) -> bool:
+    """Return whether a workload may be blocked because it has too many pods. Without mismatches, it may."""
+    if not mismatches:
+        return True
+    likeliest = mismatches[0]
+    only_pods_are_in_the_way = likeliest.distance == Distance.TRANSIENT
+    return only_pods_are_in_the_way or REPLICAS in (likeliest.needs, likeliest.has, *likeliest.via)
 
 
 def _rank(suspect: Suspect) -> tuple[bool, bool, bool]:
-    """Slips come first, led by a corrected unit or resource name, which keeps the amount that was meant.
+    """Return a sort key that puts probable mistakes before intended changes.
 
-    Taking back replicas comes last, since it hides any fault that only new pods meet.
+    Within each of the two, a corrected unit or resource name leads, because it keeps the amount that was meant.
+    Restoring the replica count comes last, because that hides any fault that only new pods meet.
     """
     field = suspect.evidence[0]
     corrects_resource = "/resources/" in field.path and not field.source
     return suspect.looks_meant, not corrects_resource, field.path == "/spec/replicas"
 
 
-def _field(suspect: Suspect) -> tuple[WorkloadKey, str]:
+def _edited_field(suspect: Suspect) -> tuple[WorkloadKey, str]:
     return suspect.evidence[0].owner, suspect.evidence[0].path
 
 
 def _effect(suspect: Suspect) -> object:
+    """Return a key that is equal for suspects that make the same edit, however they were found or worded."""
     edits = sorted((operation["path"], repr(operation.get("value"))) for operation in suspect.operations)
     return suspect.evidence[0].owner, *edits, repr(suspect.changes)
 
 
-def _replaces_values(suspect: Suspect) -> bool:
-    """Return whether an edit only brings values back. Removing one comes after correcting it."""
+def _writes_a_value(suspect: Suspect) -> bool:
+    """Return whether a suspect's patch adds or replaces something, and does not only remove."""
     return any(operation["op"] != "remove" for operation in suspect.operations)
 
 
-def _as_template(pod_spec: Any, template_spec: Any, kind: str) -> Any:
-    """Return the spec of a running pod without what was added to its template."""
-    added = (*_SET_BY_OTHERS, *(["affinity"] if kind == "DaemonSet" else []))
-    spec = {name: value for name, value in pod_spec.items() if name not in added}
-    spec |= {name: template_spec[name] for name in added if name in template_spec}
-    own = template_spec.get("tolerations", [])
-    tolerations = pod_spec.get("tolerations", [])
-    spec["tolerations"] = [
-        toleration
-        for toleration in tolerations
-        if toleration in own or not toleration.get("key", "").startswith("node.kubernetes.io/")
-    ]
-    return {name: value for name, value in spec.items() if value != []}
-
-
-def _is_version_of_job(field: SuspectField) -> bool:
+def _is_version_label_of_job(field: SuspectField) -> bool:
     """Return whether Helm generates this label of a Job's pods, so that the next release would change it again."""
     paths = (pointer(*template_path("Job"), "metadata", "labels", label) for label in VERSION_LABELS)
     return field.owner.kind == "Job" and field.path in paths

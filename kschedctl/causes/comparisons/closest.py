@@ -185,7 +185,7 @@ class _Search:
     def _compare_node(self, node: Node) -> _Candidate:
         reasons = sorted(self._reasons_by_node[node.name], key=lambda reason: reason is not self._facts.main)
         compared = (mismatch for reason in reasons for mismatch in self._compare_reason(reason, node))
-        judged = (self._witnesses.judged(mismatch, node) for mismatch in dict.fromkeys(compared))
+        judged = (self._witnesses.mark_node_change(mismatch, node) for mismatch in dict.fromkeys(compared))
         mismatches = [self._with_holders(mismatch, node) for mismatch in judged]
         mismatches.sort(
             key=lambda mismatch: (mismatch.distance == Distance.TRANSIENT, mismatch.distance > Distance.NEAR)
@@ -279,7 +279,7 @@ class _Search:
         if pool and own_node and own_node.metadata.labels.get(NODE_POOL) == pool.name:
             # A running pod shows what labels and taints its pool gave, but nothing about limits or the node class.
             judged = [
-                self._witnesses.judged_for_pool(mismatch, own_node) if _selects_node(mismatch) else mismatch
+                self._witnesses.mark_pool_change(mismatch, own_node) if _selects_node(mismatch) else mismatch
                 for mismatch in mismatches
             ]
             return _Candidate(judged, taints, is_eligible=True)
