@@ -176,8 +176,8 @@ def _label_suspect(key: str, value: str, proven_nodes: Sequence[Node], guessed_n
         text += f", and also set it on {other_names}"
         note = (
             "The pods need more nodes than are known to have had the label, so the choice of "
-            f"{plural(len(guessed_nodes), 'similar node')} is a guess. First find out why the label changed, and also set "
-            "it where the nodes are configured."
+            f"{plural(len(guessed_nodes), 'similar node')} is a guess. First find out why the label changed, "
+            "and also set it where the nodes are configured."
         )
     nodes = [*sorted(proven_nodes, key=lambda node: node.name), *guessed_nodes]
     path = pointer("metadata", "labels", key)

@@ -1,10 +1,18 @@
-"""Follow a pod's ResourceClaim to its DeviceClass, and to the ResourceSlices of a node."""
+"""Find the fields that keep a pod's ResourceClaims from being allocated on a node.
+
+The scheduler says only "cannot allocate all claims". This module follows each request to its DeviceClass, and to the
+devices in the node's ResourceSlices. The result is a `Mismatch`, such as: a CEL selector `needs` the model `a10O`, and
+the closest device `has` `a100`.
+
+The comparison ignores which devices are in use. If enough devices match a request, its mismatch has the distance
+TRANSIENT, which means that only other claims can be in the way.
+"""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -50,39 +58,82 @@ _STRING: Final = re.compile(r"""["']([^"']*)["']""")
 _MAX_SLICES: Final = 50
 
 
-def resource_claims(facts: PodFacts, reason: ReasonGroup, node: Node) -> Iterator[Mismatch]:
-    """Compare each request with the closest device. If all have enough, other claims or constraints are in the way."""
+def compare_resource_claims(facts: PodFacts, reason: ReasonGroup, node: Node) -> Iterator[Mismatch]:
+    """Yield why the pod's claims do not match a node's devices, or else point to what is using the devices."""
+    mismatches = list(_compare_each_claim(facts, node))
+    lasting = [mismatch for mismatch in mismatches if mismatch.distance != Distance.TRANSIENT]
+    if lasting:
+        yield from lasting
+        return
+    holder = _device_holder(facts, reason, node)
+    for mismatch in mismatches:
+        if holder is None:
+            yield mismatch
+        else:
+            yield replace(mismatch, has=holder, via=(mismatch.has,) if mismatch.has else ())
+
+
+def _device_holder(facts: PodFacts, reason: ReasonGroup, node: Node) -> Setting | None:
+    """Return what to blame for devices in use: the workload's replicas on the node, or the object in `reason`."""
+    if node.name in facts.sibling_nodes:
+        return REPLICAS
+    cause = reason.cause
+    if not cause.name:
+        return None
+    return Setting(object=NamedObject(kind=cause.kind, namespace=cause.namespace, name=cause.name), path="")
+
+
+def _compare_each_claim(facts: PodFacts, node: Node) -> Iterator[Mismatch]:
+    """Yield the mismatches of each ResourceClaim or template that the pod names, including that it is missing."""
     objects = facts.session.cluster.objects
     namespace = facts.pod.namespace
     devices = _NodeDevices(facts, node)
-    mismatches: list[Mismatch] = []
-    for index, source in enumerate(facts.pod.pod.spec.resource_claims):
-        reference = field_of(POD_SPEC, "resourceClaims", index)
-        if name := source.resource_claim_name:
-            reference = field_of(reference, "resourceClaimName")
-            if (claim := objects.find(ResourceClaim, name, namespace)) is None:
-                mismatches.append(Mismatch(reference, missing_object(ResourceClaim, name, namespace)))
+    for index, entry in enumerate(facts.pod.pod.spec.resource_claims):
+        claim_name = entry.resource_claim_name
+        template_name = entry.resource_claim_template_name
+        if claim_name:
+            claim = objects.find(ResourceClaim, claim_name, namespace)
+            if claim is None:
+                reference = field_of(POD_SPEC, "resourceClaims", index, "resourceClaimName")
+                yield Mismatch(reference, missing_object(ResourceClaim, claim_name, namespace))
             elif claim.status.allocation is None:
-                mismatches += devices.compare_claim(claim.spec, field_of(claim, "spec", "devices"))
-            elif (selector := claim.status.allocation.node_selector) is not None:
-                field = field_of(claim, "status", "allocation", "nodeSelector")
-                mismatches += out_of_reach(Labels.of(node).compare_terms(selector, field, node.name))
-        elif name := source.resource_claim_template_name:
-            reference = field_of(reference, "resourceClaimTemplateName")
-            if (template := objects.find(ResourceClaimTemplate, name, namespace)) is None:
-                mismatches.append(Mismatch(reference, missing_object(ResourceClaimTemplate, name, namespace)))
+                yield from devices.compare_claim(claim.spec, field_of(claim, "spec", "devices"))
+            elif claim.status.allocation.node_selector is not None:
+                # The claim already has its devices, so the only question is whether the node can reach them.
+                selector = claim.status.allocation.node_selector
+                selector_field = field_of(claim, "status", "allocation", "nodeSelector")
+                yield from out_of_reach(Labels.of(node).compare_terms(selector, selector_field, node.name))
+        elif template_name:
+            template = objects.find(ResourceClaimTemplate, template_name, namespace)
+            if template is None:
+                reference = field_of(POD_SPEC, "resourceClaims", index, "resourceClaimTemplateName")
+                yield Mismatch(reference, missing_object(ResourceClaimTemplate, template_name, namespace))
             else:
-                mismatches += devices.compare_claim(template.spec.spec, field_of(template, "spec", "spec", "devices"))
-    if lasting := [mismatch for mismatch in mismatches if mismatch.distance != Distance.TRANSIENT]:
-        yield from lasting
-        return
-    cause = reason.cause
-    holder = Setting(object=NamedObject(kind=cause.kind, namespace=cause.namespace, name=cause.name), path="")
-    has = REPLICAS if node.name in facts.sibling_nodes else holder if cause.name else None
-    yield from (
-        replace(mismatch, has=has, via=tuple(filter(None, [mismatch.has]))) if has else mismatch
-        for mismatch in mismatches
-    )
+                yield from devices.compare_claim(template.spec.spec, field_of(template, "spec", "spec", "devices"))
+
+
+class _ComparedDevice(NamedTuple):
+    """The slice that lists a device, and why the device does not suit a request. No mismatches mean that it does."""
+
+    resource_slice: ResourceSlice
+    mismatches: list[Mismatch]
+
+
+def _count_mismatch(request: _Request, request_field: Setting, devices: Sequence[_ComparedDevice]) -> Mismatch:
+    """Return the mismatch for the count of a request that at least one of the devices matches.
+
+    If too few match, the mismatch points to what disqualifies the next best device in the same slice, if there is one.
+    """
+    matching = [device for device in devices if not device.mismatches]
+    resource_slice = matching[0].resource_slice
+    count_field = field_of(request_field, "allocationMode" if request.allocation_mode == MODE_ALL else "count")
+    devices_field = field_of(resource_slice, "spec", "devices")
+    if len(matching) >= request.count:
+        return Mismatch(count_field, devices_field, distance=Distance.TRANSIENT)
+    in_same_slice = [device for device in devices if device.resource_slice is resource_slice]
+    next_best = closest(device.mismatches for device in in_same_slice if device.mismatches)
+    disqualifying_field = next_best[0].has if next_best else None
+    return Mismatch(count_field, disqualifying_field or devices_field)
 
 
 class _NodeDevices:
@@ -94,176 +145,215 @@ class _NodeDevices:
         self._node = node
         self._selectors = facts.session.autoscaling.loaded.cached(DeviceSelectors, lambda: DeviceSelectors(lists=True))
         self._all_slices = list(cluster.objects.all(ResourceSlice).values())
-        own = [resource_slice for resource_slice in self._all_slices if resource_slice.spec.node_name == node.name]
-        # Those of a node that does not exist may have a wrong name.
-        shared = [
+        on_node = [resource_slice for resource_slice in self._all_slices if resource_slice.spec.node_name == node.name]
+        # A slice without a nodeName may serve any node, and one with an unknown nodeName may misspell this node.
+        without_known_node = [
             resource_slice
             for resource_slice in self._all_slices
             if (resource_slice.spec.node_name or "") not in cluster.nodes.row_of
         ]
-        self._slices = [*own, *shared][:_MAX_SLICES]
+        self._slices = [*on_node, *without_known_node][:_MAX_SLICES]
 
-    def compare_claim(self, spec: ResourceClaimSpec, field: Setting) -> Iterator[Mismatch]:
+    def compare_claim(self, spec: ResourceClaimSpec, devices_field: Setting) -> Iterator[Mismatch]:
+        """Yield the mismatches of each request of an unallocated claim, using the request's closest alternative.
+
+        If every request has enough matching devices, the claim's constraints are the next suspects and come first.
+        """
         mismatches: list[Mismatch] = []
         for index, request in enumerate(spec.devices.requests):
-            request_field = field_of(field, "requests", index)
-            options = [
-                self._compare_request(option, field_of(request_field, "firstAvailable", position))
-                for position, option in enumerate(request.first_available)
+            request_field = field_of(devices_field, "requests", index)
+            alternatives = [
+                self._compare_request(subrequest, field_of(request_field, "firstAvailable", position))
+                for position, subrequest in enumerate(request.first_available)
             ]
-            options += (
-                [self._compare_request(request.exactly, field_of(request_field, "exactly"))] if request.exactly else []
-            )
-            mismatches += closest(options) or ()
+            if request.exactly:
+                alternatives.append(self._compare_request(request.exactly, field_of(request_field, "exactly")))
+            mismatches += closest(alternatives) or ()
         if all(mismatch.distance == Distance.TRANSIENT for mismatch in mismatches):
-            yield from self._compare_constraints(spec, field)
+            for index, constraint in enumerate(spec.devices.constraints):
+                attribute = constraint.match_attribute or constraint.distinct_attribute or ""
+                yield self._compare_constraint(attribute, field_of(devices_field, "constraints", index))
         yield from mismatches
 
-    def _compare_constraints(self, spec: ResourceClaimSpec, field: Setting) -> Iterator[Mismatch]:
-        """Name each constraint with a device that lacks its attribute, or else with the first that has it."""
-        for index, constraint in enumerate(spec.devices.constraints):
-            domain, _, name = (constraint.match_attribute or constraint.distinct_attribute or "").rpartition("/")
-            has_by_presence = {
-                f"{domain}/{name}" in device.attributes
-                or (name in device.attributes and domain == source.spec.driver): (
-                    field_of(source, "spec", "devices", position, "attributes", name)
-                )
-                for source in reversed(self._slices)
-                for position, device in enumerate(source.spec.devices)
-            }
-            needs = field_of(field, "constraints", index)
-            if False in has_by_presence:
-                yield Mismatch(needs, has_by_presence[False], name)
-            else:
-                yield Mismatch(needs, has_by_presence.get(True), name, Distance.TRANSIENT)
+    def _compare_constraint(self, attribute: str, constraint_field: Setting) -> Mismatch:
+        """Pair a constraint with a device that lacks its attribute, or else, as TRANSIENT, with one that has it."""
+        domain, _, name = attribute.rpartition("/")
+        example_field = None
+        for resource_slice in self._slices:
+            for index, device in reversed(list(enumerate(resource_slice.spec.devices))):
+                attribute_field = field_of(resource_slice, "spec", "devices", index, "attributes", name)
+                # A driver may omit its own domain from the names of attributes.
+                has_short_name = name in device.attributes and domain == resource_slice.spec.driver
+                if not has_short_name and f"{domain}/{name}" not in device.attributes:
+                    return Mismatch(constraint_field, attribute_field, name)
+                example_field = example_field or attribute_field
+        return Mismatch(constraint_field, example_field, name, Distance.TRANSIENT)
 
-    def _compare_request(self, request: _Request, field: Setting) -> list[Mismatch]:
-        class_field = field_of(field, "deviceClassName")
-        if (device_class := self._objects.find(DeviceClass, request.device_class_name)) is None:
+    def _compare_request(self, request: _Request, request_field: Setting) -> list[Mismatch]:
+        """Return why one request is not met: its class is missing, or matching devices are absent, few or in use."""
+        class_field = field_of(request_field, "deviceClassName")
+        device_class = self._objects.find(DeviceClass, request.device_class_name)
+        if device_class is None:
             return [Mismatch(class_field, missing_object(DeviceClass, request.device_class_name))]
-        results = [
-            (
-                source,
-                [*self._compare_slice(source), *self._compare_device(request, field, device_class, source, index)],
-            )
-            for source in self._slices
-            for index in range(len(source.spec.devices))
-        ]
-        matching = [source for source, mismatches in results if not mismatches]
-        count_field = field_of(field, "allocationMode" if request.allocation_mode == MODE_ALL else "count")
-        if matching and len(matching) >= request.count:
-            return [Mismatch(count_field, field_of(matching[0], "spec", "devices"), distance=Distance.TRANSIENT)]
-        if matching:
-            siblings = (mismatches for source, mismatches in results if mismatches and source is matching[0])
-            has = next((mismatch.has for mismatch in closest(siblings) or ()), None)
-            return [Mismatch(count_field, has or field_of(matching[0], "spec", "devices"))]
-        if best := closest(mismatches for _, mismatches in results):
-            return best
-        empty = (field_of(source, "spec", "devices") for source in self._slices if source.spec.node_name)
-        has = next(empty, None)
-        distance = Distance.DIFFERENT if has else Distance.ABSENT
-        return [Mismatch(class_field, has, distance=distance, via=(field_of(device_class, "spec", "selectors"),))]
 
-    def _compare_slice(self, source: ResourceSlice) -> Iterator[Mismatch]:
-        spec = source.spec
+        devices = []
+        for resource_slice in self._slices:
+            for index in range(len(resource_slice.spec.devices)):
+                mismatches = list(self._compare_slice(resource_slice))
+                mismatches += self._compare_device(request, request_field, device_class, resource_slice, index)
+                devices.append(_ComparedDevice(resource_slice, mismatches))
+        if any(not device.mismatches for device in devices):
+            return [_count_mismatch(request, request_field, devices)]
+        closest_mismatches = closest(device.mismatches for device in devices)
+        if closest_mismatches:
+            return closest_mismatches
+
+        # There are no devices at all. A slice with a nodeName shows that a driver runs but lists nothing.
+        via = (field_of(device_class, "spec", "selectors"),)
+        for resource_slice in self._slices:
+            if resource_slice.spec.node_name:
+                return [Mismatch(class_field, field_of(resource_slice, "spec", "devices"), via=via)]
+        return [Mismatch(class_field, None, distance=Distance.ABSENT, via=via)]
+
+    def _compare_slice(self, resource_slice: ResourceSlice) -> Iterator[Mismatch]:
+        """Yield why the node can use no device of a slice: it is for other nodes, outdated, or in a partial pool."""
+        spec = resource_slice.spec
         node = self._node
         if spec.node_name not in (None, node.name):
             distance = name_distance(spec.node_name or "", node.name)
-            yield Mismatch(field_of(source, "spec", "nodeName"), field_of(node, "metadata", "name"), "", distance)
+            yield Mismatch(
+                field_of(resource_slice, "spec", "nodeName"), field_of(node, "metadata", "name"), "", distance
+            )
         if spec.node_selector is not None:
-            field = field_of(source, "spec", "nodeSelector")
+            field = field_of(resource_slice, "spec", "nodeSelector")
             yield from out_of_reach(Labels.of(node).compare_terms(spec.node_selector, field, node.name))
-        pool = [
-            resource_slice.spec.pool
-            for resource_slice in self._all_slices
-            if resource_slice.spec.pool.name == spec.pool.name and resource_slice.spec.driver == spec.driver
+        generations_in_pool = [
+            other.spec.pool.generation
+            for other in self._all_slices
+            if other.spec.pool.name == spec.pool.name and other.spec.driver == spec.driver
         ]
-        if any(other.generation > spec.pool.generation for other in pool):
-            yield Mismatch(None, field_of(source, "spec", "pool", "generation"))
-        elif sum(other.generation == spec.pool.generation for other in pool) != spec.pool.resource_slice_count:
-            yield Mismatch(None, field_of(source, "spec", "pool", "resourceSliceCount"))
+        if spec.pool.generation < max(generations_in_pool):
+            yield Mismatch(None, field_of(resource_slice, "spec", "pool", "generation"))
+        elif generations_in_pool.count(spec.pool.generation) != spec.pool.resource_slice_count:
+            yield Mismatch(None, field_of(resource_slice, "spec", "pool", "resourceSliceCount"))
 
     def _compare_device(
-        self, request: _Request, field: Setting, device_class: DeviceClass, source: ResourceSlice, index: int
+        self,
+        request: _Request,
+        request_field: Setting,
+        device_class: DeviceClass,
+        resource_slice: ResourceSlice,
+        index: int,
     ) -> list[Mismatch]:
-        device = source.spec.devices[index]
-        device_field = field_of(source, "spec", "devices", index)
+        """Return the selectors, taints and capacities for which the device at `index` does not suit a request."""
+        device = resource_slice.spec.devices[index]
+        device_field = field_of(resource_slice, "spec", "devices", index)
         mismatches = [
-            *self._compare_selectors(device_class.spec.selectors, field_of(device_class, "spec"), source, index),
-            *self._compare_selectors(request.selectors, field, source, index),
+            *self._compare_selectors(
+                device_class.spec.selectors, field_of(device_class, "spec"), resource_slice, index
+            ),
+            *self._compare_selectors(request.selectors, request_field, resource_slice, index),
         ]
-        tolerations_field = field_of(field, "tolerations")
+        tolerations_field = field_of(request_field, "tolerations")
         taints = [Taint(key=taint.key, value=taint.value, effect=taint.effect) for taint in device.taints]
         mismatches += compare_taints(taints, field_of(device_field, "taints"), request.tolerations, tolerations_field)
-        for rule in self._taint_rules(source, device):
+        for rule in self._taint_rules(resource_slice, device):
             taint = Taint(key=rule.spec.taint.key, value=rule.spec.taint.value, effect=rule.spec.taint.effect)
             has = field_of(rule, "spec", "taint")
             mismatches += (
                 replace(mismatch, has=has)
                 for mismatch in compare_taints([taint], has, request.tolerations, tolerations_field)
             )
-        for name, amount in request.capacity.requests.items() if request.capacity else ():
-            capacity = device.capacity.get(name) or device.capacity.get(name.removeprefix(f"{source.spec.driver}/"))
+        requested_capacity = request.capacity.requests if request.capacity else {}
+        for name, amount in requested_capacity.items():
+            capacity = device.capacity.get(name) or device.capacity.get(
+                name.removeprefix(f"{resource_slice.spec.driver}/")
+            )
             if capacity is None or parse_quantity(capacity.value) < parse_quantity(amount):
-                needs = field_of(field, "capacity", "requests", name)
+                needs = field_of(request_field, "capacity", "requests", name)
                 mismatches.append(Mismatch(needs, field_of(device_field, "capacity", name), name))
-        # A wrong driver fails the selectors on its attributes too.
-        first = next(iter(mismatches), None)
-        return mismatches[:1] if first and first.has == field_of(source, "spec", "driver") else mismatches
+        if mismatches and mismatches[0].has == field_of(resource_slice, "spec", "driver"):
+            return mismatches[:1]  # The other mismatches only follow from the wrong driver.
+        return mismatches
 
-    def _taint_rules(self, source: ResourceSlice, device: Device) -> Iterator[DeviceTaintRule]:
+    def _taint_rules(self, resource_slice: ResourceSlice, device: Device) -> Iterator[DeviceTaintRule]:
+        """Yield the DeviceTaintRules that select a device. A selector's unset fields match anything."""
         for rule in self._objects.all(DeviceTaintRule).values():
             selector = rule.spec.device_selector
             if (
                 selector is not None
-                and selector.driver in (None, source.spec.driver)
-                and selector.pool in (None, source.spec.pool.name)
+                and selector.driver in (None, resource_slice.spec.driver)
+                and selector.pool in (None, resource_slice.spec.pool.name)
                 and selector.device in (None, device.name)
             ):
                 yield rule
 
     def _compare_selectors(
-        self, selectors: Sequence[DeviceSelector], field: Setting, source: ResourceSlice, index: int
+        self, selectors: Sequence[DeviceSelector], parent_field: Setting, resource_slice: ResourceSlice, index: int
     ) -> Iterator[Mismatch]:
-        device = source.spec.devices[index]
+        """Yield one mismatch for each CEL selector that rejects the device at `index`.
+
+        Of the device's fields that the selector reads, the likeliest typo becomes `has`, and the others go in `via`.
+        """
+        device = resource_slice.spec.devices[index]
         for position, selector in enumerate(selectors):
             expression = selector.cel.expression if selector.cel else "true"
-            if not self._matches(expression, source.spec.driver, device):
-                needs = field_of(field, "selectors", position, "cel", "expression")
-                candidates = self._compared_fields(expression, needs, source, index)
+            if not self._matches(expression, resource_slice.spec.driver, device):
+                needs = field_of(parent_field, "selectors", position, "cel", "expression")
+                candidates = self._compared_fields(expression, needs, resource_slice, index)
                 first, *others = sorted(candidates, key=lambda mismatch: mismatch.distance)
                 yield replace(first, via=tuple(mismatch.has for mismatch in others if mismatch.has))
 
     def _matches(self, expression: str, driver: str, device: Device) -> bool:
+        """Return whether a CEL expression accepts a device. An expression that is not supported counts as accepting."""
         capacity = {name: parse_quantity(entry.value) for name, entry in device.capacity.items()}
         values = DeviceSelectorInput(driver, device.attributes, capacity, device.allow_multiple_allocations)
         try:
             return self._selectors.matches(expression, values) is True
-        except UnsupportedError:  # the scheduler did not get to this selector, so it is not the one that failed
+        except UnsupportedError:  # The scheduler would have raised this too, so it failed on another selector.
             return True
 
-    def _compared_fields(self, expression: str, needs: Setting, source: ResourceSlice, index: int) -> list[Mismatch]:
-        """Return the fields of a device that each clause of an expression reads, for the clauses that fail."""
-        device = source.spec.devices[index]
-        device_field = field_of(source, "spec", "devices", index)
-        clauses = [] if "||" in expression or "?" in expression else expression.split("&&")
-        is_flat = all(clause.count("(") == clause.count(")") for clause in clauses)
-        failed = [clause for clause in clauses if is_flat and not self._matches(clause, source.spec.driver, device)]
-        text = " ".join(failed) or expression
-        strings = _STRING.findall(text)
-        words = _WORD.findall(text)
-        values = {field_of(source, "spec", "driver"): source.spec.driver} if "device.driver" in text else {}
-        for name, attribute in device.attributes.items():
-            if (short_name := name.rpartition("/")[2]) in words or any(is_similar(short_name, word) for word in words):
-                values[field_of(device_field, "attributes", name)] = attribute.string_value or ""
-        for name in device.capacity:
-            if (short_name := name.rpartition("/")[2]) in words or any(is_similar(short_name, word) for word in words):
-                values[field_of(device_field, "capacity", name)] = ""
-        return [
-            Mismatch(
-                needs,
-                has,
-                distance=min((name_distance(value, string) for string in strings), default=Distance.DIFFERENT),
-            )
-            for has, value in values.items()
-        ] or [Mismatch(needs, field_of(device_field, "capacity" if ".capacity" in text else "attributes"))]
+    def _compared_fields(
+        self, expression: str, needs: Setting, resource_slice: ResourceSlice, index: int
+    ) -> list[Mismatch]:
+        """Return a mismatch for each field of a device that the failing clauses of a CEL expression seem to read.
+
+        The expression is searched as text. A field whose value is nearly one of its quoted strings gets the distance
+        of a typo. If no field is recognized, one mismatch names all attributes or capacities.
+        """
+        driver = resource_slice.spec.driver
+        device = resource_slice.spec.devices[index]
+        device_field = field_of(resource_slice, "spec", "devices", index)
+        failing_text = self._failing_clauses(expression, driver, device)
+        words = _WORD.findall(failing_text)
+
+        def is_mentioned(qualified_name: str) -> bool:
+            name = qualified_name.rpartition("/")[2]
+            return name in words or any(is_similar(name, word) for word in words)
+
+        value_by_field = {}
+        if "device.driver" in failing_text:
+            value_by_field[field_of(resource_slice, "spec", "driver")] = driver
+        for name in filter(is_mentioned, device.attributes):
+            value_by_field[field_of(device_field, "attributes", name)] = device.attributes[name].string_value or ""
+        for name in filter(is_mentioned, device.capacity):
+            value_by_field[field_of(device_field, "capacity", name)] = ""
+        if not value_by_field:
+            return [
+                Mismatch(needs, field_of(device_field, "capacity" if ".capacity" in failing_text else "attributes"))
+            ]
+
+        quoted_strings = _STRING.findall(failing_text)
+        mismatches = []
+        for field, value in value_by_field.items():
+            distance = min((name_distance(value, string) for string in quoted_strings), default=Distance.DIFFERENT)
+            mismatches.append(Mismatch(needs, field, distance=distance))
+        return mismatches
+
+    def _failing_clauses(self, expression: str, driver: str, device: Device) -> str:
+        """Return the clauses of `a && b && c` that reject a device, or the whole expression if it has another form."""
+        clauses = expression.split("&&")
+        is_nested = any(clause.count("(") != clause.count(")") for clause in clauses)
+        if is_nested or "||" in expression or "?" in expression:
+            return expression
+        return " ".join(clause for clause in clauses if not self._matches(clause, driver, device)) or expression

@@ -1,4 +1,9 @@
-"""Compare a pod with a node's own fields: its name, labels, taints and allocatable resources."""
+"""Compare a pod with a node's own fields: its name, labels, taints and allocatable resources.
+
+Each `compare` function yields a `Mismatch` for every requirement that the node fails. If a container requests 6 CPUs
+and the node has 4, the mismatch's `needs` is that container's `resources.requests.cpu`, and its `has` is the node's
+`status.allocatable.cpu`. Further fields that contribute, such as a sidecar's request, are in `via`.
+"""
 
 from __future__ import annotations
 
@@ -35,12 +40,12 @@ from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 
 
 def compare_labels(spec: PodSpec, node: Node) -> Iterator[Mismatch]:
-    """Compare the labels that a pod selects."""
+    """Yield a mismatch for each rule of the pod's nodeSelector and required node affinity that the node fails."""
     return compare_node_selection(spec, Labels.of(node), node.name)
 
 
 def compare_topology_keys(spec: PodSpec, node: Node) -> Iterator[Mismatch]:
-    """Compare the labels over which a pod must spread."""
+    """Yield a mismatch for each DoNotSchedule spread constraint whose topologyKey is no label of the node."""
     for index, constraint in enumerate(spec.topology_spread_constraints):
         if constraint.when_unsatisfiable == DO_NOT_SCHEDULE:
             needs = field_of(POD_SPEC, "topologySpreadConstraints", index, "topologyKey")
@@ -48,16 +53,18 @@ def compare_topology_keys(spec: PodSpec, node: Node) -> Iterator[Mismatch]:
 
 
 def compare_tolerations(spec: PodSpec, node: Node) -> Iterator[Mismatch]:
-    """Compare a node's taints. That of a cordon stands for the field that sets it."""
+    """Yield a mismatch for each untolerated taint. A cordon is reported as `spec.unschedulable`, which users edit."""
     for mismatch in compare_taints(node.spec.taints, field_of(node, "spec", "taints"), spec.tolerations):
         yield _cordon(node) if mismatch.key == CORDON_TAINT and node.spec.unschedulable else mismatch
 
 
 def _cordon(node: Node) -> Mismatch:
-    return Mismatch(None, field_of(node, "spec", "unschedulable"), CORDON_TAINT, Distance.UNRELATED, None)
+    """Return the mismatch of a cordoned node: no field of the pod is at fault, and `unschedulable` must go."""
+    has = field_of(node, "spec", "unschedulable")
+    return Mismatch(needs=None, has=has, key=CORDON_TAINT, distance=Distance.UNRELATED, required=None)
 
 
-def node_fields(facts: PodFacts, reason: ReasonGroup, node: Node) -> Iterator[Mismatch]:
+def compare_node_fields(facts: PodFacts, reason: ReasonGroup, node: Node) -> Iterator[Mismatch]:
     """Compare the name, labels or taints for which a node rejects the pod."""
     pod = facts.pod.pod
     match reason.cause.code:
@@ -75,29 +82,28 @@ def node_fields(facts: PodFacts, reason: ReasonGroup, node: Node) -> Iterator[Mi
 
 
 def request_fields(pod: AdmittedPod, resource: str, objects: ObjectStore) -> list[Setting]:
-    """Return the fields that add up to a request, the largest first. An injected container has none."""
+    """Return the fields that make up a pod's request for a resource, the largest amount first.
+
+    A container that admission injects is left out, because the user's manifest has no field for it.
+    """
+    field_by_container = {}
+    for path, container in containers_by_path(written_spec(pod, objects)).items():
+        # The request for an extended resource, such as nvidia.com/gpu, is only a copy of the limit.
+        section = "limits" if "/" in resource and resource in container.resources.limits else "requests"
+        field_by_container[container.name] = field_of(Setting(path=path), "resources", section, resource)
+
     spec = pod.spec
-    # The request for an extended resource is only a copy of the limit.
-    field_by_name = {
-        container.name: field_of(
-            Setting(path=path),
-            "resources",
-            "limits" if "/" in resource and resource in container.resources.limits else "requests",
-            resource,
-        )
-        for path, container in containers_by_path(written_spec(pod, objects)).items()
-    }
-    amounts = {
-        field_by_name[container.name]: amount
-        for container in contributing_containers(resource, spec)
-        if container.name in field_by_name and (amount := sum_requests(resource, [container])) != ZERO
-    }
+    amount_by_field = {}
+    for container in contributing_containers(resource, spec):
+        amount = sum_requests(resource, [container])
+        if container.name in field_by_container and amount != ZERO:
+            amount_by_field[field_by_container[container.name]] = amount
     if spec.resources and resource in spec.resources.requests:
-        amount = parse_quantities(spec.resources.requests)[resource]
-        amounts[field_of(POD_SPEC, "resources", "requests", resource)] = amount
+        pod_level_field = field_of(POD_SPEC, "resources", "requests", resource)
+        amount_by_field[pod_level_field] = parse_quantities(spec.resources.requests)[resource]
     if resource in spec.overhead:
-        amounts[field_of(POD_SPEC, "overhead", resource)] = parse_quantities(spec.overhead)[resource]
-    return sorted(amounts, key=amounts.__getitem__, reverse=True)
+        amount_by_field[field_of(POD_SPEC, "overhead", resource)] = parse_quantities(spec.overhead)[resource]
+    return sorted(amount_by_field, key=lambda field: amount_by_field[field], reverse=True)
 
 
 def allocatable_amount(node: Node, resource: str) -> int:
@@ -105,8 +111,12 @@ def allocatable_amount(node: Node, resource: str) -> int:
     return to_resource_units(resource, parse_quantities(node.status.allocatable).get(resource, ZERO))
 
 
-def allocatable(facts: PodFacts, reason: ReasonGroup, node: Node) -> Iterator[Mismatch]:
-    """Compare a request with what a node has, or with the pods that hold it."""
+def compare_allocatable(facts: PodFacts, reason: ReasonGroup, node: Node) -> Iterator[Mismatch]:
+    """Yield one mismatch for the resource or pod slot that a node is short of.
+
+    Its distance says whether the node has no such resource (ABSENT, or NEAR if it has a similar name), is too small
+    even when empty (the default, DIFFERENT), or is only full (TRANSIENT).
+    """
     cluster = facts.session.cluster
     if reason.cause.code == CauseCode.TOO_MANY_PODS:
         yield Mismatch(REPLICAS, field_of(node, "status", "allocatable", "pods"), "pods", Distance.TRANSIENT)
@@ -114,13 +124,13 @@ def allocatable(facts: PodFacts, reason: ReasonGroup, node: Node) -> Iterator[Mi
     resource = reason.cause.key
     fields = request_fields(facts.pod.pod, resource, cluster.objects)
     needs = next(iter(fields), None)
-    parts = tuple(fields[1:])
+    smaller_requests = tuple(fields[1:])
     has = field_of(node, "status", "allocatable", resource)
     size = allocatable_amount(node, resource)
     if not size:
         is_misspelled = any(is_similar(name, resource) for name in node.status.allocatable if name != resource)
-        yield Mismatch(needs, has, resource, Distance.NEAR if is_misspelled else Distance.ABSENT, via=parts)
+        yield Mismatch(needs, has, resource, Distance.NEAR if is_misspelled else Distance.ABSENT, via=smaller_requests)
     elif size < facts.pod.pod_class.requests.get(resource, 0):
-        yield Mismatch(needs, has, resource, via=parts, amount=size)
+        yield Mismatch(needs, has, resource, via=smaller_requests, amount=size)
     else:
-        yield Mismatch(needs, has, resource, Distance.TRANSIENT, via=parts, amount=size)
+        yield Mismatch(needs, has, resource, Distance.TRANSIENT, via=smaller_requests, amount=size)

@@ -1,4 +1,11 @@
-"""Compare what a running pod got from its classes and its namespace with what those give today."""
+"""Detect edits to classes and namespace rules, by comparing what running pods got with what new pods would get.
+
+Suppose that a template sets no cpu request, its running pods request `100m`, and the LimitRange's default is `100`.
+The default must have been `100m` when those pods were admitted.
+
+Each finding is a `Mismatch` whose `has` is the edited field, here in the LimitRange, and whose `needs` is the pod's
+field, if one is involved. `required` is the earlier value, or None if the field did not exist.
+"""
 
 from __future__ import annotations
 
@@ -48,69 +55,89 @@ def compare_running_pods(
 
 
 def _compare_inherited(pod: Pod, template: PodSpec, cluster: Store) -> Iterator[Mismatch]:
-    """Compare what a pod got from its RuntimeClass and LimitRanges with what they give today."""
-    document = to_document(pod)
-    fields = list(inherited_fields(template, pod.namespace, cluster))
-    names = [container.name for container in template.all_containers]
-    has_same_containers = [container.name for container in pod.spec.all_containers] == names
-    for field in {field.path: field for field in reversed(fields)}.values():
-        value = value_at(document, field.path)
-        is_default = "/resources/" in field.path
-        if not (_is_same(value, field.value) or (is_default and (value is None or not has_same_containers))):
-            yield Mismatch(Setting(path=field.path), field.usual_source or field.source, required=value)
+    """Yield the fields of the RuntimeClass and LimitRanges that no longer give what a running pod got from them."""
+    pod_document = to_document(pod)
+    inherited_today = list(inherited_fields(template, pod.namespace, cluster))
+    first_field_by_path = {field.path: field for field in reversed(inherited_today)}
+    # Paths address containers by index, so they are not comparable if admission has injected a container.
+    template_containers = [container.name for container in template.all_containers]
+    has_same_containers = [container.name for container in pod.spec.all_containers] == template_containers
+    for path, field in first_field_by_path.items():
+        pod_value = value_at(pod_document, path)
+        is_from_limit_range = "/resources/" in path
+        if is_from_limit_range and (pod_value is None or not has_same_containers):
+            continue
+        if not _is_same_value(pod_value, field.value):
+            yield Mismatch(Setting(path=path), field.usual_source or field.source, required=pod_value)
     if has_same_containers:
-        yield from _lost_defaults(pod, template, {field.path for field in fields}, cluster)
+        yield from _lost_defaults(pod, template, first_field_by_path.keys(), cluster)
     runtime_class = cluster.find(RuntimeClass, template.runtime_class_name or "")
-    today = runtime_class.scheduling.node_selector if runtime_class and runtime_class.scheduling else {}
-    selector = pod.spec.node_selector or {}
-    if runtime_class:
+    if runtime_class is not None:
         yield from _lost_tolerations(pod, template, runtime_class)
-    if runtime_class and not today.keys() <= selector.keys():  # a key may have been renamed
-        for key in sorted(selector.keys() - today.keys() - (template.node_selector or {}).keys()):
-            has = field_of(runtime_class, "scheduling", "nodeSelector", key)
-            yield Mismatch(field_of(POD_SPEC, "nodeSelector", key), has, key, required=selector[key])
+        yield from _renamed_selector_keys(pod, template, runtime_class)
+
+
+def _renamed_selector_keys(pod: Pod, template: PodSpec, runtime_class: RuntimeClass) -> Iterator[Mismatch]:
+    """Yield the nodeSelector entries that a RuntimeClass seems to have had before one of its keys was renamed.
+
+    The sign is that the class has a key that the pod lacks, while the pod has keys that neither the class nor the
+    template explains.
+    """
+    class_keys = set(runtime_class.scheduling.node_selector if runtime_class.scheduling else ())
+    pod_selector = pod.spec.node_selector or {}
+    if class_keys.issubset(pod_selector):
+        return
+    unexplained_keys = set(pod_selector) - class_keys - set(template.node_selector or ())
+    for key in sorted(unexplained_keys):
+        has = field_of(runtime_class, "scheduling", "nodeSelector", key)
+        yield Mismatch(field_of(POD_SPEC, "nodeSelector", key), has, key, required=pod_selector[key])
 
 
 def _lost_tolerations(pod: Pod, template: PodSpec, runtime_class: RuntimeClass) -> Iterator[Mismatch]:
-    """Yield the tolerations of a RuntimeClass, if a pod has others than it and the template explain."""
+    """Yield a RuntimeClass's earlier list of tolerations, if a running pod has one that nothing explains today."""
     if runtime_class.scheduling is None:
         return
-    explained = {toleration.key for toleration in template.tolerations}.union(pod_requests(pod.spec))
-    added = [
-        toleration
-        for toleration in pod.spec.tolerations
-        if toleration in runtime_class.scheduling.tolerations
-        or not (toleration.key in explained or toleration.key.startswith("node.kubernetes.io/"))
-    ]
-    if any(toleration not in runtime_class.scheduling.tolerations for toleration in added):
+    class_tolerations = runtime_class.scheduling.tolerations
+    # Admission adds tolerations for the extended resources that a pod requests, and for node conditions.
+    explained_keys = {toleration.key for toleration in template.tolerations}.union(pod_requests(pod.spec))
+    from_class = []
+    for toleration in pod.spec.tolerations:
+        has_other_source = toleration.key in explained_keys or toleration.key.startswith("node.kubernetes.io/")
+        if toleration in class_tolerations or not has_other_source:
+            from_class.append(toleration)
+    if any(toleration not in class_tolerations for toleration in from_class):
         has = field_of(runtime_class, "scheduling", "tolerations")
-        yield Mismatch(field_of(POD_SPEC, "tolerations"), has, required=to_builtins(added))
+        yield Mismatch(field_of(POD_SPEC, "tolerations"), has, required=to_builtins(from_class))
 
 
 def _lost_defaults(pod: Pod, template: PodSpec, inherited_paths: Container[str], cluster: Store) -> Iterator[Mismatch]:
-    """Yield the requests and limits that a LimitRange gave a pod, and no longer gives."""
+    """Yield the defaults that a LimitRange gave a running pod, and no longer has.
+
+    They are the pod's requests and limits that are neither in its template nor among today's `inherited_paths`.
+    """
     limit_ranges = [limit_range for limit_range in cluster.all(LimitRange) if limit_range.namespace == pod.namespace]
-    if len(limit_ranges) != 1:  # nothing tells which one did
+    if len(limit_ranges) != 1:  # Nothing shows which of several LimitRanges had the default.
         return
-    items = limit_ranges[0].spec.limits
-    index = next((index for index, item in enumerate(items) if item.type == "Container"), None)
-    pairs = zip(containers_by_path(template).items(), containers_by_path(pod.spec).values(), strict=False)
-    for (path, written), container in pairs:
-        for side, field in (("limits", "default"), ("requests", "defaultRequest")):
-            for name, amount in getattr(container.resources, side).items():
-                needs = field_of(Setting(path=path), "resources", side, name)
-                is_written = name in written.resources.limits or name in getattr(written.resources, side)
-                if is_written or needs.path in inherited_paths:
+    items_field = field_of(limit_ranges[0], "spec", "limits")
+    item_types = [item.type for item in limit_ranges[0].spec.limits]
+    pod_containers = containers_by_path(pod.spec).values()
+    for (path, written), admitted in zip(containers_by_path(template).items(), pod_containers, strict=False):
+        for section, default_name in (("limits", "default"), ("requests", "defaultRequest")):
+            # A written limit also explains a request, because the request defaults to the limit.
+            written_resources = {*written.resources.limits, *getattr(written.resources, section)}
+            for resource, amount in getattr(admitted.resources, section).items():
+                needs = field_of(Setting(path=path), "resources", section, resource)
+                if resource in written_resources or needs.path in inherited_paths:
                     continue
-                if index is None:
-                    yield Mismatch(needs, field_of(limit_ranges[0], "spec", "limits"), name)
+                if "Container" in item_types:
+                    has = field_of(items_field, item_types.index("Container"), default_name, resource)
+                    yield Mismatch(needs, has, resource, required=amount)
                 else:
-                    has = field_of(limit_ranges[0], "spec", "limits", index, field, name)
-                    yield Mismatch(needs, has, name, required=amount)
+                    yield Mismatch(needs, items_field, resource)
 
 
-def _is_same(value: Any, other: Any) -> bool:
-    """The API server rewrites quantities in their canonical form."""
+def _is_same_value(value: Any, other: Any) -> bool:
+    """Return whether two values are equal, also as quantities: the API server rewrites `0.5` as `500m`."""
     try:
         return bool(value == other or (value is not None and parse_quantity(value) == parse_quantity(other)))
     except QuantityError:
@@ -118,25 +145,40 @@ def _is_same(value: Any, other: Any) -> bool:
 
 
 def _compare_quotas(pod: Pod, cluster: Store) -> Iterator[Mismatch]:
+    """Yield the ResourceQuota entries that must be new, since they require a request or limit that the pod lacks."""
     for quota in (quota for quota in cluster.all(ResourceQuota) if quota.namespace == pod.namespace):
         for entry, _ in missing_required_resources(quota, pod.spec):
             yield Mismatch(None, field_of(quota, "spec", "hard", entry), entry, required=None)
 
 
 def _compare_priority_class(pods: Sequence[Pod], template: PodSpec, cluster: Store) -> Iterator[Mismatch]:
+    """If the template's PriorityClass was deleted, yield a mismatch with its manifest, rebuilt from a running pod."""
     name = template.priority_class_name
+    existing_names = [priority_class.name for priority_class in cluster.all(PriorityClass)]
+    # Every cluster has the system classes. Without them, the input may simply omit PriorityClasses.
+    is_list_complete = any(existing_name.startswith("system-") for existing_name in existing_names)
+    if not name or name in existing_names or not is_list_complete:
+        return
     pod = next((pod for pod in pods if pod.spec.priority_class_name == name), None)
-    known = [priority_class.name for priority_class in cluster.all(PriorityClass)]
-    is_whole_list = any(known_name.startswith("system-") for known_name in known)  # every cluster has those
-    if name and pod and pod.spec.priority is not None and is_whole_list and name not in known:
-        fields = {"value": pod.spec.priority, "preemptionPolicy": pod.spec.preemption_policy}
-        header = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": name}}
-        manifest = {**header, **{key: value for key, value in fields.items() if value is not None}}
-        yield Mismatch(field_of(POD_SPEC, "priorityClassName"), missing_object(PriorityClass, name), required=manifest)
+    if pod is None or pod.spec.priority is None:
+        return
+    manifest = {
+        "apiVersion": "scheduling.k8s.io/v1",
+        "kind": "PriorityClass",
+        "metadata": {"name": name},
+        "value": pod.spec.priority,
+    }
+    if pod.spec.preemption_policy is not None:
+        manifest["preemptionPolicy"] = pod.spec.preemption_policy
+    yield Mismatch(field_of(POD_SPEC, "priorityClassName"), missing_object(PriorityClass, name), required=manifest)
 
 
 def _compare_storage_classes(pods: Sequence[Pod], workload: TopLevel, cluster: Store) -> Iterator[Mismatch]:
-    """Compare the classes of a StatefulSet's PVCs with the default, and with the nodes of their pods."""
+    """Yield the edits to StorageClasses that the PVCs of a StatefulSet's running pods reveal.
+
+    A class has lost its default annotation if a PVC got the class without naming it, and no class is the default now.
+    Its allowedTopologies have changed if they exclude a node on which one of the pods runs.
+    """
     templates = workload.spec.volume_claim_templates if isinstance(workload, StatefulSet) else ()
     classes = cluster.all(StorageClass)
     has_default = any(other.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) == "true" for other in classes)
@@ -158,14 +200,19 @@ def _compare_storage_classes(pods: Sequence[Pod], workload: TopLevel, cluster: S
 def _earlier_topology(
     storage_class: StorageClass, rule: Setting, key: str, nodes: Sequence[Node]
 ) -> Iterator[Mismatch]:
-    """Yield the key or the values with which a rule of allowedTopologies allowed the `nodes` of running pods."""
-    values = sorted(filter(None, (node.metadata.labels.get(key) for node in nodes)))
-    if not values:  # the nodes may have lost the label
+    """Yield how an allowedTopologies `rule` for the label `key` must have read to allow the `nodes` of running pods.
+
+    If the nodes have the rule's values only under another label, the rule's key was edited. Otherwise, the nodes'
+    values were removed from the rule.
+    """
+    node_values = sorted(filter(None, (node.metadata.labels.get(key) for node in nodes)))
+    if not node_values:  # The nodes may have lost the label, and then the class is not at fault.
         return
-    has = field_of(rule, "values")
-    allowed = value_at(to_document(storage_class), has.path) or ()
-    keys = {name for node in nodes for name, value in node.metadata.labels.items() if value in allowed}
-    if keys and key not in keys:  # the values are those of another label
-        yield Mismatch(None, field_of(rule, "key"), key, required=ZONE if ZONE in keys else min(keys))
+    values_field = field_of(rule, "values")
+    allowed = value_at(to_document(storage_class), values_field.path) or ()
+    matching_keys = {name for node in nodes for name, value in node.metadata.labels.items() if value in allowed}
+    if matching_keys and key not in matching_keys:
+        earlier_key = ZONE if ZONE in matching_keys else min(matching_keys)
+        yield Mismatch(None, field_of(rule, "key"), key, required=earlier_key)
     else:
-        yield Mismatch(None, has, key, required=list(dict.fromkeys([*allowed, *values])))
+        yield Mismatch(None, values_field, key, required=list(dict.fromkeys([*allowed, *node_values])))

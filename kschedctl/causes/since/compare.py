@@ -1,4 +1,11 @@
-"""List the differences between an earlier state and the cluster with a release."""
+"""List what has changed between an earlier snapshot and today's cluster, including the manifests being applied.
+
+Examples are "the nodes of pool batch have a new taint", "ResourceQuota compute is new", and "pool web went from 5
+nodes to 3 in one zone". Routine turnover, such as a replaced node or a finished Job, is left out.
+
+Nothing is simulated here. Each `StateDifference` says how a later trial simulation undoes the change (`edits`, `added`
+and `removed`), and how a user could undo it (`restoration`).
+"""
 
 from __future__ import annotations
 
@@ -13,7 +20,7 @@ from kschedctl.causes.since import restorations
 from kschedctl.causes.since.difference import Edit, StateDifference
 from kschedctl.causes.since.fields import CONDITION_TAINTS, comparable_fields
 from kschedctl.causes.since.matching import Matching, node_of, on_node, pool_and_zone
-from kschedctl.causes.suspect import Suspect, SuspectField
+from kschedctl.causes.suspect import SuspectField
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.grouping import group_pairs
@@ -46,7 +53,11 @@ _RESTRICTING_KINDS: Final = frozenset(
 
 
 class StateComparison:
-    """The differences of a `matching`. `is_known` tells whether a string names something in the cluster."""
+    """Finds the differences between the two states whose objects a `matching` has paired.
+
+    `is_known` returns whether a string names something in the cluster, which helps to tell typos from intended
+    changes.
+    """
 
     def __init__(self, matching: Matching, is_known: Callable[[str], bool]) -> None:
         self.matching = matching
@@ -56,47 +67,61 @@ class StateComparison:
         self._in_cluster = self._merged(self._cluster_differences())
 
     def differences(self, release: ManifestSet) -> list[StateDifference]:
-        """Return those of the manifests and of the cluster."""
+        """Return how the manifests of a release, and then the live cluster, differ from the earlier state."""
         if not release.objects:
             return self._in_cluster
         return self._merged([*self._release_differences(release), *self._in_cluster])
 
     def _release_differences(self, release: ManifestSet) -> Iterator[StateDifference]:
+        """Yield how each manifest differs from the earlier object of the same name, or that the manifest is new.
+
+        A new manifest gets no fix, because its object may not exist in the cluster to be deleted.
+        """
         documents = release.documents_by_id()
         for manifest in release.objects:
             is_embedded = isinstance(manifest, WORKLOAD_TYPES) and embedded_template_path(manifest) is not None
             if is_embedded or type(manifest) in self.matching.earlier.unknown_kinds:
                 continue
             if old := self._earlier.find(type(manifest), manifest.name, object_key(manifest)[0]):
-                yield from self._changed(old, manifest, documents.get(id(manifest)) or known_document(manifest, {}))
+                yield from self._changed_fields(
+                    old, manifest, documents.get(id(manifest)) or known_document(manifest, {})
+                )
             elif not self.matching.earlier.is_partial:
-                yield from (replace(difference, restoration=None) for difference in self._added(manifest))
+                yield from (replace(difference, restoration=None) for difference in self._added_object(manifest))
 
     def _cluster_differences(self) -> Iterator[StateDifference]:
+        """Yield the edited, new and deleted objects of the live cluster, and then changed node and pod counts."""
         new_nodes = []
         lost_nodes = []
-        old_names = self.matching.node_names
-        names = set(old_names.values())
+        # A CSINode or ResourceSlice that came or went with its node is no difference of its own.
+        matched_old_nodes = set(self.matching.node_names)
+        matched_new_nodes = set(self.matching.node_names.values())
         for old, new in self.matching.pairs():
             if isinstance(old or new, ObjectNames):
                 yield from self._lost_names(old, new)
             elif old and new:
-                yield from self._changed(old, new) if old != new else ()
+                if old != new:
+                    yield from self._changed_fields(old, new)
             elif isinstance(new, Node):
                 new_nodes.append(new)
             elif isinstance(old, Node):
                 lost_nodes.append(old)
-            elif new and (isinstance(new, Pod) or not node_of(new) or node_of(new) in names):
-                yield from self._added(new)
-            elif old and (not node_of(old) or node_of(old) in old_names):
-                yield from self._removed(old)
+            elif new and (isinstance(new, Pod) or not node_of(new) or node_of(new) in matched_new_nodes):
+                yield from self._added_object(new)
+            elif old and (not node_of(old) or node_of(old) in matched_old_nodes):
+                yield from self._removed_object(old)
         yield from self._resized_pools(lost_nodes, new_nodes)
-        yield from self._further_pods()
+        yield from self._grown_pod_counts()
 
-    def _field(self, owner: WorkloadKey, before: str, now: str, path: str = "", label: str = "") -> SuspectField:
+    def _evidence(self, owner: WorkloadKey, before: str, now: str, path: str = "", label: str = "") -> SuspectField:
+        """Describe a changed value, with the earlier state as its source. An empty path means the whole object."""
         return SuspectField(owner, path, label, now, before, self.matching.earlier.name)
 
-    def _changed(self, old: TopLevel, new: TopLevel, manifest: Any = None) -> Iterator[StateDifference]:
+    def _changed_fields(self, old: TopLevel, new: TopLevel, manifest: Any = None) -> Iterator[StateDifference]:
+        """Yield a difference for each edited field of an object, and for a node that has become unhealthy.
+
+        If `new` comes from the release, `manifest` is its JSON as the user wrote it, which the patches must fit.
+        """
         before, now = comparable_fields(old, new, self.matching)
         if isinstance(old, Node) and isinstance(new, Node):
             yield from self._unhealthy(old, new)
@@ -106,40 +131,50 @@ class StateComparison:
         source = self.matching.earlier.name
         for suspect in undone_differences(key_of(new), before, now, source, self._is_known, written, is_exact=True):
             field = suspect.evidence[0]
-            if manifest and field.path == REPLICAS and not field.now:  # an apply keeps the live count
+            if manifest and field.path == REPLICAS and not field.now:  # Applying the manifest keeps the live count.
                 continue
             yield StateDifference(
                 suspect.evidence,
-                restorations.of_fields(suspect, new),
+                restorations.restore_fields(suspect, new),
                 (Edit(new, suspect.operations),),
                 frees_capacity=field.path == REPLICAS and int(field.before or 1) > int(field.now or 1),
             )
 
     def _unhealthy(self, old: Node, new: Node) -> Iterator[StateDifference]:
-        if (problems := _problems(new)) and not _problems(old):
+        """Yield a difference if a healthy node has gained taints such as `not-ready`.
+
+        A trial undoes that by restoring the node's old conditions. A user has no such fix.
+        """
+        if (problems := _condition_taint_names(new)) and not _condition_taint_names(old):
             conditions = to_document(old).get("status", {}).get("conditions", [])
-            field = self._field(key_of(new), "healthy", problems, "/status/conditions", "the node")
+            field = self._evidence(key_of(new), "healthy", problems, "/status/conditions", "the node")
             yield StateDifference((field,), edits=(Edit(new, (add_op(conditions, "status", "conditions"),)),))
 
-    def _added(self, obj: TopLevel) -> Iterator[StateDifference]:
+    def _added_object(self, obj: TopLevel) -> Iterator[StateDifference]:
+        """Yield the difference for a new object, which a trial leaves out together with its pods.
+
+        New Namespaces and PVs are ignored: they block nothing, and other objects depend on them.
+        """
         if isinstance(obj, Namespace | PersistentVolume):
             return
         key = key_of(obj)
-        evidence = (self._field(key, "", PRESENT),)
+        evidence = (self._evidence(key, "", PRESENT),)
         pods = self._current.descendant_pods(key) if isinstance(obj, WORKLOAD_TYPES) else ()
-        restoration = restorations.of_added(evidence)
+        restoration = restorations.delete_new_object(evidence)
         yield StateDifference(
             evidence, restoration, added=(obj, *pods), frees_capacity=key.kind not in _RESTRICTING_KINDS
         )
 
-    def _removed(self, obj: TopLevel) -> Iterator[StateDifference]:
+    def _removed_object(self, obj: TopLevel) -> Iterator[StateDifference]:
+        """Yield the difference for a deleted object, which a trial brings back, unless the deletion is routine."""
         if isinstance(obj, Job | CronJob):
             return
         if isinstance(obj, PersistentVolume) and (reference := obj.spec.claim_ref):
             claim = self._current.find(PersistentVolumeClaim, reference.name, reference.namespace)
             if claim is None or (obj.status.phase == "Bound" and claim.spec.volume_name != obj.name):
-                return  # it went with its PVC
+                return  # The PV was deleted together with its PVC.
         if isinstance(obj, PersistentVolumeClaim) and not self._current.find(PersistentVolume, obj.spec.volume_name):
+            # The PVC's volume is gone too, so the PVC comes back unbound.
             obj = replace(
                 obj,
                 metadata=replace(obj.metadata, annotations={}),
@@ -147,64 +182,90 @@ class StateComparison:
                 status=PersistentVolumeClaim().status,
             )
         key = key_of(obj)
-        evidence = (self._field(key, PRESENT, ""),)
+        evidence = (self._evidence(key, PRESENT, ""),)
         obj = on_node(obj, self.matching.node_names.get(node_of(obj), ""))
-        restoration = restorations.of_removed(evidence, obj)
+        restoration = restorations.recreate_object(evidence, obj)
         yield StateDifference(evidence, restoration, removed=(obj,), frees_capacity=key.kind in _RESTRICTING_KINDS)
 
     def _lost_names(self, old: TopLevel | None, new: TopLevel | None) -> Iterator[StateDifference]:
+        """Yield a difference for each deleted object that snapshots record only by name, such as a ServiceAccount.
+
+        A missing name counts only if its kind was recorded this time. The sign of that is the object that every
+        namespace has, such as the ServiceAccount `default`.
+        """
         if not (isinstance(old, ObjectNames) and isinstance(new, ObjectNames)):
             return
         for reference in sorted(set(old.names).difference(new.names)):
             kind, _, name = reference.partition("/")
             if IN_EVERY_NAMESPACE.get(kind) in new.names:
-                field = self._field(WorkloadKey(kind, new.namespace, name), PRESENT, "")
+                field = self._evidence(WorkloadKey(kind, new.namespace, name), PRESENT, "")
                 yield StateDifference((field,), edits=(Edit(new, (add_op(reference, "names", "-"),)),))
 
     def _resized_pools(self, lost_nodes: Sequence[Node], new_nodes: Sequence[Node]) -> Iterator[StateDifference]:
+        """Yield one difference for the nodes that each pool has lost in a zone, and one for the nodes it has gained.
+
+        A lost node that a PV or a workload names is a difference of its own, because no new node can replace it.
+        """
         if not (lost_nodes or new_nodes):
             return
-        old_counts = Counter(map(pool_and_zone, self._earlier.nodes))
-        nodes_by_group = group_pairs((pool_and_zone(node), node) for node in self._current.nodes)
+        old_groups = _by_pool_and_zone(self._earlier.nodes)
+        current_groups = _by_pool_and_zone(self._current.nodes)
 
-        def evidence(nodes: Sequence[Node]) -> tuple[SuspectField, ...]:
-            pool, zone = group = pool_and_zone(nodes[0])
+        def count_evidence(nodes: Sequence[Node]) -> tuple[SuspectField, ...]:
+            """Return the old and new size of the nodes' common pool and zone, once for each node."""
+            pool, zone = pool_and_zone(nodes[0])
             label = "the node count" + (f" of {pool}" if pool else "") + (f" in {zone}" if zone else "")
-            counts = str(old_counts[group]), str(len(nodes_by_group.get(group, ())))
-            return tuple(self._field(key_of(node), *counts, label=label) for node in nodes)
+            old_count = len(old_groups.get((pool, zone), ()))
+            new_count = len(current_groups.get((pool, zone), ()))
+            return tuple(self._evidence(key_of(node), str(old_count), str(new_count), label=label) for node in nodes)
 
-        old_objects = group_pairs((node_of(obj), obj) for obj in self.matching.earlier.objects if _stays_on_node(obj))
-        for node in filter(self.matching.is_pinned, lost_nodes):
-            yield StateDifference((self._field(key_of(node), PRESENT, ""),), removed=tuple(old_objects[node.name]))
-        replaceable = (node for node in lost_nodes if not self.matching.is_pinned(node))
-        for group, nodes in group_pairs((pool_and_zone(node), node) for node in replaceable).items():
-            restoration = restorations.of_lost_nodes(evidence(nodes), nodes, nodes_by_group.get(group, ()))
-            removed = tuple(obj for node in nodes for obj in old_objects[node.name])
-            yield StateDifference(evidence(nodes), restoration, removed=removed)
-        for nodes in group_pairs((pool_and_zone(node), node) for node in new_nodes).values():
+        # A trial brings a node back with its CSINode, ResourceSlices, DaemonSet pods and static pods.
+        old_objects_by_node = group_pairs(
+            (node_of(obj), obj) for obj in self.matching.earlier.objects if not _is_movable_pod(obj)
+        )
+        replaceable_nodes = []
+        for node in lost_nodes:
+            if self.matching.is_pinned(node):
+                field = self._evidence(key_of(node), before=PRESENT, now="")
+                yield StateDifference((field,), removed=tuple(old_objects_by_node[node.name]))
+            else:
+                replaceable_nodes.append(node)
+        for group, nodes in _by_pool_and_zone(replaceable_nodes).items():
+            evidence = count_evidence(nodes)
+            restoration = restorations.replace_lost_nodes(evidence, nodes, current_groups.get(group, ()))
+            removed = tuple(obj for node in nodes for obj in old_objects_by_node[node.name])
+            yield StateDifference(evidence, restoration, removed=removed)
+        for nodes in _by_pool_and_zone(new_nodes).values():
             pods = self._current.pods_on(node.name for node in nodes)
-            yield StateDifference(evidence(nodes), added=(*nodes, *pods), frees_capacity=True)
+            yield StateDifference(count_evidence(nodes), added=(*nodes, *pods), frees_capacity=True)
 
-    def _further_pods(self) -> Iterator[StateDifference]:
-        """Count the pods of owners without a replica count in the input. Their names mean nothing."""
+    def _grown_pod_counts(self) -> Iterator[StateDifference]:
+        """Yield a difference for each Job, CronJob or unrecorded controller that runs more pods than before.
+
+        No `replicas` field shows such growth, and generated pod names cannot be paired, so the pods are counted. A
+        trial leaves out the newest pods.
+        """
         if not self.matching.covers(Pod) or self.matching.earlier.is_partial:
             return
-        old_counts = Counter(map(self._earlier.workload_of, filter(_is_counted, self._earlier.pods)))
-        counted = filter(_is_counted, self._current.pods)
-        for key, pods in group_pairs((self._current.workload_of(pod), pod) for pod in counted).items():
-            old, new = (store.ownership.workload(key) for store in (self._earlier, self._current))
-            is_compared = new and self.matching.covers(type(new)) and not isinstance(old, Job | CronJob)
-            if len(pods) > old_counts[key] and not is_compared:
+        old_counts = Counter(self._earlier.workload_of(pod) for pod in self._earlier.pods if _is_bound_replica(pod))
+        current_pods = filter(_is_bound_replica, self._current.pods)
+        for key, pods in group_pairs((self._current.workload_of(pod), pod) for pod in current_pods).items():
+            old = self._earlier.ownership.workload(key)
+            new = self._current.ownership.workload(key)
+            spec_shows_growth = new and self.matching.covers(type(new)) and not isinstance(old, Job | CronJob)
+            old_count = old_counts[key]
+            if len(pods) > old_count and not spec_shows_growth:
                 pods.sort(key=lambda pod: pod.metadata.creation_timestamp or "")
-                field = self._field(key, str(old_counts[key]), str(len(pods)), label=f"the pod count of {key}")
-                yield StateDifference((field,), added=tuple(pods[old_counts[key] :]))
+                field = self._evidence(key, str(old_count), str(len(pods)), label=f"the pod count of {key}")
+                yield StateDifference((field,), added=tuple(pods[old_count:]))
 
     def _merged(self, differences: Iterable[StateDifference]) -> list[StateDifference]:
-        groups = group_pairs((self._subject(difference), difference) for difference in differences)
-        return [_as_one(group) if group[1:] else group[0] for group in groups.values()]
+        """Merge the differences that are really one change, so that a trial undoes them together."""
+        groups = group_pairs((self._merge_key(difference), difference) for difference in differences)
+        return [_merge_group(group) if len(group) > 1 else group[0] for group in groups.values()]
 
-    def _subject(self, difference: StateDifference) -> Hashable:
-        """A manifest and its live object have the same subject, and so do the nodes of a pool."""
+    def _merge_key(self, difference: StateDifference) -> Hashable:
+        """Return a key that is equal for the same change in a manifest and its live object, or across a node pool."""
         field = difference.evidence[0]
         obj = difference.edits[0].target if difference.edits else (*difference.added, *difference.removed)[0]
         node = self._current.find(Node, node_of(obj))
@@ -213,28 +274,42 @@ class StateComparison:
         return field.owner.kind, pool_and_zone(node)[0], field.label, field.before, field.now
 
 
-def _as_one(group: Sequence[StateDifference]) -> StateDifference:
-    """Join differences. A manifest speaks for its live object."""
-    owners = [own[0] for own in group_pairs((member.evidence[0].owner, member) for member in group).values()]
-    parts: list[Suspect] = [member.restoration for member in owners if member.restoration]
+def _merge_group(group: Sequence[StateDifference]) -> StateDifference:
+    """Merge several occurrences of one change into a difference that undoes them all.
+
+    The evidence and the fix mention each object once. A manifest comes before its live object, so the manifest is the
+    one that the user is told to edit.
+    """
+    first_by_object: dict[WorkloadKey, StateDifference] = {}
+    for difference in group:
+        first_by_object.setdefault(difference.evidence[0].owner, difference)
+    reported = first_by_object.values()
+    fixes = [difference.restoration for difference in reported if difference.restoration]
     return StateDifference(
-        tuple(field for member in owners for field in member.evidence),
-        restorations.of_several(parts) if len(parts) == len(owners) else None,
-        tuple(edit for member in group for edit in member.edits),
-        tuple(obj for member in group for obj in member.added),
-        tuple(obj for member in group for obj in member.removed),
-        group[0].frees_capacity,
+        evidence=tuple(field for difference in reported for field in difference.evidence),
+        restoration=restorations.combine_across_nodes(fixes) if len(fixes) == len(reported) else None,
+        edits=tuple(edit for difference in group for edit in difference.edits),
+        added=tuple(obj for difference in group for obj in difference.added),
+        removed=tuple(obj for difference in group for obj in difference.removed),
+        frees_capacity=group[0].frees_capacity,
     )
 
 
-def _problems(node: Node) -> str:
+def _by_pool_and_zone(nodes: Iterable[Node]) -> dict[tuple[str | None, str | None], list[Node]]:
+    return group_pairs((pool_and_zone(node), node) for node in nodes)
+
+
+def _condition_taint_names(node: Node) -> str:
+    """Return a node's health problems as text, such as `disk-pressure, not-ready`. A cordon is not one."""
     keys = {taint.key for taint in node.spec.taints if taint.key.startswith(CONDITION_TAINTS)}
     return ", ".join(sorted({key.removeprefix(CONDITION_TAINTS) for key in keys} - {"unschedulable"}))
 
 
-def _stays_on_node(obj: TopLevel) -> bool:
-    return not isinstance(obj, Pod) or is_daemon_set_pod(obj) or is_static_pod(obj)
+def _is_movable_pod(obj: TopLevel) -> bool:
+    """Return whether an object is a pod that could run on another node, unlike a DaemonSet pod or a static pod."""
+    return isinstance(obj, Pod) and not is_daemon_set_pod(obj) and not is_static_pod(obj)
 
 
-def _is_counted(pod: Pod) -> bool:
+def _is_bound_replica(pod: Pod) -> bool:
+    """Return whether a pod has a node and was created by a controller. A static pod's owner is only its node."""
     return bool(pod.spec.node_name and pod.metadata.controller) and not is_static_pod(pod)

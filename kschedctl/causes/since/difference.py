@@ -1,4 +1,8 @@
-"""One thing that has changed since an earlier state."""
+"""One thing that has changed since an earlier state of the cluster, such as a new taint or a deleted PriorityClass.
+
+A difference can be undone in two ways. A trial simulation rewrites the objects directly, which works even for a node's
+status. A user needs a change that an API server accepts, and not every difference has one.
+"""
 
 from __future__ import annotations
 
@@ -17,15 +21,16 @@ class Edit(Struct, frozen=True, eq=False):
 
 
 class StateDifference(Struct, frozen=True, eq=False):
-    """A change, and how a trial undoes it. The same change on the nodes of one pool is a single difference.
+    """A change, and how to undo the change. The same change on the nodes of one pool is a single difference.
 
     Attributes:
-        evidence: The fields, with their old values.
-        restoration: The public change that undoes it, if there is one.
-        edits: The patches that undo it.
+        evidence: The changed fields, with their old and new values.
+        restoration: The fix with which a user can undo the change, if there is one.
+        edits: The patches with which a trial undoes the change.
         added: The new objects and manifests, which a trial leaves out.
-        removed: The objects that are gone, which a trial brings back.
-        frees_capacity: Whether undoing it takes capacity away, and so can hide that another undoing helps.
+        removed: The deleted objects, which a trial brings back.
+        frees_capacity: Whether the change probably helped pods, as a new node does. Such a change is tried last,
+            because undoing it can make a trial fail that would otherwise pass.
     """
 
     evidence: tuple[SuspectField, ...]

@@ -1,4 +1,11 @@
-"""The public changes that bring back an earlier value. A snapshot has only a part of most objects."""
+"""Build the fix with which a user can undo a change since an earlier snapshot.
+
+A new taint is undone by "Remove the taint ...", and a deleted PriorityClass by "Recreate ...". Each fix is a
+`Suspect`: an instruction, the changed fields as its evidence, and the edit itself.
+
+A function returns None if there is no safe fix. For example, a kubelet would overwrite an edit to its node's status,
+and a snapshot keeps too few fields of a Deployment to recreate it.
+"""
 
 from __future__ import annotations
 
@@ -32,13 +39,16 @@ _Evidence = tuple[SuspectField, ...]
 
 
 def restoration_of(culprits: Sequence[StateDifference], workload: WorkloadKey) -> Suspect | None:
-    """Return the edit that undoes all the differences that block a workload, if each has one."""
-    parts = [difference.restoration for difference in culprits if difference.restoration]
-    if len(parts) < len(culprits):
+    """Combine the fixes for all differences that block a workload, or return None if any difference has no fix.
+
+    Unless all fixes edit the workload itself, the text of each field edit names its object.
+    """
+    fixes = [difference.restoration for difference in culprits if difference.restoration]
+    if len(fixes) < len(culprits):
         return None
-    if all(part.evidence[0].owner == workload for part in parts):
-        return together(parts)
-    return together([naming_owner(part) if part.is_difference else part for part in parts])
+    if all(fix.evidence[0].owner == workload for fix in fixes):
+        return together(fixes)
+    return together([naming_owner(fix) if fix.is_difference else fix for fix in fixes])
 
 
 def is_reported(field: SuspectField) -> bool:
@@ -46,41 +56,51 @@ def is_reported(field: SuspectField) -> bool:
     return field.owner.kind in _REPORTED_BY_DRIVERS or field.path.startswith("/status")
 
 
-def of_fields(suspect: Suspect, obj: TopLevel) -> Suspect | None:
-    """Return the edit for changed fields, unless a node or a driver only reports them."""
+def restore_fields(suspect: Suspect, obj: TopLevel) -> Suspect | None:
+    """Turn the patch that undoes a change to an object into a fix, or return None if the field only states a fact."""
     field = suspect.evidence[0]
-    is_machine_fact = isinstance(obj, Node) and field.now and field.before and _MACHINE_LABEL.search(field.path)
-    if is_reported(field) or is_machine_fact:
+    if is_reported(field):
         return None
-    if isinstance(obj, Node) and not suspect.operations[1:] and (named := _node_change(suspect, obj)):
-        return replace(suspect, text=named[0], operations=(), changes=(named[1],))
-    return suspect
+    if not isinstance(obj, Node):
+        return suspect
+    if field.now and field.before and _MACHINE_LABEL.search(field.path):
+        return None
+    return _as_node_command(suspect, obj) if len(suspect.operations) == 1 else suspect
 
 
-def _node_change(suspect: Suspect, node: Node) -> tuple[str, Change] | None:
-    """Use the changes that kubectl has commands for, since list indexes do not outlast a snapshot."""
+def _as_node_command(suspect: Suspect, node: Node) -> Suspect:
+    """Express a node's one-operation patch as `kubectl uncordon`, `taint` or `label`, or return it unchanged.
+
+    A patch addresses a taint by its index, which may have shifted by the time that the user applies the fix.
+    """
     operation = suspect.operations[0]
+    change: Change
     match operation["op"], *split_pointer(operation["path"]):
         case "remove", "spec", "unschedulable":
-            return "Remove the cordon", Cordon(node.name, False)
+            text = "Remove the cordon"
+            change = Cordon(node.name, False)
         case "remove", "spec", "taints", index:
             taint = node.spec.taints[int(index)]
-            return f"Remove the taint {taint}", TaintNodes(node.name, taint, remove=True)
+            text = f"Remove the taint {taint}"
+            change = TaintNodes(node.name, taint, remove=True)
         case "add" | "replace", "metadata", "labels", key:
-            return f"Restore the label {key}={operation['value']}", LabelNodes(node.name, key, operation["value"])
-    return None
+            text = f"Restore the label {key}={operation['value']}"
+            change = LabelNodes(node.name, key, operation["value"])
+        case _:
+            return suspect
+    return replace(suspect, text=text, operations=(), changes=(change,))
 
 
-def of_several(parts: Sequence[Suspect]) -> Suspect:
-    """Join the same edit of several nodes."""
-    if not parts[1:]:
-        return parts[0]
-    names = format_names([part.evidence[0].owner.name for part in parts], 2)
-    return replace(together(parts), text=f"{parts[0].text} on {names}")
+def combine_across_nodes(fixes: Sequence[Suspect]) -> Suspect:
+    """Combine the same fix for several nodes into one, such as `Remove the cordon on n1 and n2`."""
+    if len(fixes) == 1:
+        return fixes[0]
+    names = format_names([fix.evidence[0].owner.name for fix in fixes], 2)
+    return replace(together(fixes), text=f"{fixes[0].text} on {names}")
 
 
-def of_added(evidence: _Evidence) -> Suspect | None:
-    """Return the deletion of a new object, if that is safe."""
+def delete_new_object(evidence: _Evidence) -> Suspect | None:
+    """Return the fix that deletes a new object, or None if deleting that kind could lose pods or data."""
     key = evidence[0].owner
     if key.kind not in _WITHOUT_DEPENDENTS:
         return None
@@ -88,8 +108,8 @@ def of_added(evidence: _Evidence) -> Suspect | None:
     return Suspect(f"Delete {key}", evidence, changes=(Delete(reference),), looks_meant=True)
 
 
-def of_removed(evidence: _Evidence, obj: TopLevel) -> Suspect | None:
-    """Return the creation of a deleted object, if a snapshot has all that it needs."""
+def recreate_object(evidence: _Evidence, obj: TopLevel) -> Suspect | None:
+    """Return the fix that recreates a deleted object, or None if snapshots do not keep all fields of that kind."""
     key = evidence[0].owner
     if key.kind not in _STORED_WHOLE:
         return None
@@ -98,8 +118,11 @@ def of_removed(evidence: _Evidence, obj: TopLevel) -> Suspect | None:
     return Suspect(f"Recreate {key}", evidence, changes=(AddObject(manifest),))
 
 
-def of_lost_nodes(evidence: _Evidence, nodes: Sequence[Node], remaining: Sequence[Node]) -> Suspect | None:
-    """Return the addition of as many nodes as a pool has lost in a zone. Only Karpenter can add its own."""
+def replace_lost_nodes(evidence: _Evidence, nodes: Sequence[Node], remaining: Sequence[Node]) -> Suspect | None:
+    """Return the fix that adds as many nodes as a pool has lost in a zone, or None if Karpenter manages the pool.
+
+    The new nodes copy one of the `remaining` nodes, or else one of the lost `nodes`.
+    """
     node = nodes[0]
     if NODE_POOL in node.metadata.labels:
         return None

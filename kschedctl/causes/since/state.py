@@ -1,4 +1,8 @@
-"""One state of a cluster, and whether another can be its past."""
+"""The objects of a cluster at one time, and checks that the input of `--since` really is this cluster's past.
+
+If a user passes a snapshot of staging while asking about production, or swaps the two files, every reported change is
+misleading. The two `evidence` functions detect these cases.
+"""
 
 from __future__ import annotations
 
@@ -26,9 +30,9 @@ class RecordedState(Struct, frozen=True, dict=True):
 
     Attributes:
         name: The input's name in messages.
-        objects: Its objects.
-        headers: Its origin.
-        unknown_kinds: The kinds that it does not cover, although the cluster may have had such objects.
+        objects: The objects in the input.
+        headers: Where, when and how the input was recorded.
+        unknown_kinds: The kinds that were not recorded, although the cluster may have had such objects.
     """
 
     name: str
@@ -38,47 +42,85 @@ class RecordedState(Struct, frozen=True, dict=True):
 
     @cached_property
     def store(self) -> Store:
-        """Its objects, indexed."""
+        """The objects, indexed for lookups."""
         return Store(self.objects)
 
     @cached_property
     def is_partial(self) -> bool:
-        """Whether an object that it lacks may have existed."""
+        """Whether only some of the cluster was recorded, so that a missing object may still have existed."""
         return any(note.code in PARTIAL_INPUT for header in self.headers for note in header.notes)
 
     @cached_property
     def limiting_release(self) -> ReleaseNumber | None:
-        """The release that wrote it, if that stored fewer fields than this one."""
+        """The oldest kschedctl version that wrote the input, if that version stored fewer fields than this one.
+
+        A comparison must ignore the other fields, or they would all look new.
+        """
         kinds = set(map(type, self.objects))
         release = min(filter(None, (writer_release(header, kinds) for header in self.headers)), default=None)
         return release if release and stored_less(release) else None
 
 
 def other_cluster_evidence(earlier: RecordedState, current: RecordedState) -> str:
-    """Say what shows that two states are of different clusters. A tunnel can change the server's address."""
-    states = (earlier, current)
-    if len({any(header.redacted for header in state.headers) for state in states}) > 1:
+    """Return a clause that says why two states seem to be of different clusters, or an empty string.
+
+    The most reliable sign that both states have decides: UIDs, then the server's address, which a tunnel can change,
+    and then names.
+    """
+    if _is_redacted(earlier) != _is_redacted(current):
         return "only one of the two is redacted"
-    old_uids, uids = ({obj.metadata.uid for obj in state.store.all(Namespace)} - {""} for state in states)
-    if old_uids and uids:
-        return "no namespace has the same UID" if old_uids.isdisjoint(uids) else ""
-    old_objects, objects = (
-        [obj for kind in (Node, *WORKLOAD_TYPES) for obj in state.store.all(kind)] for state in states
-    )
-    if ({obj.metadata.uid for obj in old_objects} - {""}) & {obj.metadata.uid for obj in objects}:
+
+    old_namespace_uids = _uids(earlier.store.all(Namespace))
+    new_namespace_uids = _uids(current.store.all(Namespace))
+    if old_namespace_uids and new_namespace_uids:
+        return "no namespace has the same UID" if old_namespace_uids.isdisjoint(new_namespace_uids) else ""
+
+    old_objects = _nodes_and_workloads(earlier)
+    new_objects = _nodes_and_workloads(current)
+    if _uids(old_objects) & _uids(new_objects):
         return ""
-    old_servers, servers = ({header.origin.server for header in state.headers} - {""} for state in states)
-    if old_servers and servers:
-        return f"it was taken from {min(old_servers)}" if old_servers.isdisjoint(servers) else ""
-    have_workloads = all(any(state.store.has_any(kind) for kind in WORKLOAD_TYPES) for state in states)
-    is_disjoint = set(map(key_of, old_objects)).isdisjoint(map(key_of, objects))
-    return "no node or workload has the same name" if have_workloads and is_disjoint else ""
+
+    old_servers = {header.origin.server for header in earlier.headers} - {""}
+    new_servers = {header.origin.server for header in current.headers} - {""}
+    if old_servers and new_servers:
+        return f"it was taken from {min(old_servers)}" if old_servers.isdisjoint(new_servers) else ""
+
+    # Node names alone prove nothing, because all nodes may have been replaced.
+    both_have_workloads = _has_workloads(earlier) and _has_workloads(current)
+    share_no_name = set(map(key_of, old_objects)).isdisjoint(map(key_of, new_objects))
+    return "no node or workload has the same name" if both_have_workloads and share_no_name else ""
 
 
 def newer_evidence(earlier: RecordedState, current: RecordedState) -> str:
-    """Give both times if the state that should be earlier is not."""
-    old_time, is_old_known, _ = input_time(earlier.objects, earlier.headers)
-    time, is_known, _ = input_time(current.objects, current.headers)
-    if not (is_old_known and is_known and old_time and time and old_time > time):
-        return ""
-    return " after ".join(f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%SZ}" for seconds in (old_time, time))
+    """Return `TIME after TIME` if the supposedly earlier state is known to be the newer one, or an empty string."""
+    earlier_time = _known_time(earlier)
+    current_time = _known_time(current)
+    if earlier_time and current_time and earlier_time > current_time:
+        return f"{_timestamp(earlier_time)} after {_timestamp(current_time)}"
+    return ""
+
+
+def _known_time(state: RecordedState) -> float | None:
+    """Return when a state was recorded, in seconds since the epoch, or None if that can only be estimated."""
+    seconds, is_known, _ = input_time(state.objects, state.headers)
+    return seconds if is_known else None
+
+
+def _timestamp(seconds: float) -> str:
+    return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%SZ}"
+
+
+def _is_redacted(state: RecordedState) -> bool:
+    return any(header.redacted for header in state.headers)
+
+
+def _uids(objects: Sequence[TopLevel]) -> set[str]:
+    return {obj.metadata.uid for obj in objects if obj.metadata.uid}
+
+
+def _nodes_and_workloads(state: RecordedState) -> list[TopLevel]:
+    return [obj for kind in (Node, *WORKLOAD_TYPES) for obj in state.store.all(kind)]
+
+
+def _has_workloads(state: RecordedState) -> bool:
+    return any(state.store.has_any(kind) for kind in WORKLOAD_TYPES)
