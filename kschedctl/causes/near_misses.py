@@ -49,7 +49,7 @@ _WRONG_UNIT_FACTORS: Final = {"": 4, "G": 8, "Gi": 8}
 The factor for memory is higher, because a wrong guess would get the pod killed.
 """
 
-ValuesByKey = Mapping[str, set[str]]
+_ValuesByKey = Mapping[str, set[str]]
 
 
 class Vocabulary:
@@ -60,26 +60,26 @@ class Vocabulary:
         self._added = added
 
     @cached_property
-    def node_labels(self) -> ValuesByKey:
+    def node_labels(self) -> _ValuesByKey:
         """The values of each node label."""
         return _by_key(item for node in self._session.cluster.nodes.objects for item in node.metadata.labels.items())
 
     @cached_property
-    def taints(self) -> ValuesByKey:
+    def taints(self) -> _ValuesByKey:
         """The values of each taint."""
         return _by_key(
             (taint.key, taint.value) for node in self._session.cluster.nodes.objects for taint in node.spec.taints
         )
 
     @cached_property
-    def volume_labels(self) -> ValuesByKey:
+    def volume_labels(self) -> _ValuesByKey:
         """The values of each label of PersistentVolumes."""
         volumes = list(self._session.cluster.objects.all(PersistentVolume).values())
         volumes += [obj for obj in self._added if isinstance(obj, PersistentVolume)]
         return _by_key(label for volume in volumes for label in volume.metadata.labels.items())
 
     @cached_property
-    def pod_and_namespace_labels(self) -> ValuesByKey:
+    def pod_and_namespace_labels(self) -> _ValuesByKey:
         """The values of each label of pods and namespaces, and of the added objects and their pod templates."""
         cluster = self._session.cluster
         pod_classes = cluster.pods.classes  # One pod stands for all equivalent pods.
@@ -150,7 +150,7 @@ class Vocabulary:
         )
 
 
-def _by_key(items: Iterable[tuple[str, str]]) -> ValuesByKey:
+def _by_key(items: Iterable[tuple[str, str]]) -> _ValuesByKey:
     """Collect the distinct values of each key from `(key, value)` pairs."""
     values: dict[str, set[str]] = {}
     for key, value in items:
@@ -198,7 +198,7 @@ class _TypoFinder(Struct, frozen=True):
             if corrected:
                 subject = f"{_section(path)} key" if field == "key" else f"{field} from"
                 yield self._correction(f"Change {subject} {value} to {corrected}", path, value, corrected)
-        elif field in ("value", "values") and getattr(parent, "key", ""):
+        elif field in ("value", "values") and getattr(parent, "key", None):
             yield from self._check_rule_value(value, parent, path)
         else:
             existing_names = self.vocabulary.names(field, self.owner.namespace, self.owner.name)
@@ -273,7 +273,7 @@ class _TypoFinder(Struct, frozen=True):
             text = f"Change the {resource} {first_field.removesuffix('s')} from {written} to {corrected}"
             yield Suspect(text, (evidence,), tuple(operations))
 
-    def _selectable_at(self, path: Tokens) -> ValuesByKey:
+    def _selectable_at(self, path: Tokens) -> _ValuesByKey:
         """Return the existing taints or labels that the toleration or selector at `path` is matched against."""
         if "tolerations" in path:
             return self.vocabulary.taints

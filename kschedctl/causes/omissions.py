@@ -1,4 +1,9 @@
-"""Detect a pod that is rejected only because the input omits what every real cluster has."""
+"""Detect a pod that is rejected only because the input omits what every real cluster has.
+
+A handwritten Node without `status.allocatable.pods` rejects every pod with "Too many pods". Advice to add nodes would
+mislead: the user has to complete the input. The same goes for a Namespace that is missing although its pods are in the
+input.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +22,6 @@ from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
 _FieldPath = tuple[str, str, str]
-_RESOURCES: Final = ("cpu", "memory", "ephemeral-storage")
 _MAX_NODES: Final = 5
 
 
@@ -70,18 +74,20 @@ class MissingNodeField(InputOmission, frozen=True, kw_only=True):
 
 
 def input_omission(attempt: FailedAttempt) -> InputOmission | None:
-    """Return the cause if it is in the input and not in the cluster."""
+    """Return the omission in the input that explains a failed scheduling attempt, or None if there is none."""
     return _missing_node_field(attempt) or _missing_namespace(attempt)
 
 
 def _missing_namespace(attempt: FailedAttempt) -> MissingNamespaceObject | None:
-    terms = attempt.decision.pod.pod_class.terms.required if attempt.main.cause.code == CauseCode.POD_AFFINITY else ()
-    for term in terms:
+    """Return the cause if a pod affinity matches pods by label, but the input lacks their Namespace object."""
+    if attempt.main.cause.code != CauseCode.POD_AFFINITY:
+        return None
+    for term in attempt.decision.pod.pod_class.terms.required:
         if term.namespace_selector.matches_nothing or term.namespace_selector.matches_everything:
-            continue
+            continue  # The labels of a Namespace make no difference to this term.
         records = attempt.pods_on(attempt.nodes)
-        namespaces = {record.namespace for record in records if term.selector.matches(record.pod.labels)}
-        for name in sorted(namespaces.difference(term.namespaces)):
+        namespaces_with_match = {record.namespace for record in records if term.selector.matches(record.pod.labels)}
+        for name in sorted(namespaces_with_match.difference(term.namespaces)):
             if attempt.cluster.objects.find(Namespace, name) is None:
                 owner = NamedObject(kind="Namespace", name=name)
                 return MissingNamespaceObject(code="MissingNamespaceObject", owner=owner, namespace=name)
@@ -89,7 +95,10 @@ def _missing_namespace(attempt: FailedAttempt) -> MissingNamespaceObject | None:
 
 
 def _missing_node_field(attempt: FailedAttempt) -> MissingNodeField | None:
-    """Return the cause if omitted fields are all that keeps the pod off some node."""
+    """Return the cause if omitted fields are all that keeps the pod off some node.
+
+    The cause names the first such node, and the others that lack exactly the same fields.
+    """
     paths_by_node: dict[str, set[_FieldPath]] = {}
     rejected_otherwise: set[str] = set()
     for reason in attempt.reasons:
@@ -97,7 +106,7 @@ def _missing_node_field(attempt: FailedAttempt) -> MissingNodeField | None:
             rejected_otherwise.update(reason.nodes)
             continue
         for name in reason.nodes:
-            if _lacks(attempt.node(name), path):
+            if _is_omitted(attempt.node(name), path):
                 paths_by_node.setdefault(name, set()).add(path)
             else:
                 rejected_otherwise.add(name)
@@ -109,6 +118,7 @@ def _missing_node_field(attempt: FailedAttempt) -> MissingNodeField | None:
 
 
 def _field_behind(cause: Cause) -> _FieldPath | None:
+    """Return the path of the Node field whose absence could explain a filter's rejection, or None."""
     if cause.code == CauseCode.TOO_MANY_PODS:
         return "status", "allocatable", "pods"
     if cause.code == CauseCode.INSUFFICIENT_RESOURCE:
@@ -116,13 +126,16 @@ def _field_behind(cause: Cause) -> _FieldPath | None:
     return ("metadata", "labels", HOSTNAME) if cause.key == HOSTNAME else None
 
 
-def _lacks(node: Node, path: _FieldPath) -> bool:
+def _is_omitted(node: Node, path: _FieldPath) -> bool:
+    """Return whether a Node lacks a label or an allocatable resource that its kubelet would certainly have set."""
     key = path[2]
-    if key not in (HOSTNAME, "pods", *_RESOURCES) and not (
-        key in node.status.capacity and node.metadata.is_handwritten
-    ):
-        return False  # most nodes do not have an extended resource
-    # A real node can lose its label, and a virtual one reports no local storage.
-    if key in (HOSTNAME, "ephemeral-storage") and not node.metadata.is_handwritten:
-        return False
-    return key not in (node.metadata.labels if key == HOSTNAME else default_node(node).status.allocatable)
+    is_handwritten = node.metadata.is_handwritten
+    if key == HOSTNAME:  # A real node can lose this label, and that is a fault of the cluster.
+        return is_handwritten and key not in node.metadata.labels
+    if key in ("cpu", "memory", "pods"):
+        is_expected = True
+    elif key == "ephemeral-storage":  # A real virtual node reports no local storage.
+        is_expected = is_handwritten
+    else:  # Most nodes do not have a given extended resource.
+        is_expected = is_handwritten and key in node.status.capacity
+    return is_expected and key not in default_node(node).status.allocatable

@@ -1,10 +1,20 @@
-"""Old pods that keep a rollout from continuing: those that are in the way, and those that stay pending."""
+"""Explain a pending pod by the pods of its workload's old revision.
+
+Old pods can be in the way. A Deployment with one pod on each of three nodes and a required anti-affinity has no node
+for a fourth pod, and with `maxUnavailable: 0` it deletes no old pod first. `with_old_pods` detects that.
+
+The pending pod can also be the old one, whose template has since been corrected. `old_revision` detects that for a
+StatefulSet, and `with_old_template` for a Deployment.
+
+Each finding is verified by scheduling a pod again. `facts.pod` is the pending pod. A `Remark` adds a fact to its
+cause, and the remark's `reason`, if set, becomes the headline.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -40,7 +50,7 @@ class OldRevision(BlockCause, frozen=True, kw_only=True):
         pod: The pod.
         stateful_set: The name of its StatefulSet.
         node: Where its replacement fits.
-        is_outdated: Whether the question changes the template.
+        is_outdated: Whether the new template is only simulated, so that the user still has to apply it.
         symptom: What stops the pod with its old spec.
     """
 
@@ -69,7 +79,8 @@ class OldRevision(BlockCause, frozen=True, kw_only=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        return f"Delete pod {self.pod.namespace}/{self.pod.name}" + " after applying the template" * self.is_outdated
+        deletion = f"Delete pod {self.pod.namespace}/{self.pod.name}"
+        return f"{deletion} after applying the template" if self.is_outdated else deletion
 
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""
@@ -85,26 +96,34 @@ class OldRevision(BlockCause, frozen=True, kw_only=True):
 
 
 def old_revision(facts: PodFacts) -> OldRevision | None:
-    """Detect a pending pod that its StatefulSet does not replace."""
+    """Return the cause if a pending StatefulSet pod would fit once it is deleted and recreated, or else None.
+
+    The controller waits for the old pod to become ready, so correcting the template alone does not help.
+    """
     session = facts.session
     pod = facts.pod.pod
-    owner = facts.pod.pod.metadata.controller
+    owner = pod.metadata.controller
     if owner is None or owner.kind != "StatefulSet" or pod.node_name:
         return None
     stateful_set = session.cluster.objects.find(StatefulSet, owner.name, pod.namespace)
+    existing = session.find(pod.namespace, pod.name)
+    if stateful_set is None or existing is None or existing.pod.node_name:
+        return None
+    update_revision = stateful_set.status.update_revision
+    has_update_revision = update_revision != "" and pod.labels.get(REVISION_LABEL, "") == update_revision
+    if has_update_revision and not facts.is_outdated:
+        return None
     ordinal = pod_ordinal(pod.name)
-    if stateful_set is None or (existing := session.find(pod.namespace, pod.name)) is None or existing.pod.node_name:
+    if not (uses_on_delete_strategy(stateful_set) or is_deleted_by_update(stateful_set, ordinal)):
+        return None  # Below the partition, the replacement would get the old template again.
+    replacement = expand_stateful_set(stateful_set, [ordinal]).pods[0]
+    node = _selected_node(session, replacement)
+    if node is None:
         return None
-    is_current = pod.labels.get(REVISION_LABEL, "") == stateful_set.status.update_revision != ""
-    is_updated = uses_on_delete_strategy(stateful_set) or is_deleted_by_update(stateful_set, ordinal)
-    if (is_current and not facts.is_outdated) or not is_updated:
-        return None
-    if (node := _selected_node(session, expand_stateful_set(stateful_set, [ordinal]).pods[0])) is None:
-        return None
-    target = NamedObject(kind="Pod", namespace=pod.namespace, name=pod.name)
+    pod_reference = NamedObject(kind="Pod", namespace=pod.namespace, name=pod.name)
     return OldRevision(
-        owner=target,
-        pod=target,
+        owner=pod_reference,
+        pod=pod_reference,
         stateful_set=owner.name,
         node=node,
         is_outdated=facts.is_outdated,
@@ -113,7 +132,7 @@ def old_revision(facts: PodFacts) -> OldRevision | None:
 
 
 def with_old_template(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Say that a Deployment's pod is from an old template, if the present one does not share its problem."""
+    """Add a remark if the pod is from a Deployment's old template, and a pod from the current template would fit."""
     pod = facts.pod.pod.source
     deployment = superseding_deployment(pod, facts.ownership.workload) if pod else None
     if deployment is None or _selected_node(facts.session, expand_deployment(deployment, (), 1).pods[0]) is None:
@@ -143,47 +162,64 @@ class OldPods(Remark, frozen=True, kw_only=True):
     max_unavailable: int | None
 
 
+class _BlockingPods(NamedTuple):
+    """Old `pods` of a `workload`, and the `node` that the new pod gets without them."""
+
+    workload: WorkloadKey
+    pods: list[PodRecord]
+    node: str
+
+
 def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Name the old-revision pods without which the pod fits, verified by scheduling it again."""
-    if facts.main.too_large or facts.main.excludes_nodes or not (blocking := _in_the_way(facts)):
+    """Add remarks that name the old pods in a new pod's way, and say what the update strategy does about them.
+
+    The cause is returned unchanged if removing old pods does not help, or if the rollout may remove old pods and is
+    stuck all the same.
+    """
+    if facts.main.too_large or facts.main.excludes_nodes:
+        return cause  # The pod would not fit on empty nodes either.
+    blocking = _blocking_old_pods(facts)
+    if blocking is None:
         return cause
-    key, pods, node = blocking
-    workload = facts.ownership.workload(key)
-    names = sorted(record.name for record in pods)
+    workload = facts.ownership.workload(blocking.workload)
     max_surge, max_unavailable = _surge_limits(workload)
-    are_terminating = all(record.pod.is_terminating for record in pods)
+    are_terminating = all(record.pod.is_terminating for record in blocking.pods)
     if facts.is_settled and (are_terminating or max_unavailable):
-        return cause  # the rollout has removed what it may
-    if max_unavailable and not are_terminating and _is_rollout_stuck(facts, key):
+        return cause  # The simulated rollout has already removed all pods that it may.
+    if max_unavailable and not are_terminating and _is_rollout_stuck(facts, blocking.workload):
         return cause
-    subject = f"old pods {listed(names, 2)} are" if pods[1:] else f"old pod {names[0]} is"
+
+    names = sorted(record.name for record in blocking.pods)
+    subject = f"old pods {listed(names, 2)} are" if len(names) > 1 else f"old pod {names[0]} is"
     old_pods = OldPods(
         "OldPods",
-        f"the {'new' if max_surge == 0 else 'surge'} pod fits on {node} once {subject} gone",
+        f"the {'new' if max_surge == 0 else 'surge'} pod fits on {blocking.node} once {subject} gone",
         settings=(Setting(path="/spec/strategy"),),
         is_detail=True,
-        workload=key,
+        workload=blocking.workload,
         pods=names,
-        node=node,
+        node=blocking.node,
         are_terminating=are_terminating,
         replicas=None if workload is None else replica_count(workload),
         max_surge=max_surge,
         max_unavailable=max_unavailable,
     )
     strategy = _strategy_remark(old_pods, workload, is_simulated=_pod_exists(facts))
-    if _outlasts_rollout(cause):
+    if _outlasts_rollout(cause):  # The strategy is not the real cause, so its words are dropped.
         return cause.with_remarks(old_pods, replace(strategy, text="", hint=""))
-    return cause.with_remarks(_with_reason(strategy, old_pods, facts), old_pods)
+    return cause.with_remarks(_with_headline(strategy, old_pods, facts), old_pods)
 
 
 def _pod_exists(facts: PodFacts) -> bool:
+    """Return whether the pending pod is in the cluster, and was not just built from a template to be evaluated."""
     return facts.session.find(facts.pod.namespace, facts.pod.name) is not None
 
 
 def _is_rollout_stuck(facts: PodFacts, key: WorkloadKey) -> bool:
-    """Return whether a simulation shows that the pod's rollout does not end.
+    """Return whether a simulation shows that the workload's rollout never finishes.
 
-    The rollout of an update was simulated before, and its pod meets old pods only if that got stuck.
+    For an existing pod, the rollout is simulated now. For a manifest that updates the workload, the rollout was
+    simulated earlier, and old pods remain only if it got stuck.
     """
     from kschedctl.whatif.stalled_rollouts import rollout_ends  # slow to import
 
@@ -195,8 +231,8 @@ def _outlasts_rollout(cause: BlockCause) -> bool:
     return any(remark.code in ("LastingShortage", "TooFewNodes") for remark in cause.details())
 
 
-def _with_reason(remark: Remark, old: OldPods, facts: PodFacts) -> Remark:
-    """Say in the headline what the old pods take from the new one."""
+def _with_headline(remark: Remark, old: OldPods, facts: PodFacts) -> Remark:
+    """Return the remark with a headline that says what the old pods take from the new one, such as a host port."""
     cause = facts.main.cause
     if old.are_terminating:
         return replace(remark, reason=f"it waits for its old pod {old.pods[0]} to finish terminating")
@@ -221,6 +257,7 @@ def _with_reason(remark: Remark, old: OldPods, facts: PodFacts) -> Remark:
 
 
 def _no_removal_text(workload: Workload | None) -> str:
+    """Explain an effective maxUnavailable of 0, which may be a percentage, by default 25%, that rounds down."""
     strategy = workload.spec.strategy if isinstance(workload, Deployment) else None
     written = strategy.rolling_update.max_unavailable if strategy and strategy.rolling_update else None
     value = "0" if written in (0, "0%") else f"{written or '25%'} and rounds down to 0"
@@ -228,7 +265,11 @@ def _no_removal_text(workload: Workload | None) -> str:
 
 
 def _strategy_remark(old: OldPods, workload: Workload | None, *, is_simulated: bool) -> Remark:
-    """Say what the workload's update strategy does about its old pods."""
+    """Return a remark that advises waiting if the old pods will go anyway, or else blames the update strategy.
+
+    In the second case, the remark may offer a strategy that deletes old pods first. `is_simulated` says that a
+    simulation has checked the rollout, so that the remark can promise that it completes.
+    """
     target = f"{old.workload.kind.lower()}/{old.workload.name}"
     watch = (kubectl_command("rollout", "status", target, namespace=old.workload.namespace),)
     if old.are_terminating:
@@ -242,7 +283,7 @@ def _strategy_remark(old: OldPods, workload: Workload | None, *, is_simulated: b
         return Remark("Strategy", text, "Wait for the rollout to finish", commands=watch)
     text = _no_removal_text(workload) if old.max_unavailable == 0 else ""
     if old.workload.kind == "Deployment" and len(old.pods) == 1:
-        return Remark("Strategy", text)  # the search tries that strategy for every stuck Deployment
+        return Remark("Strategy", text)  # The fix search already tries maxUnavailable: 1 for every Deployment.
     step = CandidateStep(
         FixKind.ROLLOUT,
         f"Set maxSurge: 0 and maxUnavailable: {len(old.pods)}",
@@ -262,6 +303,7 @@ def without_surge(workload: Reference, max_unavailable: int = 1) -> ObjectPatch:
 
 
 def _surge_limits(workload: Workload | None) -> tuple[int | None, int | None]:
+    """Return a Deployment's maxSurge and maxUnavailable as numbers of pods. Both are None for other kinds."""
     from kschedctl.simulation.controllers.deployment import resolve_fenceposts  # `explain` needs no other controller
 
     if not isinstance(workload, Deployment):
@@ -271,55 +313,73 @@ def _surge_limits(workload: Workload | None) -> tuple[int | None, int | None]:
     return (0, replicas) if strategy and strategy.type == "Recreate" else resolve_fenceposts(workload, replicas)
 
 
-def _in_the_way(facts: PodFacts) -> tuple[WorkloadKey, list[PodRecord], str] | None:
-    """Return the workload, a small set of its old pods that is enough, and the node. Prefer terminating pods."""
+def _blocking_old_pods(facts: PodFacts) -> _BlockingPods | None:
+    """Find a few old pods of the same Deployment or DaemonSet without which the pending pod fits, or return None."""
     pod = facts.pod.pod.source
-    if pod is None or (owner := pod.metadata.controller) is None or owner.kind not in ("ReplicaSet", "DaemonSet"):
+    controller = pod.metadata.controller if pod else None
+    if pod is None or controller is None or controller.kind not in ("ReplicaSet", "DaemonSet"):
         return None
-    key = next(
-        (owner for owner in facts.ownership.owner_chain(pod) if owner.kind in ("Deployment", "DaemonSet")), None
-    )
-    if key is None or not (pods := _old_pods(facts, pod, key)) or (node := node_without(facts, pods)) is None:
+    owners = facts.ownership.owner_chain(pod)
+    key = next((owner for owner in owners if owner.kind in ("Deployment", "DaemonSet")), None)
+    if key is None:
         return None
-    on_node = [record for record in pods if record.pod.node_name == node]
-    singles = ([record] for record in (on_node or pods)[:_MAX_SINGLE_TRIALS])
-    for subset in ([record for record in pods if record.pod.is_terminating], *singles, on_node):
-        if 0 < len(subset) < len(pods) and (other_node := node_without(facts, subset)) is not None:
-            return key, subset, other_node
-    return key, pods, node
+    old_pods = _old_pods(facts, pod, key)
+    node = _selected_node_without(facts, old_pods) if old_pods else None
+    if node is None:
+        return None
+
+    # Removing all old pods helps, so fewer are tried. Terminating pods come first, because they go anyway.
+    terminating = [record for record in old_pods if record.pod.is_terminating]
+    on_node = [record for record in old_pods if record.pod.node_name == node]
+    single_pods = [[record] for record in (on_node or old_pods)[:_MAX_SINGLE_TRIALS]]
+    for subset in (terminating, *single_pods, on_node):
+        if 0 < len(subset) < len(old_pods):
+            subset_node = _selected_node_without(facts, subset)
+            if subset_node is not None:
+                return _BlockingPods(key, subset, subset_node)
+    return _BlockingPods(key, old_pods, node)
 
 
 def _revision(pod: Pod) -> tuple[str, str]:
+    """Return a key that is equal for pods from the same template: the controller's name and the revision label."""
     owner = pod.metadata.controller
     return owner.name if owner else "", pod.metadata.labels.get(REVISION_LABEL, "")
 
 
 def _old_pods(facts: PodFacts, pod: Pod, key: WorkloadKey) -> list[PodRecord]:
-    """List the workload's bound pods from earlier revisions than `pod`."""
-    table = facts.session.cluster.pods
+    """Return the bound pods of the workload `key` that are from earlier revisions than the pending `pod`."""
+    siblings = list(_sibling_pods(facts, pod.namespace, key))
+    of_other_revisions = [record for record, sibling in siblings if _revision(sibling) != _revision(pod)]
+    if facts.is_extra_replica and len(of_other_revisions) == len(siblings):
+        return []  # Only the hypothetical extra replica differs, so no rollout is under way.
+    node_row_by_pod = facts.session.cluster.pods.node
+    bound = [record for record in of_other_revisions if node_row_by_pod[record.id] >= 0]
+
+    # The other revisions are older if the pod has its Deployment's current template. Otherwise, pod ages decide.
     ownership = facts.ownership
-    groups = table.classes.groups.in_namespaces(pod.namespace.__eq__)
-    siblings = [
-        (record, _revision(source) != _revision(pod))
-        for record in map(
-            table.records.__getitem__, groups[table.classes.group[table.pod_class]].nonzero()[0].tolist()
-        )
-        if record is not facts.pod
-        if (source := record.pod.source) is not None and key in ownership.owner_chain(source)
-    ]
-    if facts.is_extra_replica and all(differs for _, differs in siblings):
-        return []  # the workload is not being rolled out
-    others = [record for record, differs in siblings if differs and table.node[record.id] >= 0]
     workload = ownership.workload(key)
     replica_set = ownership.workload(ownership.owner_chain(pod)[0])
     if isinstance(workload, Deployment) and isinstance(replica_set, ReplicaSet):
-        return others if is_same_template(workload.spec.template, replica_set.spec.template) else []
+        return bound if is_same_template(workload.spec.template, replica_set.spec.template) else []
     created = pod.metadata.creation_timestamp
-    return [record for record in others if not created or (record.pod.metadata.creation_timestamp or "") <= created]
+    return [record for record in bound if not created or (record.pod.metadata.creation_timestamp or "") <= created]
 
 
-def node_without(facts: PodFacts, records: Sequence[PodRecord]) -> str | None:
-    """Return the node that the pod would get without some other pods."""
+def _sibling_pods(facts: PodFacts, namespace: str, key: WorkloadKey) -> Iterator[tuple[PodRecord, Pod]]:
+    """Yield the scheduler's record and the Pod object of each pod of a workload, except the pending pod."""
+    table = facts.session.cluster.pods
+    # Array lookups narrow a large cluster's pods to one namespace before any owner is traced.
+    is_group_in_namespace = table.classes.groups.in_namespaces(lambda name: name == namespace)
+    group_by_pod = table.classes.group[table.pod_class]
+    for pod_id in is_group_in_namespace[group_by_pod].nonzero()[0].tolist():
+        record = table.records[pod_id]
+        pod = record.pod.source
+        if record is not facts.pod and pod is not None and key in facts.ownership.owner_chain(pod):
+            yield record, pod
+
+
+def _selected_node_without(facts: PodFacts, records: Sequence[PodRecord]) -> str | None:
+    """Return the node that the pending pod would get without some other pods, or None. The removal is undone."""
     with facts.session.cluster.fork():
         for record in records:
             remove_existing_pod(facts.session, record)
@@ -327,5 +387,6 @@ def node_without(facts: PodFacts, records: Sequence[PodRecord]) -> str | None:
 
 
 def _selected_node(session: Session, pod: Pod | PodRecord) -> str | None:
+    """Return the node that the scheduler would choose for a pod, without binding it, or None if it is rejected."""
     with evaluate_pod(session, pod) as decision:
         return decision.selected_node if isinstance(decision, Decision) else None

@@ -305,7 +305,7 @@ class _NodeDevices:
                 yield replace(first, via=tuple(mismatch.has for mismatch in others if mismatch.has))
 
     def _matches(self, expression: str, driver: str, device: Device) -> bool:
-        """Return whether a CEL expression accepts a device. An expression that is not supported counts as accepting."""
+        """Return whether a CEL expression accepts a device. An unsupported expression counts as accepting."""
         capacity = {name: parse_quantity(entry.value) for name, entry in device.capacity.items()}
         values = DeviceSelectorInput(driver, device.attributes, capacity, device.allow_multiple_allocations)
         try:

@@ -1,7 +1,11 @@
-"""Put both sides of the closest comparison into the headline, if they say more than the filter's reason.
+"""Put both sides of the likeliest mismatch into the headline, if they say more than the scheduler's reason.
 
-A filter reports that no node has devices or a matching PV. The comparison knows that a selector asks for `a10O`, and
-that a device has `a100`.
+The scheduler reports only that no node has suitable devices. The `Mismatch` knows that a selector `needs` the model
+`a10O`, and that a device `has` `a100`. The headline then reads "... asks for model == 'a10O', but ResourceSlice n1 has
+model a100".
+
+The *holder* is the object on the `has` side. If `has.source` is set, that field is known to have changed. In the
+sentences, "it" is the blocked pod. A function that has nothing useful to say returns an empty string.
 """
 
 from __future__ import annotations
@@ -50,29 +54,40 @@ _VAGUE_CODES: Final = (
 
 
 def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Lead with the first mismatch if it looks like a slip, or if the filter's reason is vague."""
+    """Return a filter's rejection with a headline that words its first mismatch, or unchanged if that adds nothing."""
     if not (isinstance(cause, FilterRejection) and cause.mismatches and cause.is_comparison):
         return cause
     mismatch = cause.mismatches[0]
     has_changed = mismatch.has is not None and bool(mismatch.has.source)
-    is_explained = any(remark.reason for remark in cause.remarks) and not has_changed
-    is_explained &= not (_holder_kind(mismatch) == "NodePool" and cause.lead and cause.lead.code == "Strategy")
-    if is_explained or not _says_more(mismatch, cause):
+    blames_rollout_strategy = cause.lead is not None and cause.lead.code == "Strategy"
+    is_about_pool = _holder_kind(mismatch) == "NodePool"
+    # Another remark's headline gives way only to a proven change, or to a pool that should have added a surge node.
+    has_headline = any(remark.reason for remark in cause.remarks)
+    outranks_headline = has_changed or (is_about_pool and blames_rollout_strategy)
+    if (has_headline and not outranks_headline) or not _says_more(mismatch, cause):
         return cause
-    blames_surge = cause.lead is not None and cause.lead.code == "Strategy"
-    if has_changed and blames_surge and (reason := _Sides(mismatch, facts).reservation_text()):
-        return cause.with_remarks(Remark("Comparison", "", reason=reason))
-    if not (reason := _Sides(mismatch, facts).text()):
+
+    wording = _MismatchWording(mismatch, facts)
+    if has_changed and blames_rollout_strategy:
+        headline = wording.reservation_text()
+        if headline:
+            return cause.with_remarks(Remark("Comparison", "", reason=headline))
+    headline = wording.text()
+    if not headline:
         return cause
-    main = cause.main.cause
-    covers_symptom = main.code not in SHORTAGES or main.key == mismatch.key
-    hint = _Sides(mismatch, facts).hint() if main.code == CauseCode.DEVICES else ""
-    has_pool = _holder_kind(mismatch) == "NodePool" and mismatch.has is not None and bool(mismatch.has.path)
-    effect = "New nodes of that NodePool would not suit the pod" if has_pool else ""
-    commands = _device_commands(mismatch) if hint and main.code == CauseCode.DEVICES else ()
-    return cause.with_remarks(
-        Remark("Comparison", effect, hint, commands=commands, reason=reason, covers_symptom=covers_symptom)
+    filter_cause = cause.main.cause
+    hint = wording.device_hint() if filter_cause.code == CauseCode.DEVICES else ""
+    pool_exists = is_about_pool and mismatch.has is not None and bool(mismatch.has.path)
+    remark = Remark(
+        "Comparison",
+        "New nodes of that NodePool would not suit the pod" if pool_exists else "",
+        hint,
+        commands=_device_commands(mismatch) if hint else (),
+        reason=headline,
+        # A shortage is still reported, unless the headline is about the same resource.
+        covers_symptom=filter_cause.code not in SHORTAGES or filter_cause.key == mismatch.key,
     )
+    return cause.with_remarks(remark)
 
 
 def _device_commands(mismatch: Mismatch) -> tuple[str, ...]:
@@ -84,22 +99,30 @@ def _device_commands(mismatch: Mismatch) -> tuple[str, ...]:
 
 
 def _says_more(mismatch: Mismatch, cause: FilterRejection) -> bool:
+    """Return whether a mismatch would tell the user something that the cause's own words do not.
+
+    In general, that is so for a typo, a changed field or a NodePool, and if the filter's reason is vague.
+    """
     if mismatch.distance == Distance.TRANSIENT or (is_status_taint(mismatch.key) and _is_taint(mismatch)):
-        return False
+        return False  # The node is only full or unhealthy, and no field is wrong.
     if any(remark.code == "MislabeledNodes" for remark in cause.surroundings):
         return False
-    holder = _holder_kind(mismatch)
-    if holder == "Node" and mismatch.distance == Distance.NEAR and cause.code == CauseCode.NODE_SELECTOR:
-        return bool(mismatch.via or cause.limit_origins)  # otherwise, the symptom has the values of all nodes
-    is_label = mismatch.has is not None and "/labels/" in mismatch.has.path
-    if holder == "Node" and mismatch.distance == Distance.NEAR and is_label and cause.code in SHORTAGES:
-        return bool(mismatch.via)  # a used node with a similar value belongs to another pool
+    holder_kind = _holder_kind(mismatch)
+    if holder_kind == "Node" and mismatch.distance == Distance.NEAR:
+        has_similar_label_key = bool(mismatch.via)
+        if cause.code == CauseCode.NODE_SELECTOR:
+            # Unless other requirements narrow the nodes, the cause already lists all values of the label.
+            return has_similar_label_key or bool(cause.limit_origins)
+        if cause.code in SHORTAGES and mismatch.has is not None and "/labels/" in mismatch.has.path:
+            # The pod's own nodes exist and are full, so a node with a similar value belongs to another pool.
+            return has_similar_label_key
     if mismatch.distance <= Distance.NEAR:
         return True
-    if holder == "NodePool":  # the existing nodes would not matter if the pool added one
+    if holder_kind == "NodePool":  # The existing nodes would not matter if the pool added one.
         return True
+    is_vague = cause.code in _VAGUE_CODES and not cause.origin.clause
     has_wrong_toleration = _is_taint(mismatch) and mismatch.distance < Distance.UNRELATED
-    return (has_wrong_toleration or not cause.lead) and cause.code in _VAGUE_CODES and not cause.origin.clause
+    return is_vague and (has_wrong_toleration or not cause.lead)
 
 
 def _holder_kind(mismatch: Mismatch) -> str:
@@ -110,7 +133,7 @@ def _is_taint(mismatch: Mismatch) -> bool:
     return mismatch.has is not None and "/taint" in mismatch.has.path
 
 
-class _Sides:
+class _MismatchWording:
     """Looks up the values of a mismatch, and words them."""
 
     def __init__(self, mismatch: Mismatch, facts: PodFacts) -> None:
@@ -119,7 +142,10 @@ class _Sides:
         self._owners = SettingOwners(facts.session)
 
     def text(self) -> str:
-        """Return the comparison as a clause, or an empty string if a side is not known."""
+        """Return the mismatch as a clause like `X asks for A, but Y has B`, in words that suit the kind of field.
+
+        The result is empty if a side is unknown, or if the filter's own words are better.
+        """
         needs = self._mismatch.needs
         has = self._mismatch.has
         if needs and has and needs.path == "/spec/storageCapacity":
@@ -154,8 +180,8 @@ class _Sides:
         )
         return f"{_subject(needs)} asks for {demand}, but {holder} has {self._field_text(has)}"
 
-    def hint(self) -> str:
-        """Return how to make two objects agree, or an empty string if a side is not known."""
+    def device_hint(self) -> str:
+        """Return advice on which object to correct for a device mismatch, or an empty string if a side is unknown."""
         needs = self._mismatch.needs
         has = self._mismatch.has
         if not (needs and needs.object and has and has.object):
@@ -181,13 +207,14 @@ class _Sides:
         return f"Correct the {field}. If it is right, repair the driver that publishes {holder}"
 
     def _lost_devices(self, slice_name: str) -> list[str]:
+        """Return the names of the devices that ResourceClaims still hold, but that a slice no longer lists."""
         objects = self._facts.session.cluster.objects
-        if (source := objects.find(ResourceSlice, slice_name)) is None:
+        if (resource_slice := objects.find(ResourceSlice, slice_name)) is None:
             return []
-        return lost_devices(source, objects.all(ResourceSlice).values(), objects.all(ResourceClaim).values())
+        return lost_devices(resource_slice, objects.all(ResourceSlice).values(), objects.all(ResourceClaim).values())
 
     def reservation_text(self) -> str:
-        """Say that less than half of a node is allocatable, or return an empty string."""
+        """Return a clause if less than half of a node's capacity is allocatable, or else an empty string."""
         has = self._mismatch.has
         resource = self._mismatch.key
         if not (has and has.object and has.path == pointer("status", "allocatable", resource)):
@@ -200,7 +227,7 @@ class _Sides:
         return f"{title(has.object)} has only {share} {resource} allocatable"
 
     def _one_sided_text(self, needs: Setting) -> str:
-        """Word a requirement that nothing comes close to."""
+        """Word a requirement without a `has` side: a DeviceClass without devices, or an empty node affinity term."""
         if needs.path.endswith("/deviceClassName"):
             return (
                 f"it claims a device of DeviceClass {self._value(needs)}, but no ResourceSlice offers one on its nodes"
@@ -210,14 +237,18 @@ class _Sides:
         return ""
 
     def _device_count_text(self, needs: Setting, count: int, has: Setting, holder: str) -> str:
+        """Word a request for more devices than match: the slice is too small, or one device has a wrong value."""
         demand = f"{_subject(needs)} asks for {count} matching devices"
-        if _field_name(has) == "devices" and 0 < len(devices := self._value(has) or ()) < count:
-            return f"{demand}, but {holder} lists only {len(devices)}"
+        if _field_name(has) == "devices":
+            listed_count = len(self._value(has) or ())
+            if 0 < listed_count < count:
+                return f"{demand}, but {holder} lists only {listed_count}"
         if _field_name(has) in ("devices", "attributes", "capacity"):
             return f"{demand}, but {holder} has fewer"
         return f"{demand}, but one in {holder} has {self._field_text(has)}"
 
     def _value(self, setting: Setting) -> Any:
+        """Return a field's value, or None if it is unset. A field without an object is in the pod or its workload."""
         if setting.object:
             return value_at(self._owners.document(setting.object), setting.path)
         if setting.path.startswith("/spec/volumeClaimTemplates/"):
@@ -225,17 +256,22 @@ class _Sides:
         return value_at({"spec": to_document(self._facts.pod.pod.spec)}, setting.path)
 
     def _field_text(self, has: Setting) -> str:
+        """Return the words that follow `but HOLDER has`, such as `model a100` or `no volumeMode`."""
         value = self._value(has)
         name = _field_name(has)
         if name == "devices":
             return "too few matching devices"
         if name in ("attributes", "capacity") and not isinstance(value, str):
             return "no such device"
-        if isinstance(value, dict) and len(value) == 1:  # a device's attribute or capacity
+        if isinstance(value, dict) and len(value) == 1:  # A device wraps its values, as in {"string": "a100"}.
             (value,) = value.values()
         return f"no {name}" if value is None else f"{name} {value_text(value)}"
 
     def _label_text(self, needs: Setting, wanted: Any, has: Setting, holder: str) -> str:
+        """Word a selector that fails on a label, as in `its nodeSelector asks for a=b, but node n1 lacks that label`.
+
+        `wanted` is the selector's value or its match expression. `has` is a label or a NodePool's requirement.
+        """
         key = self._mismatch.key
         if needs.path.endswith("/topologyKey"):
             demand = f"has topologyKey {key}"
@@ -246,44 +282,50 @@ class _Sides:
         else:
             return ""
         value = self._value(has)
-        similar = next(
+        similar_label = next(
             (other for other in self._mismatch.via if other.object == has.object and "/labels/" in other.path), None
         )
         if isinstance(value, dict):
-            found = f"allows only {_rule_text(value)}"
+            actual = f"allows only {_rule_text(value)}"
         elif value is not None:
-            found = f"{'now has' if has.source else 'has'} {found_label(key, [value])}"
-        elif similar:
-            return f'{_subject(needs)} asks for the label "{key}", but {holder} has "{_field_name(similar)}"'
+            actual = f"{'now has' if has.source else 'has'} {found_label(key, [value])}"
+        elif similar_label:
+            return f'{_subject(needs)} asks for the label "{key}", but {holder} has "{_field_name(similar_label)}"'
         else:
-            found = f"{'has lost' if has.source else 'lacks'} that label"
-        return f"{_subject(needs)} {demand}, but {holder} {found}"
+            actual = f"{'has lost' if has.source else 'lacks'} that label"
+        return f"{_subject(needs)} {demand}, but {holder} {actual}"
 
     def _taint_text(self, needs: Setting, has: Setting, holder: str) -> str:
-        *parent, field = pointer_tokens(has.path)
-        is_one_field = field in ("key", "value", "effect")
-        fields = self._value(Setting(object=has.object, path=pointer(*parent)) if is_one_field else has)
-        if not isinstance(fields, dict):
+        """Word an untolerated taint, next to the toleration if one misses it only by its key, value or effect."""
+        *parent_path, field = pointer_tokens(has.path)
+        differs_in_one_field = field in ("key", "value", "effect")
+        taint_fields = self._value(
+            Setting(object=has.object, path=pointer(*parent_path)) if differs_in_one_field else has
+        )
+        if not isinstance(taint_fields, dict):
             return ""
-        taint = convert(fields, Taint)
+        taint = convert(taint_fields, Taint)
         toleration = self._value(needs)
-        if is_one_field and isinstance(toleration, dict):
+        if differs_in_one_field and isinstance(toleration, dict):
             subject = f"the toleration of {title(needs.object)}" if needs.object else "its toleration"
             return f"{subject} is for {_tolerated_text(toleration, str(field))}, but {holder} has the taint {taint}"
         subject = "it" if needs.object and needs.object.kind == "RuntimeClass" else _subject(needs)
         return f"{subject} does not tolerate the {'new taint' if has.source else 'taint'} {taint} on {holder}"
 
     def _resource_text(self, has: Setting, holder: str) -> str:
-        resource = self._mismatch.key
-        offered = self._value(Setting(object=has.object, path="/status/allocatable")) or {}
-        if self._mismatch.amount:
+        """Word a resource that a node offers under a similar name, or no longer offers. Otherwise, say nothing."""
+        if self._mismatch.amount:  # The node has some of the resource, and the filter reports that shortage well.
             return ""
-        if similar := next((name for name in offered if name != resource and is_similar(name, resource)), None):
-            return f"it requests {resource}, but {holder} offers {similar}"
+        resource = self._mismatch.key
+        allocatable = self._value(Setting(object=has.object, path="/status/allocatable")) or {}
+        for offered in allocatable:
+            if offered != resource and is_similar(offered, resource):
+                return f"it requests {resource}, but {holder} offers {offered}"
         return f"it requests {resource}, which {holder} no longer offers" if has.source else ""
 
 
 def _subject(needs: Setting) -> str:
+    """Return the subject of a sentence about a requirement: its object, a rule like `its nodeSelector`, or `it`."""
     if needs.object:
         return title(replace(needs.object, namespace=None))
     tokens = pointer_tokens(needs.path)
@@ -291,17 +333,23 @@ def _subject(needs: Setting) -> str:
 
 
 def _field_name(setting: Setting) -> str:
+    """Return the last name in a field's path, skipping list indexes."""
     return next(token for token in reversed(pointer_tokens(setting.path)) if isinstance(token, str))
 
 
 def _tolerated_text(toleration: dict[str, str], differing_field: str) -> str:
-    """Write a toleration like a taint, so that the two are easy to compare."""
-    text = "=".join(filter(None, [toleration.get("key", "any key"), toleration.get("value")]))
-    if toleration.get("key") and not toleration.get("value"):
-        text = f'the key "{text}"'
+    """Write a toleration like a taint, such as `gpu=true`, and spell out the field in which the taint differs."""
+    key = toleration.get("key")
+    value = toleration.get("value")
+    if key and not value:
+        text = f'the key "{key}"'
+    else:
+        text = "=".join(filter(None, [toleration.get("key", "any key"), value]))
     if differing_field == "effect":
         return f"{text} with effect {toleration.get('effect')}"
-    return f"{text} with an empty value" if differing_field == "value" and not toleration.get("value") else text
+    if differing_field == "value" and not value:
+        return f"{text} with an empty value"
+    return text
 
 
 def _rule_text(rule: dict[str, Any]) -> str:
