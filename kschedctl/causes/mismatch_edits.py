@@ -480,8 +480,8 @@ class MismatchEdits(Struct, frozen=True):
     def _correct_cel_string(self, needs: Setting, device_value: Any) -> Iterator[Suspect]:
         """Yield edits that replace a quoted string in a device selector with the value that a device has.
 
-        The string must be a typo, such as `a10O` for `a100`, or the name of a related driver. A value that would need
-        escaping in CEL is not used.
+        The string must be a typo, such as `ampre` for `ampere`, or the name of a related driver. A value that would
+        need escaping in CEL is not used.
         """
         expression = self._value(needs)
         if not (isinstance(expression, str) and isinstance(device_value, str)) or re.search(

@@ -1,6 +1,6 @@
 """Find probable typos in an object: values that match nothing in the cluster, but nearly do.
 
-Examples are the nodeSelector `pool: bach` if nodes have `pool: batch`, `priorityClassName: hihg`, and `cpu: 500` if
+Examples are the nodeSelector `pool: bach` if nodes have `pool: batch`, `priorityClassName: critcal`, and `cpu: 500` if
 the largest node has 8 cores. Each is returned as a `Suspect`, with the JSON Patch that corrects it.
 
 The search walks all fields of an object of any kind. What a value should match follows from the API's conventions: a

@@ -184,7 +184,7 @@ class WhatChanged:
         return live_template is not None and not live_template["spec"].get(field_name)
 
     def misspelled_labels(self, key: WorkloadKey, settings: Iterable[Setting]) -> Iterator[Suspect]:
-        """Yield edits that rename a pod label, such as `taem` if a policy requires `team`.
+        """Yield edits that rename a pod label, such as `ownr` if a policy requires `owner`.
 
         `settings` are the fields that the admission policy reads.
         """
