@@ -1,4 +1,8 @@
-"""Keep a failure of the suggestion search from hiding the verdict."""
+"""Keep a failure in the search for fixes from hiding a command's verdict.
+
+If `drain` has found that a node cannot be drained, and the search for a fix then hits a bug, the user still gets that
+result, with a warning that fixes are missing. `best_effort` guards a whole search, and `candidate_errors` one attempt.
+"""
 
 from __future__ import annotations
 
@@ -40,11 +44,15 @@ def best_effort(suggestion_search: Callable[_P, list[_T]]) -> Callable[_P, list[
 
 @contextmanager
 def candidate_errors() -> Iterator[None]:
-    """Give up one candidate for a fix, with a `SuggestionWarning` if it cannot be applied."""
+    """Abandon the `with` block that tests one candidate if it raises a `KschedError`, so that the search can go on.
+
+    A candidate that cannot be simulated simply is no fix. Any other `KschedError` means that the search built an
+    invalid change, which is a bug and issues a `SuggestionWarning`.
+    """
     try:
         yield
     except (EndlessError, TooManyPodsError, UnsupportedError):
-        pass  # the trial's result: with this candidate, the cluster does not settle or cannot be simulated
+        pass  # With this candidate, the cluster never settles, grows too large or needs an unsupported feature.
     except KschedError as error:
         warnings.warn(
             f"internal error in the suggestion search ({error.code}): a candidate could not be applied; "

@@ -1,9 +1,15 @@
-"""Combine the candidates for each failed filter into candidates for the pod."""
+"""Propose untested fixes for an unschedulable pod, by combining the candidates for each filter that fails.
+
+A pod fits on a node only if every filter passes. So nodes are grouped by the filters that reject them, and a candidate
+for a group has one remedy for each of those filters. For nodes that are tainted and also full, "Tolerate the taint" is
+combined with "Lower the cpu request", and with "Evict pod batch-1". Other candidates, such as adding a node, belong to
+no group. Nodes are identified by their row in the scheduler's node table.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping
-from itertools import islice
+from itertools import chain, islice
 from typing import Final
 
 import numpy as np
@@ -20,10 +26,10 @@ from kschedctl.causes.pools.new_node_fixes import new_node_fixes
 from kschedctl.causes.resources.device_fixes import device_fixes
 from kschedctl.causes.resources.eviction_fixes import eviction_fixes
 from kschedctl.causes.resources.request_fixes import resource_fixes
-from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, edits_of
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.costs import COSTS, cheapest_first
-from kschedctl.causes.steps.edits import ObjectPatch, PodPatch
+from kschedctl.causes.steps.edits import ObjectPatch
 from kschedctl.causes.steps.kinds import Risk
 from kschedctl.causes.steps.step import highest_risk
 from kschedctl.causes.volumes.attach_limit_fixes import attach_limit_fixes
@@ -34,7 +40,7 @@ _FixGenerator = Callable[[FixContext, Ints], Iterator[CandidateSteps]]
 
 
 def _as_single_steps(fix_generator: Callable[[FixContext, Ints], Iterator[CandidateStep]]) -> _FixGenerator:
-    """Wrap a generator of single changes."""
+    """Adapt a generator of single steps, so that it yields each step as a candidate of its own."""
     return lambda context, node_rows: ((step,) for step in fix_generator(context, node_rows))
 
 
@@ -56,16 +62,16 @@ _GENERATOR_BY_PLUGIN: Final[Mapping[str, _FixGenerator]] = {
 """The candidate generator for each filter plugin, apart from evictions."""
 
 _MAX_NODE_GROUPS: Final = 6
-_MAX_CANDIDATES: Final = 48
-"""Candidates per filter."""
+_MAX_NODE_GROUPS_FOR_EVICTIONS: Final = 64
+_MAX_CANDIDATES_PER_FILTER: Final = 48
 _MAX_COMBINATIONS: Final = 60
-"""Combinations per group of nodes that fail the same filters."""
+"""How many combinations are proposed for one group of nodes."""
 _MAX_RAW_COMBINATIONS: Final = 4 * _MAX_COMBINATIONS
-"""The same limit before inconsistent combinations are dropped."""
+"""How many combinations are examined for that, since some turn out to be for different nodes."""
 
 
 class CandidateGenerator:
-    """Generates unverified candidates for a pod. None of them reopens a `closed_nodes` node."""
+    """Generates untested candidates for a pod. None patches the `closed_nodes`, which the user drains or cordons."""
 
     def __init__(
         self,
@@ -76,132 +82,130 @@ class CandidateGenerator:
         limits: SearchLimits = DEFAULT_LIMITS,
     ) -> None:
         self._limits = limits
-        self._fix_context = context
-        self._cost_by_fix_kind = costs
+        self._context = context
+        self._costs = costs
         self._closed_nodes = closed_nodes
 
     def for_any_node(self) -> Iterator[CandidateSteps]:
-        """Yield candidates for any node."""
-        if self._fix_context.record.pod.spec.scheduling_gates:
-            yield from ((step,) for step in scheduling_gate_fixes(self._fix_context))
+        """Yield candidates that may let the pod fit somewhere. A gated pod gets only those for its gates."""
+        if self._context.record.pod.spec.scheduling_gates:
+            yield from ((step,) for step in scheduling_gate_fixes(self._context))
             return
-        yield from self._distinct_allowed_fixes(self._all_candidates())
+        yield from self._distinct_and_allowed(self._all_candidates())
 
     def for_node(self, node_row: int) -> Iterator[CandidateSteps]:
-        """Yield candidates for one node."""
-        failed_plugins = [
-            plugin_name
-            for plugin_name, rejected_mask in self._fix_context.rejected_by_plugin.items()
-            if rejected_mask[node_row]
-        ]
-        candidates = islice(
-            self._candidates_for_nodes(frozenset(failed_plugins), np.array([node_row])), _MAX_COMBINATIONS
-        )
-        yield from self._distinct_allowed_fixes(candidates)
+        """Yield candidates that may let the pod fit on one given node."""
+        rejected_by_plugin = self._context.rejected_by_plugin
+        failed_plugins = frozenset(name for name, rejected in rejected_by_plugin.items() if rejected[node_row])
+        candidates = self._candidates_for_nodes(failed_plugins, np.array([node_row]))
+        yield from self._distinct_and_allowed(islice(candidates, _MAX_COMBINATIONS))
 
-    def _distinct_allowed_fixes(self, candidates: Iterator[CandidateSteps]) -> Iterator[CandidateSteps]:
-        """Drop duplicates, and candidates that reopen a closed node."""
-        seen_step_texts: set[tuple[str, ...]] = set()
-        for fix_steps in candidates:
-            step_texts = tuple(step.text for step in fix_steps)
-            patched_objects = (
-                edit.target for step in fix_steps for edit in step.edits if isinstance(edit, ObjectPatch)
-            )
-            if step_texts not in seen_step_texts and not any(
-                patched_object.kind == "Node" and patched_object.name in self._closed_nodes
-                for patched_object in patched_objects
-            ):
-                seen_step_texts.add(step_texts)
-                yield fix_steps
+    def _distinct_and_allowed(self, candidates: Iterator[CandidateSteps]) -> Iterator[CandidateSteps]:
+        """Drop the candidates that repeat the instructions of an earlier one, or that patch a closed node."""
+        seen_instructions: set[tuple[str, ...]] = set()
+        for steps in candidates:
+            instructions = tuple(step.text for step in steps)
+            if instructions not in seen_instructions and not self._patches_closed_node(steps):
+                seen_instructions.add(instructions)
+                yield steps
+
+    def _patches_closed_node(self, steps: CandidateSteps) -> bool:
+        """Return whether a candidate changes a node that the user is taking out of service, as an uncordon would."""
+        targets = [edit.target for edit in edits_of(steps) if isinstance(edit, ObjectPatch)]
+        return any(target.kind == "Node" and target.name in self._closed_nodes for target in targets)
 
     def _all_candidates(self) -> Iterator[CandidateSteps]:
-        context = self._fix_context
-        yield from filter(None, [*((step,) for step in context.typo_steps()), context.typo_steps()])
-        node_groups = list(islice(context.nodes_by_failed_filters(), 64))
+        """Yield corrections of typos, candidates for the most promising groups of nodes, and then general ones."""
+        context = self._context
+        typo_corrections = context.typo_steps()
+        for correction in typo_corrections:
+            yield (correction,)
+        if typo_corrections:
+            yield typo_corrections  # The pod may fit only once all typos are corrected.
+
+        node_groups = list(islice(context.nodes_by_failed_filters(), _MAX_NODE_GROUPS_FOR_EVICTIONS))
         for plugin_names, node_rows in node_groups[:_MAX_NODE_GROUPS]:
             yield from islice(self._candidates_for_nodes(plugin_names, node_rows), _MAX_COMBINATIONS)
+        # The other groups fail more filters, but one eviction can satisfy all filters that depend on other pods.
         for plugin_names, node_rows in node_groups[_MAX_NODE_GROUPS:]:
             if plugin_names <= context.pod_dependent_plugins:
-                yield from self._eviction_candidates(plugin_names, node_rows, 6)
+                yield from self._eviction_candidates(plugin_names, node_rows, max_candidates=6)
                 break
-        for candidates in (
+
+        general_steps = chain(
             idle_node_fixes(context),
             new_node_fixes(context, self._closed_nodes),
             priority_fixes(context),
             profile_fixes(context),
-        ):
-            yield from ((step,) for step in candidates)
+        )
+        for step in general_steps:
+            yield (step,)
 
     def _candidates_for_nodes(self, plugin_names: frozenset[str], node_rows: Ints) -> Iterator[CandidateSteps]:
-        """Yield candidates for nodes that fail exactly these filters, cheapest first."""
-        node_generators = _generators_for(plugin_names - self._fix_context.pod_dependent_plugins)
-        pod_plugins = sorted(plugin_names & self._fix_context.pod_dependent_plugins)
+        """Yield combinations that address all the named filters, for nodes that fail exactly those filters.
+
+        A filter that depends on other pods, such as NodeResourcesFit, can be satisfied by a change of settings or by
+        evicting pods. The combinations that change settings come first.
+        """
+        pod_dependent_plugins = sorted(plugin_names & self._context.pod_dependent_plugins)
+        node_generators = _generators_for(plugin_names - self._context.pod_dependent_plugins)
         pod_generators = [
-            fix_generator for fix_generator in _generators_for(pod_plugins) if fix_generator not in node_generators
+            generator for generator in _generators_for(pod_dependent_plugins) if generator not in node_generators
         ]
-        strategies = [self._candidates_per_filter([*pod_generators, *node_generators], node_rows)]
-        if pod_plugins:
-            strategies.append(
-                [
-                    self._eviction_candidates(pod_plugins, node_rows, 10),
-                    *self._candidates_per_filter(node_generators, node_rows),
-                ]
-            )
-        for strategy in strategies:
-            for fix_steps in islice(cheapest_first(strategy, self._cost_by_fix_kind), _MAX_RAW_COMBINATIONS):
-                if (combined_steps := _consistent_steps(fix_steps)) is not None:
-                    yield combined_steps
+        # A strategy is several lists of candidates, and a combination takes one candidate from each list.
+        strategies = [self._candidates_per_generator([*pod_generators, *node_generators], node_rows)]
+        if pod_dependent_plugins:
+            evictions = self._eviction_candidates(pod_dependent_plugins, node_rows, max_candidates=10)
+            strategies.append([evictions, *self._candidates_per_generator(node_generators, node_rows)])
+        for candidate_lists in strategies:
+            for steps in islice(cheapest_first(candidate_lists, self._costs), _MAX_RAW_COMBINATIONS):
+                if steps and not _are_for_different_nodes(steps):
+                    yield _distinct_with_pod_patches_first(steps)
 
     def _eviction_candidates(
-        self, plugin_names: Collection[str], node_rows: Ints, max_fixes: int
+        self, plugin_names: Collection[str], node_rows: Ints, max_candidates: int
     ) -> list[CandidateSteps]:
-        fix_steps = eviction_fixes(
-            self._fix_context,
+        """Return candidates that satisfy the named filters by getting other pods off the nodes."""
+        steps = eviction_fixes(
+            self._context,
             node_rows,
             plugin_names,
             allow_evictions=self._limits.allow_evictions,
             allow_scale_down=self._limits.allow_disruptive,
         )
-        return [(step,) for step in islice(fix_steps, max_fixes)]
+        return [(step,) for step in islice(steps, max_candidates)]
 
-    def _candidates_per_filter(
+    def _candidates_per_generator(
         self, generators: Collection[_FixGenerator], node_rows: Ints
     ) -> list[list[CandidateSteps]]:
-        """List the candidates per filter. A PVC change may also resolve an attach limit."""
-        candidates_by_generator = {
-            fix_generator: list(islice(fix_generator(self._fix_context, node_rows), _MAX_CANDIDATES))
-            for fix_generator in generators
-        }
-        if not self._limits.allow_disruptive:
-            candidates_by_generator = {
-                fix_generator: [
-                    candidate
-                    for candidate in generator_candidates
-                    if candidate and highest_risk(candidate) < Risk.DISRUPTIVE
-                ]
-                for fix_generator, generator_candidates in candidates_by_generator.items()
-            }
-        if pvc_fixes in candidates_by_generator and attach_limit_fixes in candidates_by_generator:
-            candidates_by_generator[attach_limit_fixes].append(())
-        return list(candidates_by_generator.values())
+        """Return one list of candidates for each generator, without disruptive ones unless the limits allow them."""
+        candidate_lists = []
+        for generator in generators:
+            candidates = list(islice(generator(self._context, node_rows), _MAX_CANDIDATES_PER_FILTER))
+            if not self._limits.allow_disruptive:
+                candidates = [steps for steps in candidates if steps and highest_risk(steps) < Risk.DISRUPTIVE]
+            if generator is attach_limit_fixes and pvc_fixes in generators:
+                candidates.append(())  # A change of the PVC may also avoid the attach limit, which then needs no step.
+            candidate_lists.append(candidates)
+        return candidate_lists
 
 
 def _generators_for(plugin_names: Collection[str]) -> list[_FixGenerator]:
-    """Return the distinct generators for some plugins."""
+    """Return the generators for some filter plugins, each once, since the volume plugins share a generator."""
     return list(dict.fromkeys(_GENERATOR_BY_PLUGIN.get(plugin, _no_fixes) for plugin in sorted(plugin_names)))
 
 
 def _no_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
-    """Yield no candidates for an unknown plugin."""
+    """Stand in for the generator of an unknown plugin. With no candidates for it, its nodes get no combinations."""
     return iter(())
 
 
-def _consistent_steps(fix_steps: CandidateSteps) -> CandidateSteps | None:
-    """Deduplicate a combination, or return None if its changes target different nodes."""
-    node_rows = {step.node_row for step in fix_steps if step.node_row is not None}
-    if len(node_rows) > 1 or not fix_steps:
-        return None
-    step_by_text = {step.text: step for step in fix_steps}
-    return tuple(
-        sorted(step_by_text.values(), key=lambda step: not any(isinstance(edit, PodPatch) for edit in step.edits))
-    )
+def _are_for_different_nodes(steps: CandidateSteps) -> bool:
+    """Return whether steps cannot add up to one feasible node, as with uncordoning n1 and labeling n2."""
+    return len({step.node_row for step in steps if step.node_row is not None}) > 1
+
+
+def _distinct_with_pod_patches_first(steps: CandidateSteps) -> CandidateSteps:
+    """Drop the steps that two generators have both proposed, and put the edits of the pod before all others."""
+    step_by_text = {step.text: step for step in steps}
+    return tuple(sorted(step_by_text.values(), key=lambda step: not step.patches_pod))

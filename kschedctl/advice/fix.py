@@ -1,4 +1,10 @@
-"""A fix: its steps, and what the trials have shown about them. Only this package decides the latter."""
+"""A fix: its steps, and how far simulations have verified them.
+
+The user's command is called the question. Suppose that a drain leaves the pods of web and api pending. A fix that
+schedules both has the reach `QUESTION`, and reports give it the proof `passes`. A fix that was sought for web and
+helps only web has the reach `CAUSE`, and the proof `partial`. Only this package sets a reach, so that no report can
+claim more than was simulated.
+"""
 
 from __future__ import annotations
 
@@ -27,23 +33,25 @@ FixScope = Literal["question", "workload", "result"]
 
 
 class FixReach(IntEnum):
-    """What passes with a fix."""
+    """How much is known to pass with a fix, from least to most."""
 
     ONE_POD = 1
     """One pod gets a node. The question was not asked again."""
     PARTIAL = 2
+    """The fix helps, but some of the pods that it was sought for stay blocked."""
     CAUSE = 3
-    """What it was sought for passes, but not the whole question."""
+    """The failure that the fix was sought for is gone, but the whole question is not known to pass."""
     QUESTION = 4
+    """The user's command passes."""
 
 
 class PodDisplacement(Struct, frozen=True):
     """A pod that a fix evicts.
 
     Attributes:
-        pod: Its `namespace/name`.
-        source: Its node.
-        target_node: Its replacement's node, if any.
+        pod: The evicted pod's `namespace/name`.
+        source: The node that the pod leaves.
+        target_node: The node that the pod's replacement gets, if any.
         fits_if_replaced_first: Whether the fix also works if the replacement is scheduled first.
         is_recreated: Whether its controller replaces it.
         new_node: The node that an autoscaler adds for the replacement, if there is no `target_node` and new nodes
@@ -62,7 +70,7 @@ class Verification(Struct, frozen=True):
     """The simulated result of a fix.
 
     Attributes:
-        node: The pod's node.
+        node: The node that the blocked pod gets.
         nodes: All feasible nodes, in search order.
         victims: The preempted pods.
         evicted_pods: The evicted pods.
@@ -70,7 +78,7 @@ class Verification(Struct, frozen=True):
         waits_for: What blocks the creation of the first remaining replica.
         restarts: How many running pods the fix's rollout replaces.
         stranded_victims: How many of the preempted pods get no replacement that is scheduled.
-        rescheduled_victims: How many get one, as far as that was simulated.
+        rescheduled_victims: How many of the preempted pods are known to get a replacement that is scheduled.
     """
 
     node: str
@@ -114,24 +122,24 @@ class CandidateFix(Struct, frozen=True):
 
 
 class Fix(Struct, frozen=True):
-    """Steps that are made together. All of them are needed.
+    """Steps that the user must make together, with what simulations have shown about them.
 
     Attributes:
-        steps: The steps.
+        steps: The steps, in the order in which to make them.
         cost: The relative effort, which ranks the fixes for one workload.
-        verification: Where that workload's pod goes.
-        trial_risk: The risk that its trials have shown.
-        reach: What passes with it.
-        depends_on_order: Whether that holds in some orders of events only.
-        is_assumed: Whether that rests on something which is not simulated.
-        helps: The workloads that are blocked without it, and not with it.
+        verification: Where the pod goes, in a fix for one workload.
+        trial_risk: The risk that simulations have shown, such as an evicted pod that stays pending.
+        reach: How much passes with the fix.
+        depends_on_order: Whether the fix works only in some orders of events.
+        is_assumed: Whether the result rests on something that is not simulated.
+        helps: The workloads that are blocked without the fix, and not with it.
         remaining: The workloads that still lack pods.
-        scope: What it was sought for.
-        scenario: The only scenario of a gate that it was tried with.
-        definitions: Where the objects that it changes are defined. A candidate has none yet.
-        target: The objects that define the pod, if it is for one workload.
+        scope: What the fix was sought for.
+        scenario: The only scenario of a gate in which the fix was tested.
+        definitions: Where the changed objects are defined. The search sets this before it returns a fix.
+        target: The objects that define the pod, in a fix for one workload.
         candidates: The candidates that a fix for one workload came from. The `suggestions` key lists their edits.
-        combined_fixes: The fixes that it combines.
+        combined_fixes: The fixes for single failures that this fix combines. Each has its own `definitions`.
     """
 
     steps: Steps
@@ -170,49 +178,57 @@ class Fix(Struct, frozen=True):
 
     @property
     def risk(self) -> Risk:
-        """How much harm it can do."""
+        """The highest risk that a step declares or a simulation has shown."""
         return max(highest_risk(self.steps), self.trial_risk)
 
     @property
     def harms(self) -> list[Harm]:
-        """What its trials show that it costs."""
+        """The distinct side effects that simulations of the steps have shown."""
         return sorted({harm for step in self.steps for harm in step.harms})
 
     @property
     def is_complete(self) -> bool:
-        """Whether the question passes with it."""
+        """Whether the user's command passes with the fix."""
         return self.reach is FixReach.QUESTION
 
     @property
     def removes_cause(self) -> bool:
-        """Whether at least what it was sought for passes."""
+        """Whether the fix ends the failure that it was sought for, even if other failures remain."""
         return self.reach >= FixReach.CAUSE
 
     @property
     def may_be_refused(self) -> bool:
-        """Whether the input does not show that admission accepts all changes."""
+        """Whether admission may refuse a change, for example through a policy that cannot be evaluated offline."""
         if self.definitions is None:
             return any(fix.may_be_refused for fix in self.combined_fixes)
         return self.definitions.may_refuse(changes_of(self.steps))
 
     @property
     def proof(self) -> Proof:
-        """How far it is verified."""
+        """The word with which reports say how far the fix is verified. The weakest word that applies wins."""
+        if self.reach is FixReach.ONE_POD:
+            return "one-pod"
         if not self.is_complete:
-            return "one-pod" if self.reach is FixReach.ONE_POD else "partial"
-        is_assumed = self.is_assumed or any(step.is_assumed for step in self.steps)
-        if is_assumed or self.may_be_refused or any(Trait.ASSUMED in kind.traits for kind in self.kinds):
+            return "partial"
+        rests_on_assumption = (
+            self.is_assumed
+            or any(step.is_assumed for step in self.steps)
+            or self.may_be_refused
+            or any(Trait.ASSUMED in kind.traits for kind in self.kinds)
+        )
+        if rests_on_assumption:
             return "assumed"
         return "some-orders" if self.depends_on_order else "passes"
 
 
 def joined_instructions(instructions: Sequence[str]) -> str:
-    """Join instructions into one sentence."""
+    """Join instructions into one sentence, such as "Uncordon n6 and lower the cpu request"."""
     first, *others = instructions
-    return " and ".join([first, *map(lower_first, filter(None, others))])
+    continuations = [lower_first(instruction) for instruction in others if instruction]
+    return " and ".join([first, *continuations])
 
 
 def placed_on(nodes: Iterable[str], unscheduled_replicas: int | None = None) -> Verification:
-    """Return the result of a fix with which a workload's pods are known to get some nodes."""
+    """Return the `Verification` for pods that get the named nodes and evict nothing. Empty names are skipped."""
     names = tuple(filter(None, nodes))
     return Verification(names[0] if names else "", names, unscheduled_replicas=unscheduled_replicas)

@@ -1,4 +1,9 @@
-"""Ask admission about the writes of a fix. It needs no simulation, so even a fix without a trial is asked."""
+"""Check whether the API server would accept the changes of a fix.
+
+"Scale web to 5 replicas" is useless advice if a ValidatingAdmissionPolicy allows at most 4. So each change goes
+through admission in a scratch copy of the cluster. A change to one of the user's manifests (the release) is checked by
+submitting the patched manifest. No pod is scheduled, so this is cheap enough for every fix.
+"""
 
 from __future__ import annotations
 
@@ -56,79 +61,120 @@ class FixAdmission:
         self._answers: dict[str, type[AdmissionResponse]] = {}
 
     def answer(self, changes: Sequence[Change], targets: Iterable[TopLevel]) -> type[AdmissionResponse]:
-        """Return the worst answer to some changes. `targets` are the live objects that they name."""
-        changes = [change for change in changes if not isinstance(change, AddNode | ReplacePool)]
-        if not changes:
+        """Return `Refused` if admission refuses a change, `Undecided` if it may, and otherwise `Admitted`.
+
+        `targets` are the live objects that the changes name. Adding or replacing nodes is not checked.
+        """
+        writes = [change for change in changes if not isinstance(change, AddNode | ReplacePool)]
+        if not writes:
             return Admitted
-        if (key := repr(changes)) not in self._answers:
-            world = ApiState([*targets, *self._objects_for(changes)])
-            world.admission_inputs = self._inputs
-            world.configure(self._session)
-            try:
-                violations = [*self._cluster_violations(world, changes), *self._manifest_violations(world, changes)]
-                certain = [problem.is_certain for problem in violations if problem.rule not in self._inputs.accepted]
-            except InvalidWriteError:
-                certain = [True]
-            self._answers[key] = Refused if any(certain) else Undecided if certain else Admitted
-        return self._answers[key]
+        cache_key = repr(writes)
+        if cache_key not in self._answers:
+            self._answers[cache_key] = self._submit(writes, targets)
+        return self._answers[cache_key]
+
+    def _submit(self, changes: Sequence[Change], targets: Iterable[TopLevel]) -> type[AdmissionResponse]:
+        """Make the changes in a new scratch copy, and return the worst answer. Rules the user accepts do not count."""
+        scratch_state = ApiState([*targets, *self._objects_for(changes)])
+        scratch_state.admission_inputs = self._inputs
+        scratch_state.configure(self._session)
+        try:
+            violations = self._cluster_violations(scratch_state, changes)
+            violations += self._manifest_violations(scratch_state, changes)
+        except InvalidWriteError:
+            return Refused
+        violations = [violation for violation in violations if violation.rule not in self._inputs.accepted]
+        if any(violation.is_certain for violation in violations):
+            return Refused
+        return Undecided if violations else Admitted
 
     def _objects_for(self, changes: Sequence[Change]) -> list[TopLevel]:
-        """Leave out the workloads of other namespaces, which are most objects."""
-        references = (change.reference for change in changes if isinstance(change, JsonPatch | Delete))
-        namespaces = [reference_key(reference).namespace for reference in references]
-        if len(namespaces) < len(changes) or not all(namespaces):
-            return self._objects
-        groups = self._objects_by_namespace
-        return [obj for namespace in dict.fromkeys([None, *namespaces]) for obj in groups.get(namespace, ())]
+        """Return the objects to put in the scratch copy.
+
+        Most objects are workloads. If all changes patch or delete namespaced objects, the workloads of other
+        namespaces are left out to save time.
+        """
+        namespaces = []
+        for change in changes:
+            if not isinstance(change, JsonPatch | Delete) or not reference_key(change.reference).namespace:
+                return self._objects
+            namespaces.append(reference_key(change.reference).namespace)
+        objects = list(self._non_workloads)
+        for namespace in dict.fromkeys(namespaces):
+            objects += self._workloads_by_namespace.get(namespace, ())
+        return objects
 
     @cached_property
-    def _objects_by_namespace(self) -> dict[str | None, list[TopLevel]]:
-        return group_pairs((obj.namespace if isinstance(obj, WORKLOAD_TYPES) else None, obj) for obj in self._objects)
+    def _workloads_by_namespace(self) -> dict[str, list[TopLevel]]:
+        return group_pairs((obj.namespace, obj) for obj in self._objects if isinstance(obj, WORKLOAD_TYPES))
+
+    @cached_property
+    def _non_workloads(self) -> list[TopLevel]:
+        return [obj for obj in self._objects if not isinstance(obj, WORKLOAD_TYPES)]
 
     @cached_property
     def _objects(self) -> list[TopLevel]:
+        """All objects of the cluster and the release, except for pods and nodes, of which there are too many."""
         store = self._state or Store([*self._inputs.cluster.store, *self._release.objects])
-        return [
-            obj for kind in KIND_BY_TYPE if kind not in (Pod, Node) and store.has_any(kind) for obj in store.all(kind)
-        ]
+        kinds = [kind for kind in KIND_BY_TYPE if kind not in (Pod, Node) and store.has_any(kind)]
+        return [obj for kind in kinds for obj in store.all(kind)]
 
-    def _cluster_violations(self, world: ApiState, changes: Sequence[Change]) -> list[RuleViolation]:
+    def _cluster_violations(self, scratch_state: ApiState, changes: Sequence[Change]) -> list[RuleViolation]:
+        """Apply the changes that are for live objects and not for manifests, and return the rules that they break."""
         for change in cluster_changes(self._release.objects, changes):
             with _skip_if_inapplicable():
-                change.apply(world)
-        return [violation for response in world.objections for violation in response.request.violations]
+                change.apply(scratch_state)
+        return [violation for response in scratch_state.objections for violation in response.request.violations]
 
-    def _manifest_violations(self, world: ApiState, changes: Sequence[Change]) -> Iterator[RuleViolation]:
-        """Leave out the refusals that a manifest has without the fix. The question reports those."""
-        patched = self._release
+    def _manifest_violations(self, scratch_state: ApiState, changes: Sequence[Change]) -> Iterator[RuleViolation]:
+        """Yield the rules that the manifests break, or may break, once the changes have patched them.
+
+        A certain violation that a manifest also has without the fix is left out, since the command already reports it.
+        """
+        patched_release = self._release
         with _skip_if_inapplicable():
-            patched = with_patches(patched, changes, self._pod_templates)
-        deleted = {reference_key(change.reference) for change in changes if isinstance(change, Delete)}
-        deleted.update(map(key_of, self._state.recreated if self._state else ()))
+            patched_release = with_patches(self._release, changes, self._pod_templates)
+        deleted_keys = {reference_key(change.reference) for change in changes if isinstance(change, Delete)}
+        if self._state:
+            deleted_keys.update(key_of(obj) for obj in self._state.recreated)
 
-        def violations(release: ManifestSet, obj: TopLevel) -> Sequence[RuleViolation]:
-            if type(obj) is Pod or (document := release.documents_by_id().get(id(obj))) is None:
-                return ()  # a trial admits the pods
-            live = None if key_of(obj) in deleted else self._inputs.cluster.store.all(type(obj)).get(object_key(obj))
-            may_recreate = live is not None and Release(release.objects, self._objects).may_recreate(obj)
-            request = write_request(world, obj, live, document=document, may_recreate=may_recreate)
-            return world.submit(request).request.violations
+        def submit_manifest(release: ManifestSet, obj: TopLevel) -> Sequence[RuleViolation]:
+            """Submit an object as an update, or as a creation if no live object stays. Return its violations."""
+            if type(obj) is Pod:
+                return ()  # Pods go through admission when the fix is simulated.
+            document = release.documents_by_id().get(id(obj))
+            if document is None:
+                return ()
+            live_object = None
+            if key_of(obj) not in deleted_keys:
+                live_object = self._inputs.cluster.store.all(type(obj)).get(object_key(obj))
+            may_recreate = live_object is not None and Release(release.objects, self._objects).may_recreate(obj)
+            request = write_request(scratch_state, obj, live_object, document=document, may_recreate=may_recreate)
+            return scratch_state.submit(request).request.violations
 
-        for old, new in zip(self._release.objects, patched.objects, strict=True):
-            if new is not old and (after := violations(patched, new)):
-                known = set(map(_identity, violations(self._release, old)))
-                yield from (
-                    violation for violation in after if not violation.is_certain or _identity(violation) not in known
-                )
+        for original, patched in zip(self._release.objects, patched_release.objects, strict=True):
+            if patched is original:
+                continue
+            violations = submit_manifest(patched_release, patched)
+            if not violations:
+                continue
+            keys_without_fix = {_violation_key(violation) for violation in submit_manifest(self._release, original)}
+            for violation in violations:
+                if not violation.is_certain or _violation_key(violation) not in keys_without_fix:
+                    yield violation
 
 
-def _identity(violation: RuleViolation) -> object:
+def _violation_key(violation: RuleViolation) -> object:
+    """Return a key by which a violation is recognized before and after a patch."""
     return violation.rule, violation.culprit, violation.path, violation.message
 
 
 @contextmanager
 def _skip_if_inapplicable() -> Iterator[None]:
-    """Skip a change of something that only a trial has, such as a new node. That trial submits it."""
+    """Ignore a change whose target the scratch copy lacks, but let the error for an invalid write through.
+
+    The target may exist only in the full simulation of the fix, as a new node does. That simulation checks the change.
+    """
     try:
         yield
     except InvalidWriteError:

@@ -1,4 +1,9 @@
-"""PodSearch the candidates for a pod group."""
+"""Find fixes for a pod group (a gang), whose pods are scheduled together or not at all.
+
+Suppose that a group needs 8 workers and only 5 fit. The sixth worker gets the usual candidates for one pod, and each
+is tested by scheduling the whole group. Some fixes come in sizes: add 1, 2, 3... nodes, or lower minCount to 7, 6, 5.
+Such a series is called a ladder here, and a binary search finds its smallest step that works.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +32,6 @@ from kschedctl.causes.pods.pod_group_fixes import (
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext, as_unbound_pod
 from kschedctl.causes.steps.costs import COSTS
-from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
@@ -39,15 +43,20 @@ from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod
 
 _FIXABLE_OUTCOMES: Final = (GroupOutcome.UNSCHEDULABLE.value, GroupOutcome.GATED.value)
-_MAX_NODES: Final = 8
+_MAX_NEW_NODES: Final = 8
 _EXCLUDED_KINDS: Final = (FixKind.PRIORITY, FixKind.NEW_NODE)
 """Priority is set on the group, and new nodes are counted for the whole group."""
-_Candidates = tuple[list[CandidateSteps], list[list[CandidateStep]]]
-"""Independent fixes, and ladders of ever larger changes to bisect."""
+
+
+class _GroupCandidates(Struct, frozen=True):
+    """The candidates that are tested `one_by_one`, and the `ladders` of ever larger steps, which are bisected."""
+
+    one_by_one: Sequence[CandidateSteps] = ()
+    ladders: Sequence[Sequence[CandidateStep]] = ()
 
 
 class GroupAdvice(Struct, frozen=True):
-    """The fixes `fixes` for a group, and the equivalent pods (`equivalent_pods`) that a pod patch applies to."""
+    """The fixes for a pod group. A fix that patches a pod must be made in all the `equivalent_pods`."""
 
     fixes: list[CandidateFix]
     equivalent_pods: Sequence[Pod] = ()
@@ -62,142 +71,147 @@ def group_suggestions(
     costs: Mapping[str, float] = COSTS,
     closed_nodes: Collection[str] = (),
 ) -> GroupAdvice:
-    """Return fixes that schedule a pod with its group.
+    """Return fixes that schedule a pod with its group. A group that is too large to test gets none.
 
-    `other_members` are the new pods that are evaluated with it. See `prepare_pod_search` for the remaining arguments.
+    A new pod is evaluated with the new pods `other_members`, and an existing pod with the pending pods of its group.
+    No fix patches the `closed_nodes`, which the user drains or cordons.
     """
     with session.cluster.fork():
-        # Replace the pending pods with unbound copies that can be patched.
-        pending_records = [] if isinstance(pod, Pod) else pending_members(session, pod)
-        for pod_record in pending_records:
-            remove_existing_pod(session, pod_record)
-        members = (
-            list(other_members)
-            if isinstance(pod, Pod)
-            else [as_unbound_pod(record) for record in pending_records if record.pod.source]
-        )
+        if isinstance(pod, Pod):
+            pending_records = []
+            members = list(other_members)
+        else:
+            # Replace the pending pods with copies that can be patched.
+            pending_records = list(pending_members(session, pod))
+            for record in pending_records:
+                remove_existing_pod(session, record)
+            members = [as_unbound_pod(record) for record in pending_records if record.pod.source]
         required_pod = as_unbound_pod(pod)
         if all(member.full_name != required_pod.full_name for member in members):
             members.append(required_pod)
+
         with evaluate_pod(session, required_pod, members) as decision:
-            group_result = None if isinstance(decision, AdmissionRejection) else decision.group
-        if group_result is None or not group_result.exists or group_result.outcome not in _FIXABLE_OUTCOMES:
+            group = None if isinstance(decision, AdmissionRejection) else decision.group
+        if group is None or not group.exists or group.outcome not in _FIXABLE_OUTCOMES:
             return GroupAdvice([])
-        max_trials = search_limits.max_group_trials(
-            len(members), session.cluster.nodes.count, max(1, len(group_result.placements))
-        )
+        domain_count = max(1, len(group.placements))
+        max_trials = search_limits.max_group_trials(len(members), session.cluster.nodes.count, domain_count)
         if not max_trials:
             return GroupAdvice([])
-        failing_member = _failing_member(group_result, members)
+
+        failing_member = _failing_member(group, members)
         verifier = GroupVerifier(session, failing_member or required_pod, members, required_pod, pending_records)
-        new_generator = partial(
-            CandidateGenerator,
-            costs=costs,
-            closed_nodes=frozenset(closed_nodes),
-            limits=search_limits,
-        )
-        candidates = _candidate_fixes(verifier, group_result, members, new_generator) if failing_member else ([], [])
-        fixes = _verified_fixes(
-            verifier, group_result, candidates, replace(search_limits, max_trials=max_trials), costs
-        )
+        candidates = _GroupCandidates()
+        if failing_member is not None:
+            closed = frozenset(closed_nodes)
+            make_generator = partial(CandidateGenerator, costs=costs, closed_nodes=closed, limits=search_limits)
+            candidates = _candidates_for_member(verifier, group, members, make_generator)
+        fixes = _verified_fixes(verifier, group, candidates, replace(search_limits, max_trials=max_trials), costs)
         return GroupAdvice(fixes, verifier.equivalent_pods)
 
 
 def _verified_fixes(
     verifier: GroupVerifier,
-    group_summary: GroupSummary,
-    candidates: _Candidates,
-    search_limits: SearchLimits,
+    group: GroupSummary,
+    member_candidates: _GroupCandidates,
+    limits: SearchLimits,
     costs: Mapping[str, float],
 ) -> list[CandidateFix]:
-    """Search the candidates, the other topology keys, and the first step of each ladder that works."""
+    """Return the best fixes among the member's candidates, other topology keys and a lower minCount."""
     cluster = verifier.session.cluster
-    fixes, step_ladders = candidates
-    fixes = [*fixes, *((candidate,) for candidate in topology_key_fixes(cluster, group_summary))]
+    candidates = list(member_candidates.one_by_one)
+    candidates += [(step,) for step in topology_key_fixes(cluster, group)]
 
-    def bisect(ladder_length: int, step_at: Callable[[int], CandidateStep | None]) -> None:
-        lower_index = 0
-        upper_index = ladder_length
-        best_step = None
-        while lower_index < upper_index:
-            if (
-                verifier.trial_count >= search_limits.max_trials
-                or (candidate := step_at(middle := (lower_index + upper_index) // 2)) is None
-            ):
-                return
-            if verifier.verify((candidate,)) is None:
-                lower_index = middle + 1
-            else:
-                upper_index = middle
-                best_step = candidate
-        if best_step is not None:
-            fixes.append((best_step,))
-
-    max_min_count = (group_summary.minimum or 1) - 1
-    bisect(max_min_count, lambda index: lower_min_count(cluster, group_summary, max_min_count - index))
-    for step_ladder in step_ladders:
-        bisect(len(step_ladder), step_ladder.__getitem__)
-    return PodSearch(verifier, fixes, search_limits, costs).run()
+    lower_counts = range((group.minimum or 1) - 1, 0, -1)
+    min_count_step = _smallest_working_step(verifier, limits, lower_counts, partial(lower_min_count, cluster, group))
+    ladder_steps = [
+        _smallest_working_step(verifier, limits, range(len(ladder)), ladder.__getitem__)
+        for ladder in member_candidates.ladders
+    ]
+    candidates += [(step,) for step in (min_count_step, *ladder_steps) if step is not None]
+    return PodSearch(verifier, candidates, limits, costs).run()
 
 
-def _candidate_fixes(
+def _smallest_working_step(
+    verifier: GroupVerifier, limits: SearchLimits, rungs: range, step_for: Callable[[int], CandidateStep | None]
+) -> CandidateStep | None:
+    """Bisect a ladder for the first step that schedules the group, assuming that all later steps do so too.
+
+    `step_for` returns the step for each of the `rungs`. Return None if no step works, if a step cannot be built, or
+    if the allowed tests run out before the search ends.
+    """
+    low, high = 0, len(rungs)
+    working_step = None
+    while low < high:
+        if verifier.trial_count >= limits.max_trials:
+            return None
+        middle = (low + high) // 2
+        step = step_for(rungs[middle])
+        if step is None:
+            return None
+        if verifier.verify((step,)) is None:
+            low = middle + 1
+        else:
+            high = middle
+            working_step = step
+    return working_step
+
+
+def _candidates_for_member(
     verifier: GroupVerifier,
-    group_summary: GroupSummary,
+    group: GroupSummary,
     members: Sequence[Pod],
-    new_generator: Callable[[FixContext], CandidateGenerator],
-) -> _Candidates:
-    """Generate candidates for the first unschedulable pod, with the earlier pods on their nodes."""
+    make_generator: Callable[[FixContext], CandidateGenerator],
+) -> _GroupCandidates:
+    """Generate candidates for the first member that gets no node, while the members before it occupy theirs."""
     session = verifier.session
-    step_ladders = list[list[CandidateStep]]()
+    ladders: list[list[CandidateStep]] = []
     bound_before = _bound_pod_ids(session)
     with evaluate_pod(session, verifier.pod, members) as decision:
         if isinstance(decision, AdmissionRejection) or decision.framework is None:
-            return [], []
-        context = FixContext(session, verifier.pod, decision, _bound_pod_ids(session) - bound_before)
-        fixes = [
-            fix
-            for fix in new_generator(context).for_any_node()
-            if all(step.kind not in _EXCLUDED_KINDS for step in fix)
-        ]
-        fixes += _combine_across_nodes(fixes)
-        for domain, domain_rows in best_domains(context, group_summary):
-            fixes += _step_prefixes(evictions_in_domain(context, domain_rows))
-            step_ladders.append(smaller_requests(context, domain_rows, len(members)))
-            step_ladders.append(new_nodes_in_domain(context, domain_rows, domain, _MAX_NODES))
-    reword_step = partial(_reword_for_members, member_count=len(verifier.equivalent_pods))
-    return [tuple(map(reword_step, fix)) for fix in fixes], [
-        list(map(reword_step, step_ladder)) for step_ladder in step_ladders
-    ]
+            return _GroupCandidates()
+        placed_members = _bound_pod_ids(session) - bound_before
+        context = FixContext(session, verifier.pod, decision, protected_pods=placed_members)
+        one_pod_candidates = make_generator(context).for_any_node()
+        candidates = [steps for steps in one_pod_candidates if all(step.kind not in _EXCLUDED_KINDS for step in steps)]
+        candidates += _combine_across_nodes(candidates)
+        for domain, domain_rows in best_domains(context, group):
+            candidates += _step_prefixes(evictions_in_domain(context, domain_rows))
+            ladders.append(smaller_requests(context, domain_rows, len(members)))
+            ladders.append(new_nodes_in_domain(context, domain_rows, domain, _MAX_NEW_NODES))
+    reword = partial(_reword_for_members, member_count=len(verifier.equivalent_pods))
+    return _GroupCandidates(
+        one_by_one=[tuple(map(reword, steps)) for steps in candidates],
+        ladders=[list(map(reword, ladder)) for ladder in ladders],
+    )
 
 
 def _bound_pod_ids(session: Session) -> frozenset[int]:
+    """Return the IDs of the pods that have a node. In the pod table, the others have a negative node row."""
     return frozenset(np.flatnonzero(session.cluster.pods.node >= 0).tolist())
 
 
 def _step_prefixes(steps: Sequence[CandidateStep]) -> list[CandidateSteps]:
-    """Return every nonempty prefix."""
+    """Return ever longer candidates: the first step alone, then the first two steps, and so on."""
     return [tuple(steps[: count + 1]) for count in range(len(steps))]
 
 
-def _combine_across_nodes(fixes: Sequence[CandidateSteps]) -> list[CandidateSteps]:
-    """Combine single-node changes of the same kind."""
-    single_steps = (steps[0] for steps in fixes if len(steps) == 1)
-    node_steps = (step for step in single_steps if step.node_row is not None and not step.dedup_key)
-    steps_by_kind = group_pairs((step.kind, step) for step in node_steps)
-    return [
-        combination
-        for same_kind_steps in steps_by_kind.values()
-        for combination in _step_prefixes(same_kind_steps)[1:]
-    ]
+def _combine_across_nodes(candidates: Sequence[CandidateSteps]) -> list[CandidateSteps]:
+    """Return candidates such as "Uncordon n1 and uncordon n2", since a group may need more than one node."""
+    single_steps = [steps[0] for steps in candidates if len(steps) == 1]
+    one_node_steps = [step for step in single_steps if step.node_row is not None and not step.dedup_key]
+    combinations = []
+    for steps_of_kind in group_pairs((step.kind, step) for step in one_node_steps).values():
+        combinations += _step_prefixes(steps_of_kind)[1:]  # The first step alone already is a candidate.
+    return combinations
 
 
 def _reword_for_members(step: CandidateStep, member_count: int) -> CandidateStep:
-    """Reword a pod patch to cover all equivalent pods."""
-    if member_count < 2 or not any(isinstance(edit, PodPatch) for edit in step.edits):
+    """Make the instruction of a pod patch say that all equivalent members need it. Other steps stay as they are."""
+    if member_count < 2 or not step.patches_pod:
         return step
-    return replace(
-        step, text=f"{step.text} for each of its {member_count} pods", dedup_key=step.dedup_key or step.text
-    )
+    text = f"{step.text} for each of its {member_count} pods"
+    return replace(step, text=text, dedup_key=step.dedup_key or step.text)
 
 
 def _failing_member(result: GroupSummary, members: Sequence[Pod]) -> Pod | None:

@@ -1,4 +1,8 @@
-"""Verify a fix for a pod group by rerunning the group's scheduling cycle."""
+"""Test a candidate fix for a pod group (a gang), whose pods are scheduled together or not at all.
+
+A smaller request that lets one of eight workers fit is no fix if the group needs all eight. So the edit of one pod is
+copied to every member with the same spec, and the scheduling cycle runs for the whole group.
+"""
 
 from __future__ import annotations
 
@@ -52,41 +56,47 @@ class GroupVerifier(FixVerifier):
 
     @property
     def equivalent_pods(self) -> list[Pod]:
-        """The pods that a change applies to."""
+        """The members with the same spec as the pod to change. An edit of that pod applies to them all."""
         return [member for member, member_document in self._members if member_document["spec"] == self._original_spec]
 
     def _place_pod(self, pod: Pod, *, allow_preemption: bool) -> Verification | None:
+        """Schedule the group with the spec of the edited `pod`, and return the nodes that the members get.
+
+        Return None unless the group is scheduled and the required pod is among those that get a node.
+        """
         for pod_record in self._replaced_records:
             remove_existing_pod(self.session, pod_record)
-        cluster = self.session.cluster
-        members = self._members_with_spec(pod)
+        members = self._members_with_spec_of(pod)
         required_pod = next(member for member in members if member.full_name == self._required_pod.full_name)
         with evaluate_pod(self._session_view, required_pod, members) as decision:
-            group_result = None if isinstance(decision, AdmissionRejection) else decision.group
-        if (
-            group_result is None
-            or group_result.outcome not in _SCHEDULED_OUTCOMES
-            or not (node := group_result.member_node(required_pod.full_name))
-        ):
+            group = None if isinstance(decision, AdmissionRejection) else decision.group
+        if group is None or group.outcome not in _SCHEDULED_OUTCOMES:
             return None
-        node_by_member = {member.pod: member.node for member in group_result.members if member.node is not None}
-        for member_record in NewPods(self.session).enter(
-            [member for member in members if member.full_name in node_by_member]
-        ):
-            if isinstance(member_record, PodRecord):
-                cluster.assume(member_record.id, cluster.nodes.row_of[node_by_member[member_record.full_name]])
-        return Verification(
-            node, tuple(dict.fromkeys(node_by_member.values())), group_result.victims, unscheduled_replicas=0
-        )
+        node = group.member_node(required_pod.full_name)
+        if not node:
+            return None
+        node_by_member = {member.pod: member.node for member in group.members if member.node is not None}
+        self._occupy_nodes(members, node_by_member)
+        distinct_nodes = tuple(dict.fromkeys(node_by_member.values()))
+        return Verification(node, distinct_nodes, group.victims, unscheduled_replicas=0)
 
-    def _members_with_spec(self, pod: Pod) -> list[Pod]:
-        """Return the group's pods, with the edited spec applied to the equivalent ones."""
-        spec = to_document(pod)["spec"]
-        if spec == self._original_spec:
-            return [member for member, _ in self._members]
-        return [
-            with_dry_run_of(member, msgspec.convert({**member_document, "spec": spec}, Pod))
-            if member_document["spec"] == self._original_spec
-            else member
-            for member, member_document in self._members
-        ]
+    def _occupy_nodes(self, members: Sequence[Pod], node_by_member: dict[str, str]) -> None:
+        """Put the scheduled members on their nodes, so that replacements of evicted pods cannot use that capacity."""
+        cluster = self.session.cluster
+        scheduled_members = [member for member in members if member.full_name in node_by_member]
+        for record in NewPods(self.session).enter(scheduled_members):
+            if isinstance(record, PodRecord):
+                cluster.assume(record.id, cluster.nodes.row_of[node_by_member[record.full_name]])
+
+    def _members_with_spec_of(self, edited_pod: Pod) -> list[Pod]:
+        """Return all members. Those that had the same spec as the pod before its edit get the edited spec."""
+        edited_spec = to_document(edited_pod)["spec"]
+        is_edited = edited_spec != self._original_spec
+        members = []
+        for member, document in self._members:
+            if is_edited and document["spec"] == self._original_spec:
+                edited_member = msgspec.convert({**document, "spec": edited_spec}, Pod)
+                members.append(with_dry_run_of(member, edited_member))
+            else:
+                members.append(member)
+        return members

@@ -1,4 +1,9 @@
-"""Build kubectl command lines. Every argument is quoted, and what no controller recreates is saved first."""
+"""Build the kubectl command lines that reports print. Nothing here runs a command.
+
+For example, `kubectl("scale", Reference("Deployment", "shop", "web"), "--replicas=3")` returns
+`kubectl scale deployment web -n shop --replicas=3`. Users paste these lines into a shell, so every argument is quoted,
+and an object that no controller would recreate is saved to a file before it is deleted.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +19,9 @@ from kschedctl.causes.volumes.static_binding import retain_command
 from kschedctl.objects.json_patch import Operation
 
 _NODE_COMMAND: Final = re.compile(
-    r"kubectl (?P<verb>(?:un)?cordon|(?:label|taint) nodes?)(?P<node> [\w.-]+)(?P<rest>| .*)"
+    r"kubectl (?P<verb>(?:un)?cordon|(?:label|taint) nodes?) (?P<node>[\w.-]+)(?P<arguments>| .*)"
 )
+_MAX_BACKUP_PREFIX_LENGTH: Final = 200  # File names have at most 255 bytes.
 _SHORT_NAMES: Final = {
     "HorizontalPodAutoscaler": "hpa",
     "PersistentVolume": "pv",
@@ -48,63 +54,70 @@ def compact_json(value: object) -> str:
 
 
 def create(target: Reference, manifest: Mapping[str, Any]) -> str:
-    """Create an object."""
-    is_only_name = manifest.keys() <= {"apiVersion", "kind", "metadata"} and manifest["metadata"].keys() <= {
-        "name",
-        "namespace",
-    }
-    if is_only_name and target.kind in ("Namespace", "ServiceAccount"):
+    """Return the command that creates an object: `kubectl create KIND NAME` if that is enough, or else with `-f -`."""
+    has_only_metadata = manifest.keys() <= {"apiVersion", "kind", "metadata"}
+    has_only_name = has_only_metadata and manifest["metadata"].keys() <= {"name", "namespace"}
+    if has_only_name and target.kind in ("Namespace", "ServiceAccount"):
         return kubectl("create", target)
     return with_stdin(manifest, "create")
 
 
 def for_all_nodes(commands: Sequence[str]) -> list[str]:
-    """Join the commands that differ only in their node. Those for any one node keep their order."""
+    """Join the cordon, uncordon, label and taint commands that differ only in their node.
+
+    `kubectl uncordon n1` and `kubectl uncordon n2` become `kubectl uncordon n1 n2`. Joining makes the second command
+    run earlier, so it never passes another command for the same node, or a command of any other sort.
+    """
     joined: list[str] = []
     index_by_action: dict[tuple[str, str], int] = {}
     last_index_by_node: dict[str, int] = {}
     for command in commands:
-        if (match := _NODE_COMMAND.fullmatch(command)) is None:
+        match = _NODE_COMMAND.fullmatch(command)
+        if match is None:
             joined.append(command)
             index_by_action.clear()
             continue
-        verb, node, rest = match.group("verb", "node", "rest")
-        index = index_by_action.get((verb, rest), -1)
-        if index > last_index_by_node.get(node, -1):
-            joined[index] = joined[index].removesuffix(rest) + node + rest
+        verb, node, arguments = match.group("verb", "node", "arguments")
+        index = index_by_action.get((verb, arguments), -1)
+        can_join = index > last_index_by_node.get(node, -1)
+        if can_join:
+            joined[index] = f"{joined[index].removesuffix(arguments)} {node}{arguments}"
         else:
-            index = index_by_action[verb, rest] = len(joined)
+            index = len(joined)
+            index_by_action[verb, arguments] = index
             joined.append(command)
         last_index_by_node[node] = index
     return joined
 
 
 def patch(target: Reference, operations: Sequence[Operation]) -> str:
-    """Patch an object in the cluster."""
+    """Return the command that applies a JSON Patch to an object in the cluster."""
     return kubectl("patch", target, "--type=json", "-p", compact_json(operations))
 
 
 def patch_file(file: str, operations: Sequence[Operation]) -> str:
-    """Print a patched manifest."""
+    """Return the command that prints a manifest with a JSON Patch applied. It leaves the file as it is."""
     return kubectl("patch", "--local", "-f", file, "--type=json", "-p", compact_json(operations), "-o", "yaml")
 
 
 def with_stdin(document: object, *arguments: str) -> str:
-    """Pass a document to kubectl on standard input."""
+    """Return a pipeline that passes a document to `kubectl ARGUMENTS -f -`."""
     return f"printf %s {shlex.quote(compact_json(document))} | {kubectl(*arguments, '-f', '-')}"
 
 
 def after_backup(target: Reference, command: str, *get_flags: str) -> str:
-    """Run a command only if the object was saved. A second run does not overwrite the first copy."""
-    backup_prefix = re.sub(r"[^\w.-]", "_", f"{_SHORT_NAMES.get(target.kind, target.kind.lower())}-{target.name}")[
-        :200
-    ]
+    """Return a command line that saves an object to a new file, `$saved`, and runs `command` only if that worked."""
+    kind = _SHORT_NAMES.get(target.kind, target.kind.lower())
+    file_prefix = re.sub(r"[^\w.-]", "_", f"{kind}-{target.name}")[:_MAX_BACKUP_PREFIX_LENGTH]
     get_command = kubectl("get", target, *get_flags, "-o", "yaml")
-    return f'saved=$(mktemp {backup_prefix}.backup.XXXXXX) && {get_command} > "$saved" && {command}'
+    return f'saved=$(mktemp {file_prefix}.backup.XXXXXX) && {get_command} > "$saved" && {command}'
 
 
 def recreate(target: Reference, operations: Sequence[Operation]) -> str:
-    """Delete an immutable object and create a patched copy. The pods and PVCs of a StatefulSet stay."""
+    """Return a command line that changes immutable fields: it saves an object, deletes it and creates a patched copy.
+
+    The pods and PVCs of a StatefulSet stay. A PV is first set to Retain, so that deleting it keeps the disk.
+    """
     flags = shlex.join(["-o", "yaml", "--type=json", "-p", compact_json(operations)])
     manifest_command = f'kubectl patch --local -f "$saved" {flags}' if operations else 'cat "$saved"'
     replacement = kubectl("replace", "--force", *_REPLACE_FLAGS.get(target.kind, ()), "-f", "-")
@@ -113,14 +126,14 @@ def recreate(target: Reference, operations: Sequence[Operation]) -> str:
 
 
 def delete_pending(pod: Reference) -> str:
-    """Delete a pod only if it is still unscheduled, so that no PDB is bypassed."""
+    """Return a command that deletes a pod only if it still has no node. Deleting a running pod would bypass PDBs."""
     # Waiting can hang if a controller recreates the object under the same name.
     selector = f"--field-selector=metadata.name={pod.name},spec.nodeName="
     return kubectl("delete", "pod", "-n", pod.namespace, "--wait=false", selector)
 
 
 def evict(pod: Reference) -> str:
-    """Evict a pod through the Eviction API, which enforces PDBs."""
+    """Return a command that evicts a pod through the Eviction API, which enforces PDBs."""
     eviction_path = f"/api/v1/namespaces/{quote(pod.namespace, '')}/pods/{quote(pod.name, '')}/eviction"
     eviction_body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod.name}}
     return with_stdin(eviction_body, "create", "--raw", eviction_path)

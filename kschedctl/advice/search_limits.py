@@ -1,4 +1,8 @@
-"""Limits on the search for fixes."""
+"""Limits that keep the search for fixes from slowing down a command.
+
+By default, the search tests up to 40 candidates for a pod and reports the best 3. A user who asks for all suggestions
+gets `FULL_LIMITS`. The limits count work and not time, so the result is the same on every machine.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +17,9 @@ class SearchLimits(Struct, frozen=True):
     Attributes:
         max_fixes: The number of fixes to report.
         max_trials: The number of candidates to try for one pod.
-        max_scheduled_pods: About how many pods to schedule while asking the question again with one workload's fixes.
+        max_scheduled_pods: About how many pods may be scheduled in all the simulations that confirm those candidates.
         allow_disruptive: Whether to include disruptive fixes.
-        allow_evictions: Whether to include those that evict a running pod.
+        allow_evictions: Whether to include fixes that evict a running pod.
     """
 
     max_fixes: int = 3
@@ -25,15 +29,18 @@ class SearchLimits(Struct, frozen=True):
     allow_evictions: bool = True
 
     def max_group_trials(self, member_count: int, node_count: int, placement_count: int) -> int:
-        """Return how many group cycles to run, given the pending pods, nodes and candidate topology domains.
+        """Return how many candidates to test for a pod group, or 0 to skip the search.
 
-        The default search is skipped if it can afford only a few.
+        Each test schedules `member_count` pods on `node_count` nodes, and tries `placement_count` topology domains. So
+        a large group gets fewer tests. The full search, which the user has asked for, is never skipped.
         """
-        trial_cost = member_count * (node_count + _PLACEMENT_COST * placement_count)
-        affordable_trials = _MAX_GROUP_WORK // trial_cost
+        work_per_trial = member_count * (node_count + _PLACEMENT_COST * placement_count)
+        affordable_trials = _MAX_GROUP_WORK // work_per_trial
         if self is FULL_LIMITS:
-            return min(2 * self.max_trials, max(_MIN_GROUP_TRIALS, 8 * affordable_trials))
-        return 0 if affordable_trials < _MIN_GROUP_TRIALS // 2 else min(2 * self.max_trials, affordable_trials)
+            affordable_trials = max(_MIN_FULL_GROUP_TRIALS, _FULL_SEARCH_FACTOR * affordable_trials)
+        elif affordable_trials < _MIN_USEFUL_GROUP_TRIALS:
+            return 0
+        return min(2 * self.max_trials, affordable_trials)
 
 
 DEFAULT_LIMITS: Final = SearchLimits()
@@ -43,7 +50,10 @@ _MAX_POD_NODE_PAIRS: Final = 20_000
 _PLACEMENT_COST: Final = 200
 """Trying one domain costs as much as filtering this many nodes."""
 _MAX_GROUP_WORK: Final = 3_000_000
-_MIN_GROUP_TRIALS: Final = 8
+"""How many times the default search for a pod group may filter one node for one pod."""
+_FULL_SEARCH_FACTOR: Final = 8
+_MIN_FULL_GROUP_TRIALS: Final = 8
+_MIN_USEFUL_GROUP_TRIALS: Final = 4
 
 
 def default_limits_for(pod_count: int, node_count: int) -> SearchLimits | None:

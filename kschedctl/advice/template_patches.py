@@ -1,4 +1,9 @@
-"""Translate pod patches into pod template patches."""
+"""Translate JSON Patches of a pod into patches of the pod template that it was created from.
+
+A fix is tested on a pod, but the user must edit the template. The two differ, because admission and controllers add
+tolerations, volumes and containers. If a sidecar was injected in front of the app, `/spec/containers/1/resources` in
+the pod is `/spec/containers/0/resources` in the template, and a patch of the sidecar has no translation at all.
+"""
 
 from __future__ import annotations
 
@@ -23,67 +28,83 @@ _SET_BY_ADMISSION = frozenset({"/spec/priority", "/spec/preemptionPolicy"})
 
 
 def translate_patches(patches: Sequence[Sequence[Operation]], pod: Any, template: Any) -> list[list[Operation]] | None:
-    """Translate a pod's patches for its template, or return None if the template lacks a patched entry.
+    """Return one template patch for each pod patch, or None if the template lacks something that they edit.
 
-    Admission and controllers add tolerations and volumes to a pod, so list indexes can differ.
+    `pod` and `template` are JSON-like data, and stay unchanged.
     """
-    pod_document = deepcopy(pod)
+    # Each operation builds on the earlier ones, so both copies are patched along the way.
+    pod_copy = deepcopy(pod)
     template_copy = deepcopy(template)
-    translated_patches: list[list[Operation]] = []
+    template_patches = []
     try:
-        for patch in patches:
-            translated_patches.append([])
-            for operation in patch:
-                is_optional = operation["op"] == "remove" and operation["path"] in _SET_BY_ADMISSION
-                if not is_optional or split_pointer(operation["path"])[-1] in template_copy.get("spec", ()):
-                    translated_patches[-1].append(_translate_operation(operation, pod_document, template_copy))
-                    apply_operation(template_copy, translated_patches[-1][-1])
-                apply_operation(pod_document, operation)
+        for pod_patch in patches:
+            template_patch = []
+            for operation in pod_patch:
+                if not _removes_field_set_by_admission(operation, template_copy):
+                    translated_operation = _translate_operation(operation, pod_copy, template_copy)
+                    apply_operation(template_copy, translated_operation)
+                    template_patch.append(translated_operation)
+                apply_operation(pod_copy, operation)
+            template_patches.append(template_patch)
     except LookupError:
         return None
-    return translated_patches
+    return template_patches
+
+
+def _removes_field_set_by_admission(operation: Operation, template: Any) -> bool:
+    """Return whether an operation removes a field that admission gave the pod, so that the template needs no edit."""
+    if operation["op"] != "remove" or operation["path"] not in _SET_BY_ADMISSION:
+        return False
+    field = split_pointer(operation["path"])[-1]
+    return field not in template.get("spec", ())
 
 
 def _translate_operation(operation: Operation, pod: Any, template: Any) -> Operation:
-    """Translate one operation. Raise LookupError if the template lacks its target."""
-    path_tokens: list[str | int] = []
-    pod_value = pod
-    template_value = template
+    """Return an operation with the template's list indexes. Raise LookupError if the template lacks such an entry."""
+    template_tokens: list[str | int] = []
+    pod_parent = pod
+    template_parent = template
     *parent_tokens, last_token = split_pointer(operation["path"])
-    for path_token in parent_tokens:
-        path_tokens.append(_index_in_template(path_token, pod_value, template_value))
-        pod_value = _child_value(pod_value, path_token)
-        template_value = _child_value(template_value, path_tokens[-1])
-    if operation["op"] != "remove" and (last_token == "-" or not isinstance(pod_value, list)):
-        return add_with_parents(template, operation["value"], *path_tokens, last_token)
-    return {**operation, "path": pointer(*path_tokens, _index_in_template(last_token, pod_value, template_value))}
+    for pod_token in parent_tokens:
+        template_token = _token_in_template(pod_token, pod_parent, template_parent)
+        template_tokens.append(template_token)
+        pod_parent = _child_value(pod_parent, pod_token)
+        template_parent = _child_value(template_parent, template_token)
+    ends_in_index = isinstance(pod_parent, list) and last_token != "-"
+    if operation["op"] == "remove" or ends_in_index:
+        template_tokens.append(_token_in_template(last_token, pod_parent, template_parent))
+        return {**operation, "path": pointer(*template_tokens)}
+    # The template may lack the field or its parents, if the pod got them as defaults.
+    return add_with_parents(template, operation["value"], *template_tokens, last_token)
 
 
-def _index_in_template(path_token: str, pod_value: Any, template_value: Any) -> str | int:
-    """Map a list index from the pod to the template. Keys are unchanged."""
-    if not isinstance(pod_value, list):
-        return path_token
-    if template_value is None:
-        raise LookupError(path_token)
-    pod_element = pod_value[int(path_token)]
-    element_name = pod_element.get("name") if isinstance(pod_element, dict) else None
-    for index, template_element in enumerate(template_value):
-        if template_element == pod_element or (
-            element_name is not None
-            and isinstance(template_element, dict)
-            and template_element.get("name") == element_name
-        ):
+def _token_in_template(pod_token: str, pod_parent: Any, template_parent: Any) -> str | int:
+    """Translate one segment of a path. A field name stays as it is.
+
+    A list index becomes the index of the template's entry that is equal or has the same name. Raise LookupError if
+    the template has no such entry.
+    """
+    if not isinstance(pod_parent, list):
+        return pod_token
+    if template_parent is None:
+        raise LookupError(pod_token)
+    pod_entry = pod_parent[int(pod_token)]
+    name = pod_entry.get("name") if isinstance(pod_entry, dict) else None
+    for index, template_entry in enumerate(template_parent):
+        has_same_name = name is not None and isinstance(template_entry, dict) and template_entry.get("name") == name
+        if has_same_name or template_entry == pod_entry:
             return index
-    raise LookupError(path_token)
+    raise LookupError(pod_token)
 
 
 def _child_value(parent_value: Any, path_token: str | int) -> Any:
+    """Go one level down into a list or a mapping. A missing field gives None, and so does everything below it."""
     if parent_value is None:
         return None
     return parent_value[int(path_token)] if isinstance(parent_value, list) else parent_value.get(path_token)
 
 
 def template_document(workload: Workload) -> Any:
-    """Return a workload's pod template as JSON-like data."""
+    """Return a workload's pod template as JSON-like data in the shape of a pod, so that the same paths apply."""
     template = pod_template(workload)
     return to_document(Pod(metadata=template.metadata, spec=template.spec))

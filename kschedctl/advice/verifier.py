@@ -1,9 +1,14 @@
-"""Verify a fix for one pod by scheduling it in a fork of the cluster."""
+"""Test a candidate fix by scheduling one pod in a fork of the cluster.
+
+To test "Uncordon n6 and evict pod batch-1", the verifier patches the node, evicts batch-1, and runs admission and one
+scheduling cycle for the blocked pod. It also schedules the replacement of batch-1, which could take the freed capacity
+first. A fork changes the session's cluster in place, and undoes all changes when its `with` block ends.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -12,7 +17,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.fix import PodDisplacement, Verification
 from kschedctl.advice.patch_composition import compose_patches
-from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, edits_of
 from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, ObjectReplacement, PodEviction, Reference
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.json_patch import to_document
@@ -31,8 +36,15 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import Deletion, PodOrigin
 
 
+class _EvictedPod(NamedTuple):
+    """A pod that a test has evicted, and whether its controller replaces it."""
+
+    deletion: Deletion
+    is_recreated: bool
+
+
 class FixVerifier:
-    """Tries changes for an unbound pod in forks of the cluster, and counts the `trial_count`."""
+    """Tests candidates for one unbound pod. `trial_count` counts the tests that the cache could not answer."""
 
     def __init__(self, session: Session, pod: Pod) -> None:
         self.session = session
@@ -47,7 +59,7 @@ class FixVerifier:
         self._simulator = Simulator.attach(self.session_view(allow_preemption=False))
 
     def session_view(self, *, allow_preemption: bool) -> Session:
-        """Return the session with a scheduler that skips the work only reports need."""
+        """Return the session for tests: without autoscalers, and without the diagnosis that only reports need."""
         # An autoscaler would make any change look like a fix.
         scheduler = self._scheduler if allow_preemption else self._non_preempting_scheduler
         return self.session.with_scheduler(scheduler).with_autoscaling(None)
@@ -66,75 +78,68 @@ class FixVerifier:
         return self._verification_cache[cache_key]
 
     def is_cached(self, steps: Sequence[CandidateStep]) -> bool:
-        """Return whether the result without preemption is cached."""
+        """Return whether `verify` already knows the result for these steps without preemption, so that it is free."""
         return _cache_key(steps, False) in self._verification_cache
 
     def _verify_uncached(self, steps: Sequence[CandidateStep], *, allow_preemption: bool) -> Verification | None:
-        with self._simulator.fork() as forked_simulator:
-            # Break ties as a fresh `explain` would, whatever searches came before.
+        """Make the edits and evictions in a new fork, and return where the pod goes, or None if it gets no node."""
+        with self._simulator.fork() as fork:
+            # Start at the first node, so that ties break as in a fresh `explain`, whatever searches came before.
             self.session.cluster.advance_start(-self.session.cluster.next_start)
             try:
-                pod = self.apply(forked_simulator, steps)
-                evicted_pairs = [
-                    (edit, self.evict(forked_simulator, edit))
-                    for step in steps
-                    for edit in step.edits
-                    if isinstance(edit, PodEviction)
-                ]
-                forked_simulator.sync()
-                return self._verify_both_orders(
-                    forked_simulator, pod, evicted_pairs, allow_preemption=allow_preemption
-                )
-            except UnsupportedError:  # what cannot be evaluated is not verified
+                edited_pod = self.apply(fork, steps)
+                evictions = [edit for edit in edits_of(steps) if isinstance(edit, PodEviction)]
+                evicted_pods = [_EvictedPod(self.evict(fork, edit), edit.is_recreated) for edit in evictions]
+                fork.sync()
+                return self._verify_both_orders(fork, edited_pod, evicted_pods, allow_preemption=allow_preemption)
+            except UnsupportedError:  # A candidate that cannot be simulated is not verified.
                 return None
 
     def _verify_both_orders(
-        self,
-        forked_simulator: Simulator,
-        pod: Pod,
-        evicted_pairs: Sequence[tuple[PodEviction, Deletion]],
-        *,
-        allow_preemption: bool,
+        self, fork: Simulator, pod: Pod, evicted_pods: Sequence[_EvictedPod], *, allow_preemption: bool
     ) -> Verification | None:
-        """Schedule the pod before the replacements of evicted pods, and also after them, because they race."""
-        with forked_simulator.fork() as pod_first_fork:
+        """Return where the pod and the replacements of the evicted pods go, or None if the pod gets no node.
+
+        In a real cluster, the pod races with the replacements for the freed capacity. The pod must fit if it comes
+        first. The result also records whether it fits if it comes last.
+        """
+        with fork.fork() as pod_first_fork:
             verification = self._place_pod(pod, allow_preemption=allow_preemption)
-            if verification is None or not evicted_pairs:
+            if verification is None or not evicted_pods:
                 return verification
-            target_nodes = targets_with_scale_up = _replacement_nodes(pod_first_fork, evicted_pairs)
-            if self.session.autoscaling.enabled and not all(target_nodes):
+            replacement_nodes = _schedule_replacements(pod_first_fork, evicted_pods)
+            nodes_with_autoscaling = replacement_nodes
+            if self.session.autoscaling.enabled and not all(replacement_nodes):
                 pod_first_fork.api_state.autoscaling = self.session.autoscaling
-                targets_with_scale_up = _replacement_nodes(pod_first_fork, evicted_pairs)
-        with forked_simulator.fork() as pod_last_fork:
-            earlier_targets = _replacement_nodes(pod_last_fork, evicted_pairs)
-            fits_last = self._place_pod(pod, allow_preemption=False) is not None
-        if fits_last and all(
-            node for (eviction, _), node in zip(evicted_pairs, earlier_targets, strict=True) if eviction.is_recreated
-        ):
-            target_nodes = earlier_targets
-        evicted_pods = tuple(
-            PodDisplacement(
-                deletion.pod.full_name,
-                deletion.pod.spec.node_name,
-                target_node,
-                fits_last,
-                eviction.is_recreated,
-                None if target_node else new_node,
-            )
-            for (eviction, deletion), target_node, new_node in zip(
-                evicted_pairs, target_nodes, targets_with_scale_up, strict=True
-            )
+                nodes_with_autoscaling = _schedule_replacements(pod_first_fork, evicted_pods)
+
+        with fork.fork() as pod_last_fork:
+            nodes_if_replaced_first = _schedule_replacements(pod_last_fork, evicted_pods)
+            fits_if_replaced_first = self._place_pod(pod, allow_preemption=False) is not None
+        all_replacements_fit = all(
+            node for evicted, node in zip(evicted_pods, nodes_if_replaced_first, strict=True) if evicted.is_recreated
         )
-        return replace(verification, evicted_pods=evicted_pods)
+        if fits_if_replaced_first and all_replacements_fit:
+            replacement_nodes = nodes_if_replaced_first
+
+        displacements = tuple(
+            PodDisplacement(
+                pod=evicted.deletion.pod.full_name,
+                source=evicted.deletion.pod.spec.node_name,
+                target_node=node,
+                fits_if_replaced_first=fits_if_replaced_first,
+                is_recreated=evicted.is_recreated,
+                new_node=None if node else new_node,
+            )
+            for evicted, node, new_node in zip(evicted_pods, replacement_nodes, nodes_with_autoscaling, strict=True)
+        )
+        return replace(verification, evicted_pods=displacements)
 
     def _place_pod(self, pod: Pod, *, allow_preemption: bool) -> Verification | None:
         """Assign the pod to a node. Return None if it is rejected, held or unschedulable."""
-        session = self._simulator.session  # its admission knows what a fix created
         cluster = self.session.cluster
-        (pod_record,) = (
-            [session.add_candidate(pod)] if self._is_pending(pod) else NewPods(session).enter([_as_created(pod)])
-        )
-        if not isinstance(pod_record, PodRecord) or self._adds_unknown_mutation(pod_record.pod):
+        pod_record = self._admit(pod)
+        if pod_record is None or self._adds_unknown_mutation(pod_record.pod):
             return None
         if pod_record.pod.spec.scheduler_name not in self._scheduler.frameworks:
             return None
@@ -146,26 +151,38 @@ class FixVerifier:
         victim_names = tuple(cluster.pods.records[victim].full_name for victim in victims)
         return Verification(cycle_result.node, tuple(cluster.nodes.names[row] for row in feasible_rows), victim_names)
 
-    def _is_pending(self, pod: Pod) -> bool:
-        """Return whether this is a pending pod of the input, unchanged. It exists, so no hook sees it again."""
-        pod_record = self.session.find(pod.namespace, pod.name)
-        return pod_record is not None and pod_record.pod.source is pod
+    def _admit(self, pod: Pod) -> PodRecord | None:
+        """Add the pod to the fork as a pending pod. Return None if admission rejects it or a controller holds it."""
+        session = self._simulator.session  # This session's admission sees the objects that the candidate created.
+        existing_record = self.session.find(pod.namespace, pod.name)
+        is_unedited_pending_pod = existing_record is not None and existing_record.pod.source is pod
+        if is_unedited_pending_pod:
+            # The pod is not created again, so the controllers that intercept new pods do not see it.
+            admitted = session.add_candidate(pod)
+            return admitted if isinstance(admitted, PodRecord) else None
+        (created,) = NewPods(session).enter([_with_owner_uids(pod)])
+        return created if isinstance(created, PodRecord) else None
 
     def _adds_unknown_mutation(self, edited_pod: AdmittedPod) -> bool:
-        """Return whether a fix edits something that a webhook may override, so that it cannot be verified."""
-        unknown_mutation_count = sum(mutation_note.is_unknown for mutation_note in edited_pod.mutations)
-        if not unknown_mutation_count or isinstance(original_pod := self.session.admit(self.pod), AdmissionRejection):
+        """Return whether the edits touch something that a webhook may override, so that they cannot be verified."""
+        unknown_count = sum(mutation.is_unknown for mutation in edited_pod.mutations)
+        if not unknown_count:
             return False
-        return unknown_mutation_count > sum(mutation_note.is_unknown for mutation_note in original_pod.mutations)
+        original_pod = self.session.admit(self.pod)
+        if isinstance(original_pod, AdmissionRejection):
+            return False
+        return unknown_count > sum(mutation.is_unknown for mutation in original_pod.mutations)
 
     def compose_steps(self, steps: Sequence[CandidateStep]) -> CandidateSteps:
-        """Adjust the changes' patches so that they apply in sequence."""
-        return compose_patches(steps, self._document_for).changes
+        """Return the steps with their patches adjusted to apply one after another, as they did in the test."""
+        return compose_patches(steps, self._document_for).steps
 
     def _document_for(self, patch_target: Reference | None) -> Any:
+        """Return a JSON-like copy of the object that a patch is for. None stands for the blocked pod."""
         return to_document(self.pod if patch_target is None else self._find_object(patch_target))
 
     def _find_object(self, object_reference: Reference) -> TopLevel:
+        """Return an object that is known to exist. Nodes are kept in the scheduler's table, apart from the rest."""
         cluster = self.session.cluster
         if object_reference.kind == "Node":
             return cluster.nodes.objects[cluster.nodes.row_of[object_reference.name]]
@@ -174,46 +191,45 @@ class FixVerifier:
         assert obj is not None
         return obj
 
-    def apply(self, forked_simulator: Simulator, steps: Sequence[CandidateStep]) -> Pod:
-        """Apply all edits other than evictions, settle the fork, and return the edited candidate."""
+    def apply(self, fork: Simulator, steps: Sequence[CandidateStep]) -> Pod:
+        """Make all edits except evictions in a fork, schedule any pods that they create, and return the edited pod."""
         composed_patches = compose_patches(steps, self._document_for)
         pod = self.pod
-        api_state = forked_simulator.api_state
+        api_state = fork.api_state
         for patch_target, document in composed_patches.documents.items():
             if patch_target is None:
                 pod = with_dry_run_of(self.pod, msgspec.convert(document, Pod))
             else:
                 api_state.put(msgspec.convert(document, type(self._find_object(patch_target))))
-        for edit in (edit for step in composed_patches.changes for edit in step.edits):
+        for edit in edits_of(composed_patches.steps):
             match edit:
                 case ObjectCreation(objects) | ControllerEffect(ObjectCreation(objects)):
                     for obj in objects:
                         if isinstance(obj, Pod) and not obj.spec.node_name:
+                            # The DaemonSet pods of a new node take their share before the blocked pod does.
                             api_state.create_pod(obj, PodOrigin.DAEMON, is_admitted=obj.spec.priority is not None)
                         else:
                             api_state.put(obj)
                 case ObjectReplacement(obj):
                     api_state.put(obj)
-        forked_simulator.sync()
+        fork.sync()
         if api_state.tracked_pods:
-            forked_simulator.settle()
+            fork.settle()
         return pod
 
     def evict(
-        self, forked_simulator: Simulator, eviction: PodEviction, shutdown: ShutdownMode = ShutdownMode.IMMEDIATE
+        self, fork: Simulator, eviction: PodEviction, shutdown: ShutdownMode = ShutdownMode.IMMEDIATE
     ) -> Deletion:
-        """Evict a pod in a fork."""
+        """Evict a running pod in a fork. The returned deletion has the pod's replacement, if it gets one."""
         cluster = self.session.cluster
         assert eviction.pod is not None
         node = cluster.nodes.names[cluster.pods.node[eviction.pod]]
-        pod = forked_simulator.api_state.get_or_add_pod(running_pod(cluster.pods.records[eviction.pod].pod, node))
-        return forked_simulator.api_state.evict_pod(
-            pod, shutdown, PodOrigin.DISPLACED if eviction.is_recreated else None
-        )
+        pod = fork.api_state.get_or_add_pod(running_pod(cluster.pods.records[eviction.pod].pod, node))
+        return fork.api_state.evict_pod(pod, shutdown, PodOrigin.DISPLACED if eviction.is_recreated else None)
 
 
-def _as_created(pod: Pod) -> Pod:
-    """A handwritten pod may lack the uid of its owner, which a controller would set."""
+def _with_owner_uids(pod: Pod) -> Pod:
+    """Fill in missing uids in ownerReferences. A controller would set them, but a handwritten pod may lack them."""
     owners = pod.metadata.owner_references
     if all(owner.uid for owner in owners):
         return pod
@@ -221,18 +237,15 @@ def _as_created(pod: Pod) -> Pod:
     return replace(pod, metadata=replace(pod.metadata, owner_references=owners))
 
 
-def _replacement_nodes(
-    forked_simulator: Simulator, evicted_pairs: Sequence[tuple[PodEviction, Deletion]]
-) -> list[str | None]:
-    """Settle a fork, and return the node of each evicted pod's replacement."""
-    if forked_simulator.api_state.tracked_pods:
-        forked_simulator.settle()
-    node_by_pod_key = {tracked_pod.key: tracked_pod.node for tracked_pod in forked_simulator.tasks}
-    return [
-        None if deletion.replacement is None else node_by_pod_key.get(deletion.replacement.key)
-        for _, deletion in evicted_pairs
-    ]
+def _schedule_replacements(fork: Simulator, evicted_pods: Sequence[_EvictedPod]) -> list[str | None]:
+    """Run a fork until it is idle. For each evicted pod, return the node of its replacement, or None."""
+    if fork.api_state.tracked_pods:
+        fork.settle()
+    node_by_pod_key = {tracked_pod.key: tracked_pod.node for tracked_pod in fork.tasks}
+    replacements = [evicted.deletion.replacement for evicted in evicted_pods]
+    return [None if replacement is None else node_by_pod_key.get(replacement.key) for replacement in replacements]
 
 
 def _cache_key(steps: Sequence[CandidateStep], allow_preemption: bool) -> object:
+    """Identify a test by its instructions, in any order. The edits themselves are not hashable."""
     return frozenset((step.kind, step.text) for step in steps), allow_preemption

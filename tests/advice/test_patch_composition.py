@@ -64,7 +64,7 @@ def _of_pod(*operations, kind="request"):
 def test_patches_to_the_same_field_compose_without_conflict(document, changes, expected):
     result = compose_patches(changes, lambda target: deepcopy(document))
     assert result.documents == {None: expected}
-    operations = [o for change in result.changes for edit in change.edits for o in edit.operations]
+    operations = [o for step in result.steps for edit in step.edits for o in edit.operations]
     assert apply_patch(document, operations) == expected
 
 

@@ -1,7 +1,14 @@
-"""Evaluate every filter separately for an unschedulable pod."""
+"""What the generators of fixes need to know about an unschedulable pod: every filter that fails on every node.
+
+The scheduler stops at the first filter that rejects a node. If node n1 is tainted and also full, it reports only the
+taint, and a toleration alone would not help. `FixContext` therefore runs each filter plugin separately.
+
+Nodes are identified by their row in the scheduler's node table. A mask has one boolean for each row.
+"""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -45,7 +52,7 @@ class FixContext:
         record: The pod as the scheduler saw it.
         pre_filter_phase: The PreFilter states. Plugins that reject the pod outright are skipped.
         rejected_by_plugin: The mask of nodes that each plugin rejects, in PreFilter or Filter.
-        protected_pods: The IDs of pods that this request placed, which must not be evicted.
+        protected_pods: The IDs of the already placed members of the pod's group, which no fix may evict.
     """
 
     def __init__(
@@ -60,12 +67,10 @@ class FixContext:
         self.cluster = session.cluster
         self.protected_pods = protected_pods
         self.pre_filter_phase, self.rejected_by_plugin = self._run_plugins(self.record, None)
-        if (
-            _UNSCHEDULABLE_PLUGIN in self.rejected_by_plugin and _TAINT_PLUGIN in self.rejected_by_plugin
-        ):  # a cordon and its taint are one cause
-            self.rejected_by_plugin[_TAINT_PLUGIN] &= (
-                ~self.rejected_by_plugin[_UNSCHEDULABLE_PLUGIN] | self._other_taints_mask()
-            )
+        if _UNSCHEDULABLE_PLUGIN in self.rejected_by_plugin and _TAINT_PLUGIN in self.rejected_by_plugin:
+            # Uncordoning a node also removes the cordon's taint, so that taint needs no fix of its own.
+            is_cordoned = self.rejected_by_plugin[_UNSCHEDULABLE_PLUGIN]
+            self.rejected_by_plugin[_TAINT_PLUGIN] &= ~is_cordoned | self._other_taints_mask()
 
     @property
     def spec(self) -> PodSpec:
@@ -74,7 +79,7 @@ class FixContext:
 
     @cached_property
     def document(self) -> Any:
-        """The pod as JSON-like data. Patches refer to it."""
+        """The pod as JSON-like data, against which the paths of a `PodPatch` are written."""
         return to_document(self.pod)
 
     @cached_property
@@ -84,7 +89,7 @@ class FixContext:
 
     @cached_property
     def nodes(self) -> list[Node]:
-        """The nodes that the question has not removed."""
+        """The cluster's nodes, without those that the user's simulated changes have removed."""
         return [self.cluster.nodes.objects[row] for row in np.flatnonzero(self.cluster.present.mask)]
 
     @cached_property
@@ -99,13 +104,13 @@ class FixContext:
         return typo_steps(self.pod, self.session)
 
     def typo_steps(self, *sections: str) -> CandidateSteps:
-        """Return the corrections of all near misses in some fields of the spec, or in any."""
-        paths = tuple(f"/spec/{section}" for section in sections or [""])
-        return tuple(step for step in self._typos if step.evidence[0].path.startswith(paths))
+        """Return the corrections of likely typos in some `sections` of the spec, such as `tolerations`, or in all."""
+        path_prefixes = tuple(f"/spec/{section}" for section in sections) or ("/spec/",)
+        return tuple(step for step in self._typos if step.evidence[0].path.startswith(path_prefixes))
 
     @cached_property
     def rows(self) -> Rows:
-        """All nodes."""
+        """A view of all nodes, in the form that filter plugins take."""
         return Rows(self.cluster)
 
     @cached_property
@@ -129,34 +134,35 @@ class FixContext:
     def _run_plugins(
         self, pod_record: PodRecord, plugins: Collection[str] | None
     ) -> tuple[PreFilterPhase, dict[str, Mask]]:
-        """Run each of the plugins independently. None selects all."""
-        node_count = self.cluster.nodes.count
-        pre_filter_phase = PreFilterPhase()
-        rejected_by_plugin = dict[str, Mask]()
+        """Run PreFilter and Filter of the named plugins, or of all if None, without stopping at a rejection.
+
+        Return the PreFilter states, and for each plugin the mask of the nodes that it rejects.
+        """
+        nodes = self.cluster.nodes
+        phase = PreFilterPhase()
+        rejected_by_plugin: dict[str, Mask] = {}
         if plugins is not None:
-            pre_filter_phase.skipped |= {plugin.name for plugin in self.framework.plugins} - set(plugins)
+            phase.skipped |= {plugin.name for plugin in self.framework.plugins} - set(plugins)
+
         for plugin in self.framework.plugins_at(ExtensionPoint.PRE_FILTER):
-            if plugin.name in pre_filter_phase.skipped:
+            if plugin.name in phase.skipped:
                 continue
-            pre_filter_result = plugin.pre_filter(pod_record, self.cluster)
-            pre_filter_phase.states[plugin.name] = pre_filter_result.state
-            if pre_filter_result.status is not None:
-                rejected_by_plugin[plugin.name] = np.ones(node_count, bool)
-            elif pre_filter_result.nodes is not None:
-                allowed_node_names = pre_filter_result.nodes
-                rejected_by_plugin[plugin.name] = np.array(
-                    [node_name not in allowed_node_names for node_name in self.cluster.nodes.names]
-                )
-            if pre_filter_result.skip or pre_filter_result.status is not None:
-                pre_filter_phase.skipped.add(plugin.name)
-        for plugin, verdicts in self.framework.run_filter_plugins(
-            pod_record, pre_filter_phase, self.rows, run_all=True
-        ).verdicts:
-            rejected_mask = np.asarray(verdicts.codes) != 0
-            rejected_by_plugin[plugin.name] = (
-                rejected_by_plugin.get(plugin.name, np.zeros(node_count, bool)) | rejected_mask
-            )
-        return pre_filter_phase, rejected_by_plugin
+            result = plugin.pre_filter(pod_record, self.cluster)
+            phase.states[plugin.name] = result.state
+            rejects_all_nodes = result.status is not None
+            if rejects_all_nodes:
+                rejected_by_plugin[plugin.name] = np.ones(nodes.count, bool)
+            elif result.nodes is not None:
+                rejected_by_plugin[plugin.name] = np.array([name not in result.nodes for name in nodes.names])
+            if result.skip or rejects_all_nodes:
+                phase.skipped.add(plugin.name)
+
+        filter_results = self.framework.run_filter_plugins(pod_record, phase, self.rows, run_all=True)
+        for plugin, verdicts in filter_results.verdicts:
+            rejected_in_pre_filter = rejected_by_plugin.get(plugin.name, np.zeros(nodes.count, bool))
+            rejected_in_filter = np.asarray(verdicts.codes) != 0
+            rejected_by_plugin[plugin.name] = rejected_in_pre_filter | rejected_in_filter
+        return phase, rejected_by_plugin
 
     def _other_taints_mask(self) -> Mask:
         """Return the mask of nodes with an untolerated hard taint other than the cordon's."""
@@ -170,24 +176,20 @@ class FixContext:
         return np.asarray(self.cluster.nodes.taint_counts[:, np.array(is_untolerated, bool)].any(axis=1))
 
     def nodes_by_failed_filters(self) -> Iterator[tuple[frozenset[str], Ints]]:
-        """Group node rows by their failed filters, fewest filters and most nodes first."""
-        rejecting_plugins = [
-            plugin_name for plugin_name, plugin_mask in self.rejected_by_plugin.items() if plugin_mask.any()
-        ]
-        failure_bits = np.zeros(self.cluster.nodes.count, np.int64)
-        for bit, plugin_name in enumerate(rejecting_plugins):
-            failure_bits |= self.rejected_by_plugin[plugin_name].astype(np.int64) << bit
-        failure_bits[~self.cluster.present.mask] = 0
-        failure_patterns, nodes_per_pattern = np.unique(failure_bits[failure_bits != 0], return_counts=True)
-        sorted_patterns = sorted(
-            zip(failure_patterns.tolist(), nodes_per_pattern.tolist(), strict=True),
-            key=lambda k: (k[0].bit_count(), -k[1], k[0]),
-        )
-        for failure_pattern, _ in sorted_patterns:
-            plugins = frozenset(
-                plugin_name for bit, plugin_name in enumerate(rejecting_plugins) if failure_pattern >> bit & 1
-            )
-            yield plugins, np.flatnonzero(failure_bits == failure_pattern).astype(np.int64)
+        """Yield each set of plugins that reject some node, with the rows of the nodes that fail exactly that set.
+
+        The groups that are easiest to fix come first: those with the fewest plugins, and then with the most nodes.
+        """
+        plugin_names = [name for name, rejected in self.rejected_by_plugin.items() if rejected.any()]
+        # A node's pattern has one bit for each plugin that rejects the node.
+        pattern_by_node = np.zeros(self.cluster.nodes.count, np.int64)
+        for bit, name in enumerate(plugin_names):
+            pattern_by_node |= self.rejected_by_plugin[name].astype(np.int64) << bit
+        pattern_by_node[~self.cluster.present.mask] = 0
+        node_counts = Counter[int](pattern_by_node[pattern_by_node != 0].tolist())
+        for pattern in sorted(node_counts, key=lambda bits: (bits.bit_count(), -node_counts[bits], bits)):
+            failed_plugins = frozenset(name for bit, name in enumerate(plugin_names) if pattern & (1 << bit))
+            yield failed_plugins, np.flatnonzero(pattern_by_node == pattern).astype(np.int64)
 
     @cached_property
     def requests(self) -> Mapping[str, int]:
@@ -202,11 +204,11 @@ class FixContext:
         return self.rows.allocatable[:, resource_column] - self.rows.requested[:, resource_column]
 
     def free_without_protected(self, resource: str) -> Ints:
-        """Return each node's free amount, ignoring the spared pods."""
+        """Return each node's free amount of a resource, as it was before the `protected_pods` were placed."""
         free_by_node = self.free(resource).copy()
         pods = self.cluster.pods
-        for pod in sorted(self.protected_pods):
-            free_by_node[pods.node[pod]] += pods.records[pod].pod_class.requests.get(resource, 0)
+        for pod_id in sorted(self.protected_pods):
+            free_by_node[pods.node[pod_id]] += pods.records[pod_id].pod_class.requests.get(resource, 0)
         return free_by_node
 
     def allocatable(self, resource: str) -> Ints:
@@ -217,14 +219,14 @@ class FixContext:
         return self.rows.allocatable[:, resource_column]
 
     def shortfall(self) -> npt.NDArray[np.float64]:
-        """Return, for each node, the largest fraction of a request that it lacks."""
+        """Return the largest share of a request that each node lacks: 0.25 if it has 3 of 4 CPUs, 0 if all fit."""
         worst_shortfall = np.zeros(self.cluster.nodes.count)
         for resource_name, amount in self.requests.items():
             worst_shortfall = np.maximum(worst_shortfall, (amount - self.free(resource_name)) / amount)
         return worst_shortfall
 
     def closest_rows(self, node_rows: Ints, max_rows: int) -> Ints:
-        """Return the rows with the smallest shortfall, breaking ties by name."""
+        """Return the nodes that come closest to fitting the pod's requests. Ties go by name, with n2 before n10."""
         node_names = self.cluster.nodes.names
         shortfalls = self.shortfall()
         sorted_rows = sorted(
@@ -235,7 +237,7 @@ class FixContext:
 
 
 def typo_steps(pod: Pod, session: Session) -> CandidateSteps:
-    """Return a step for each value in a pod's spec that names nothing in the cluster, but nearly does."""
+    """Return a correction for each likely typo in a pod's spec, such as `pool: genral` if nodes have `general`."""
     suspects = near_misses(WorkloadKey("Pod", pod.namespace, pod.name), pod.spec, ("spec",), Vocabulary(session))
     return tuple(
         CandidateStep(FixKind.TYPO, suspect.text, (PodPatch(suspect.operations),), evidence=suspect.evidence)
@@ -244,11 +246,11 @@ def typo_steps(pod: Pod, session: Session) -> CandidateSteps:
 
 
 def as_unbound_pod(pod: Pod | PodRecord) -> Pod:
-    """Return an existing pod without its node, or a new pod unchanged."""
+    """Return a pod that can be scheduled: an existing pod without its nodeName, or a new pod unchanged."""
     if isinstance(pod, Pod):
         return pod
     source_pod = pod.pod.source
     assert source_pod is not None
-    return (
-        replace(source_pod, spec=replace(source_pod.spec, node_name="")) if source_pod.spec.node_name else source_pod
-    )
+    if not source_pod.spec.node_name:
+        return source_pod
+    return replace(source_pod, spec=replace(source_pod.spec, node_name=""))

@@ -1,4 +1,8 @@
-"""Rank fixes and their combinations by cost."""
+"""Rank candidate fixes and their combinations by cost, a relative measure of the user's effort.
+
+A node that is both tainted and full needs one candidate for each problem. A toleration (2) together with a smaller
+request (4) costs 7, because each step after the first adds 1. Users can override the cost of each kind in a file.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +17,11 @@ if TYPE_CHECKING:
     from kschedctl.causes.steps.candidate import CandidateSteps
 
 COSTS: Final[Mapping[str, float]] = {kind.value: kind.cost for kind in FixKind}
-"""The relative effort of each kind of fix. A combination costs the sum, plus 1 for each additional change."""
+"""The default cost of each kind of fix, by its name."""
 
 
 def fix_cost(steps: CandidateSteps, costs: Mapping[str, float] = COSTS) -> float:
-    """Return the cost of a combination of changes."""
+    """Return the sum of the steps' costs, plus 1 for each step after the first, which favors short fixes."""
     total_cost = sum(costs[step.kind] * step.cost_factor for step in steps)
     return round(total_cost + len(steps) - 1, 2)
 
@@ -39,33 +43,31 @@ def parse_costs(raw_costs: Any, source_name: str) -> Mapping[str, float]:
 def cheapest_first(
     candidate_lists: Sequence[Sequence[CandidateSteps]], costs: Mapping[str, float]
 ) -> Iterator[CandidateSteps]:
-    """Lazily yield every combination of one entry from each part, cheapest first."""
+    """Yield every way to pick one candidate from each list, cheapest first, with the picked steps concatenated.
+
+    There can be millions of combinations, and callers need only the first few. So the combinations are found lazily:
+    the next cheapest always differs from one already yielded by taking the next candidate in a single list.
+    """
     if not all(candidate_lists):
         return
-    sorted_cost_lists = [
-        sorted(((fix_cost(steps, costs), index) for index, steps in enumerate(candidate_list)))
-        for candidate_list in candidate_lists
-    ]
-    start_positions = (0,) * len(candidate_lists)
-    combination_heap = [(sum(sorted_costs[0][0] for sorted_costs in sorted_cost_lists), start_positions)]
-    seen_positions = {start_positions}
-    while combination_heap:
-        total_cost, positions = heappop(combination_heap)
-        yield tuple(
-            step
-            for candidate_list, sorted_costs, position in zip(
-                candidate_lists, sorted_cost_lists, positions, strict=True
-            )
-            for step in candidate_list[sorted_costs[position][1]]
-        )
-        for i, position in enumerate(positions):
-            next_positions = (*positions[:i], position + 1, *positions[i + 1 :])
-            if position + 1 < len(sorted_cost_lists[i]) and next_positions not in seen_positions:
-                seen_positions.add(next_positions)
-                heappush(
-                    combination_heap,
-                    (
-                        total_cost - sorted_cost_lists[i][position][0] + sorted_cost_lists[i][position + 1][0],
-                        next_positions,
-                    ),
-                )
+    sorted_lists = [sorted(candidates, key=lambda steps: fix_cost(steps, costs)) for candidates in candidate_lists]
+    costs_per_list = [[fix_cost(steps, costs) for steps in candidates] for candidates in sorted_lists]
+
+    # A combination is written as its picks: one index into each sorted list.
+    cheapest_picks = (0,) * len(sorted_lists)
+    lowest_cost = sum(list_costs[0] for list_costs in costs_per_list)
+    queue = [(lowest_cost, cheapest_picks)]
+    queued_picks = {cheapest_picks}
+    while queue:
+        total_cost, picks = heappop(queue)
+        combination: CandidateSteps = ()
+        for candidates, pick in zip(sorted_lists, picks, strict=True):
+            combination += candidates[pick]
+        yield combination
+
+        for list_index, pick in enumerate(picks):
+            list_costs = costs_per_list[list_index]
+            next_picks = (*picks[:list_index], pick + 1, *picks[list_index + 1 :])
+            if pick + 1 < len(list_costs) and next_picks not in queued_picks:
+                queued_picks.add(next_picks)
+                heappush(queue, (total_cost - list_costs[pick] + list_costs[pick + 1], next_picks))

@@ -1,4 +1,8 @@
-"""The edits with which the screen tries a step for one pod, without the controllers that would make them."""
+"""The edits with which a candidate fix is tested for one pod.
+
+The test runs no workload controller, so an edit states the end result. To give a pod a toleration, a user would patch
+its Deployment and wait for a rollout. The matching edit is a `PodPatch` of the pod itself.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +34,7 @@ class Reference(Struct, frozen=True):
 
     @property
     def path(self) -> str:
-        """The object as a `Change` names it."""
+        """The object as a `Change` names it, such as `shop/Deployment/web` or `Node/n1`."""
         return "/".join(filter(None, [self.namespace, self.kind, self.name]))
 
 
@@ -41,7 +45,7 @@ class PodPatch(Struct, frozen=True):
 
 
 class ObjectPatch(Struct, frozen=True):
-    """Patches another object."""
+    """Patches an object other than the unschedulable pod, such as a node or a PVC."""
 
     target: Reference
     operations: tuple[Operation, ...]
@@ -60,13 +64,19 @@ class ObjectReplacement(Struct, frozen=True):
 
 
 class ControllerEffect(Struct, frozen=True):
-    """A controller's reaction to the other edits. It is simulated but not reported."""
+    """A controller's reaction to the other edits, such as provisioning a PV. It is simulated but not reported."""
 
     edit: ObjectPatch | ObjectCreation
 
 
 class PodEviction(Struct, frozen=True):
-    """Evicts the pod with ID `pod`, or a pending one. `is_recreated` is whether its controller replaces it."""
+    """Evicts or deletes another pod.
+
+    Attributes:
+        pod: The pod's ID in the scheduler's cache, or None for a pending pod.
+        target: The pod's namespace and name.
+        is_recreated: Whether the pod's controller creates a replacement.
+    """
 
     pod: int | None
     target: Reference

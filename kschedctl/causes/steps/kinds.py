@@ -1,4 +1,9 @@
-"""The kinds of fix, each with its cost, risk and usual consequence."""
+"""The kinds of fix, each with its cost, risk and usual consequence.
+
+The cost ranks the fixes that work: uncordoning a node (1) is suggested before adding one (1.8), and that before
+lowering a request (4). The risk decides whether a fix is shown by default. The consequence is the sentence that a
+report prints after the instruction, such as "Check actual usage first."
+"""
 
 from __future__ import annotations
 
@@ -18,12 +23,14 @@ class Risk(IntEnum):
 
 
 class Harm(StrEnum):
-    """What a fix costs, as its trial shows."""
+    """A side effect of a fix, found by comparing the simulations with and without the fix."""
 
     DATA = "data"
     """The workload gets an empty volume, or loses one."""
     ARCHITECTURE = "architecture"
+    """The pods move to nodes with another CPU architecture."""
     RESERVED_NODES = "reserved-nodes"
+    """The pods move to nodes that are reserved for other workloads."""
     POLICY = "policy"
     """A rule of admission gets weaker."""
     BUDGET = "budget"
@@ -33,7 +40,7 @@ class Harm(StrEnum):
 
 
 class StepLoss(StrEnum):
-    """What a reader must know before making a step. The value is how the instruction names it."""
+    """What a step gives up. The value completes "At the cost of ...", which a report puts before the instruction."""
 
     OUTAGE = "an outage"
     DATA = "the volume's data"
@@ -42,26 +49,26 @@ class StepLoss(StrEnum):
 
 
 class Trait(Flag):
-    """What sets some kinds of fix apart."""
+    """Properties that several kinds of fix share, so that the search and the reports need not list those kinds."""
 
     NONE = 0
     ASSUMED = auto()
     """The simulation only assumes that a repair works."""
     MANUAL = auto()
-    """It needs a person, so there is no command."""
+    """The fix needs a person, so there is no command."""
     CAPACITY = auto()
-    """It makes up for missing capacity instead of correcting a setting."""
+    """The fix makes up for missing capacity instead of correcting a setting."""
     COMPLIES = auto()
-    """It meets a rule, which does not show whether the rule or the workload has changed."""
+    """The fix makes a workload meet a rule. That does not show whether the rule or the workload is at fault."""
     DISPLACES = auto()
-    """It evicts or preempts other pods."""
+    """The fix evicts or preempts other pods."""
 
 
 class FixKind(StrEnum):
-    """A kind of fix, with its relative effort, its least risk and its usual consequence.
+    """A kind of fix. Each member lists its name in reports, its relative cost, risk, consequence and traits.
 
-    A step can override the last two, and a trial can raise the risk. `device-drop` is never suggested, but cost files
-    may name it.
+    A step can override the risk and the consequence, and a simulation can raise the risk. `device-drop` is never
+    suggested, but cost files may name it.
     """
 
     cost: float
@@ -70,7 +77,7 @@ class FixKind(StrEnum):
     traits: Trait
 
     def __new__(cls, name: str, cost: float, risk: Risk, consequence: str, traits: Trait = Trait.NONE) -> Self:
-        """Make a member that equals its name in reports."""
+        """Create a member whose value is the name alone, so that `FixKind.WAIT == "wait"`."""
         kind = str.__new__(cls, name)
         kind._value_ = name
         kind.cost = cost
@@ -215,7 +222,7 @@ HOST_PORT_MOVES: Final = "That adds cost, and clients of the host port on the ol
 
 
 def has_trait(kind: str, trait: Trait) -> bool:
-    """Return whether a kind of fix has a trait. A report of another release may name an unknown kind."""
+    """Return whether the named kind has a trait. A name that only another release's reports use has none."""
     return any(trait in known.traits for known in FixKind if known == kind)
 
 
