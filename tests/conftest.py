@@ -19,6 +19,7 @@ from commands import main
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cli import Done
+from tests.support.input_files import write_files
 from tests.support.live import clock
 from tests.support.own_formats import catalogue, scenario
 
@@ -222,9 +223,7 @@ def ask(in_tmp_path):
     """Write each keyword as `NAME.json`, run a command line, and return its exit code and JSON report."""
 
     def run(command, **files):
-        for name, data in files.items():
-            document = {"apiVersion": "v1", "kind": "List", "items": data} if isinstance(data, list) else data
-            Path(f"{name}.json").write_text(json.dumps(document))
+        write_files(**files)
         result = cli.run(*command.split(), *([] if " -o " in command else ["-o", "json"]))
         return int(not result.passed), result.report if result.stdout else None
 
@@ -269,8 +268,7 @@ def run_on(in_tmp_path, capsys, monkeypatch):
             "gate": gate,
             "sweep": gate | {"kind": "Sweep", "axes": [{"seeds": [0]}]},
         }
-        for name, data in files.items():
-            Path(f"{name}.json").write_text(json.dumps(data))
+        write_files(**files)
         if command in ("gate", "sweep"):
             arguments = [f"{command}.json", *(["--jobs", "1"] if command == "sweep" else [])]
         elif command == "drain":

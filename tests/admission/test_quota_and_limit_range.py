@@ -7,6 +7,9 @@ import json
 import pytest
 
 from tests.support.builders import node, pod
+from tests.support.input_files import input_options
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 _LABELS = {"app": "web"}
 
@@ -62,20 +65,8 @@ def _running(count):
         yield made
 
 
-@pytest.fixture
-def asked(run, tmp_path):
-    """Return a function that runs a command on manifests and a cluster."""
-
-    def ask(verb, manifests, cluster, *options):
-        paths = []
-        for name, objects in (("release.json", manifests), ("cluster.json", cluster)):
-            paths.append(tmp_path / name)
-            paths[-1].write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": list(objects)}))
-        files = ["-f", str(paths[0])] if manifests else []
-        result = run(verb, *files, "-c", str(paths[1]), *options)
-        return result.code, " ".join(result.out.split())
-
-    return ask
+def code_and_text(result):
+    return result.code, " ".join(result.out.split())
 
 
 _BOTH = pytest.mark.parametrize("effects", ["in-flight", "immediate"])
@@ -91,17 +82,19 @@ _BOTH = pytest.mark.parametrize("effects", ["in-flight", "immediate"])
         pytest.param(_quota(pods="2"), "is full, with 2 of 2 pods used", id="pods"),
     ],
 )
-def test_replicas_over_resource_quota_are_not_created(asked, effects, quota, why):
-    code, output = asked("simulate", [_web(3, "i:1")], [node("n1", cpu="9"), quota], "--effects", effects)
+def test_replicas_over_resource_quota_are_not_created(run, effects, quota, why):
+    code, output = code_and_text(
+        run("simulate", *input_options([node("n1", cpu="9"), quota], [_web(3, "i:1")]), "--effects", effects)
+    )
     assert code == 1
     assert "PODS SCHEDULED PENDING NOT CREATED NODES Deployment/web 3 2 0 1" in output
     assert f"ResourceQuota default/q {why}" in output
 
 
 @_BOTH
-def test_pod_without_limit_required_by_quota_is_not_created(asked, effects):
+def test_pod_without_limit_required_by_quota_is_not_created(run, effects):
     cluster = [node("n1"), _quota(limits_memory="9Gi")]
-    code, output = asked("simulate", [_web(1, "i:1")], cluster, "--effects", effects)
+    code, output = code_and_text(run("simulate", *input_options(cluster, [_web(1, "i:1")]), "--effects", effects))
     assert code == 1
     assert "ResourceQuota default/q requires limits.memory, missing in container c" in output
 
@@ -126,22 +119,24 @@ def test_pod_without_limit_required_by_quota_is_not_created(asked, effects):
         pytest.param({"maxSurge": 0, "maxUnavailable": 1}, 0, "steps: 2 updated", id="no surge"),
     ],
 )
-def test_full_quota_blocks_or_delays_rolling_update_surge(asked, effects, strategy, code, text):
+def test_full_quota_blocks_or_delays_rolling_update_surge(run, effects, strategy, code, text):
     cluster = [node("n1", cpu="9"), _quota(requests_cpu="2"), *_running(2)]
     release = [_web(2, "i:2", **strategy)]
-    result = asked("simulate", release, cluster, "--rollout", "rolling", "--effects", effects)
+    result = code_and_text(
+        run("simulate", *input_options(cluster, release), "--rollout", "rolling", "--effects", effects)
+    )
     assert result[0] == code
     assert text in result[1]
 
 
-def test_recreate_rollout_frees_quota_for_new_pods(asked):
+def test_recreate_rollout_frees_quota_for_new_pods(run):
     cluster = [node("n1", cpu="9"), _quota(requests_cpu="2"), *_running(2)]
-    code, output = asked("simulate", [_web(2, "i:2")], cluster, "--rollout", "recreate")
+    code, output = code_and_text(run("simulate", *input_options(cluster, [_web(2, "i:2")]), "--rollout", "recreate"))
     assert (code, "All 2 pods scheduled" in output) == (0, True)
 
 
 @_BOTH
-def test_preemption_works_in_namespace_with_resource_quota(asked, effects):
+def test_preemption_works_in_namespace_with_resource_quota(run, effects):
     urgent = {
         "apiVersion": "scheduling.k8s.io/v1",
         "kind": "PriorityClass",
@@ -150,7 +145,7 @@ def test_preemption_works_in_namespace_with_resource_quota(asked, effects):
     }
     boss = pod("boss", cpu="1", priorityClassName="u")
     cluster = [node("n1", cpu="1"), urgent, _quota(requests_cpu="3"), *_running(1)]
-    code, output = asked("simulate", [boss], cluster, "--effects", effects)
+    code, output = code_and_text(run("simulate", *input_options(cluster, [boss]), "--effects", effects))
     assert (code, "preempted by pod default/boss" in output) == (1, True)
 
 
@@ -162,25 +157,25 @@ def test_preemption_works_in_namespace_with_resource_quota(asked, effects):
         pytest.param({"min": {"cpu": "2"}}, "minimum cpu usage per Container is 2, but request is 1", id="min"),
     ],
 )
-def test_limit_range_violation_is_reported(run, asked, tmp_path, verb, limits, why):
+def test_limit_range_violation_is_reported(run, tmp_path, verb, limits, why):
     release = [_web(2, "i:1")]
     cluster = [node("n1"), _limit_range(**limits)]
-    code, output = asked("simulate", release, cluster)
+    code, output = code_and_text(run("simulate", *input_options(cluster, release)))
     if verb == "gate":
         code, output = _gated(run, tmp_path)
     assert code != 0
     assert why in output
 
 
-def test_gate_fails_when_resource_quota_is_exhausted(run, asked, tmp_path):
-    asked("simulate", [_web(3, "i:1")], [node("n1", cpu="9"), _quota(requests_cpu="2")])
+def test_gate_fails_when_resource_quota_is_exhausted(run, tmp_path):
+    code_and_text(run("simulate", *input_options([node("n1", cpu="9"), _quota(requests_cpu="2")], [_web(3, "i:1")])))
     code, reported = _gated(run, tmp_path)
     assert code == 1
     assert "cannot create pods: ResourceQuota default/q" in reported
 
 
 def _gated(run, tmp_path):
-    """Run `gate` on the files that `asked` wrote."""
+    """Run `gate` on the files that `input_options` wrote."""
     scenario = {
         "apiVersion": "kschedctl.dev/v1alpha1",
         "kind": "Scenario",
@@ -196,8 +191,10 @@ def _gated(run, tmp_path):
 
 
 @pytest.mark.parametrize("verb", ["explain", "preempt"])
-def test_pod_that_fits_but_exceeds_quota_exits_1(asked, verb):
-    code, output = asked(verb, [pod("new", cpu="1")], [node("n1"), pod("runs", "n1", cpu="1"), _quota(pods="1")])
+def test_pod_that_fits_but_exceeds_quota_exits_1(run, verb):
+    code, output = code_and_text(
+        run(verb, *input_options([node("n1"), pod("runs", "n1", cpu="1"), _quota(pods="1")], [pod("new", cpu="1")]))
+    )
     assert code == 1
     assert output.startswith("✗ default/new would exceed")
     assert "ResourceQuota default/q" in output
@@ -207,20 +204,22 @@ def test_pod_that_fits_but_exceeds_quota_exits_1(asked, verb):
 @pytest.mark.parametrize(
     ("release", "why", "needed"), [(_web(5, "i:1"), "from 2 to 5 replicas", 5), (_web(2, "i:2"), "surge pod", 3)]
 )
-def test_quota_cause_says_why_and_how_much_more_is_needed(asked, release, why, needed):
+def test_quota_cause_says_why_and_how_much_more_is_needed(run, release, why, needed):
     cluster = [node("n1", cpu="9"), _quota(requests_cpu="2"), *_running(2)]
-    _, output = asked("simulate", [release], cluster, "--rollout", "rolling", "--no-fixes", "-o", "json")
+    _, output = code_and_text(
+        run("simulate", *input_options(cluster, [release]), "--rollout", "rolling", "--no-fixes", "-o", "json")
+    )
     (entry,) = json.loads(output)["blocked"]
     assert why in entry["cause"]["evidence"][0]
     assert entry["cause"]["nextStep"].endswith(f"requests.cpu to at least {needed}")
 
 
 @pytest.mark.parametrize(("maximum", "is_enough"), [("2", True), ("500m", False)])
-def test_own_limit_replaces_a_default_below_the_request(asked, maximum, is_enough):
+def test_own_limit_replaces_a_default_below_the_request(run, maximum, is_enough):
     release = _web(1, "i:1")
     del release["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"]
     cluster = [node("n1"), _limit_range(default={"cpu": "200m"}, max={"cpu": maximum})]
-    report = json.loads(asked("simulate", [release], cluster, "-o", "json")[1])
+    report = json.loads(code_and_text(run("simulate", *input_options(cluster, [release]), "-o", "json"))[1])
     single_steps = [fix["steps"][0]["text"] for fix in report["fixes"] if len(fix["steps"]) == 1]
     assert any("limits.cpu of container c to 1" in text for text in single_steps) == is_enough
     assert report["blocked"][0]["cause"]["reason"] in [caveat["reason"] for caveat in report["cluster"]["caveats"]]

@@ -1,11 +1,10 @@
 """The pod template of a Job is immutable, and no suggested command deletes the Job to get around that."""
 
-import json
-
 import pytest
 
 from kschedctl import Cluster, explain_existing
 from tests.support.builders import node, pod
+from tests.support.input_files import write_list
 
 
 @pytest.mark.parametrize("only_node", [node("n1", cpu="1900m"), node("n1", taints=["team=a:NoSchedule"])])
@@ -19,7 +18,7 @@ def test_job_template_fix_warns_of_lost_progress_and_has_no_command(tmp_path, on
         "spec": {"template": {"spec": pending["spec"]}},
     }
     path = tmp_path / "cluster.json"
-    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [only_node, job, pending]}))
+    write_list(path, [only_node, job, pending])
     suggestions = explain_existing(Cluster.load(str(path)), "report-x").suggestions
     (fix,) = (s for s in suggestions if s.changes[0].edits[0].target.kind == "Job")
     assert (fix.commands, fix.needs_new_pod) == ([], True)

@@ -13,21 +13,18 @@ from kschedctl.objects.similar_names import closest_name
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.builders import node, pod
+from tests.support.input_files import write_list
 
 GPU = "nvidia.com/gpu"
 TWO_REPLICAS = "Scale Deployment shop/web to 2 replicas"
 
 
 @pytest.fixture
-def fixes(in_tmp_path, tmp_path):
+def fixes(in_tmp_path):
     """Run a command on a cluster and optional manifests, and return all fixes in its report."""
 
     def run(command, cluster, *manifests):
-        (tmp_path / "cluster.json").write_text(json.dumps(m.as_list(cluster)))
-        (tmp_path / "new.json").write_text(json.dumps(m.as_list(manifests)))
-        report = cli.run(
-            *command.split(), *(["new.json"] if manifests else []), "-c", "cluster.json", "-o", "json"
-        ).report
+        report = cli.ask_json(f"{command} new.json" if manifests else command, cluster, new=manifests).report
         return [fix for part in (report, *report.get("pending", ())) for fix in part.get("suggestions", ())]
 
     return run
@@ -339,7 +336,7 @@ def test_object_names_are_shell_quoted_in_kubectl_commands():
 
 
 def test_misspelled_priority_class_suggests_the_correct_name(tmp_path):
-    (tmp_path / "c.json").write_text(json.dumps(m.as_list([m.node("a"), m.priority_class("urgent", 9)])))
+    write_list(tmp_path / "c.json", [m.node("a"), m.priority_class("urgent", 9)])
     stdin = io.BytesIO(json.dumps(pod("p", priorityClassName="urgnt")).encode())
     (fix,) = explain(Cluster.load(str(tmp_path / "c.json")), "-", stdin=stdin)[0].suggestions
     assert fix.text == "Change priorityClassName from urgnt to urgent"

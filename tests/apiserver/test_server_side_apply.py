@@ -11,6 +11,7 @@ from kschedctl.sources.field_managers import ownership_of
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.findings import BASE
+from tests.support.input_files import write_list
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 VARIABLE = {"name": "DATABASE_PASSWORD", "value": "correct-horse"}
@@ -45,19 +46,16 @@ def managed(manager, operation, *others):
     return {"managedFields": [{"manager": manager, "operation": operation}, *others]}
 
 
-def write(name, objects):
-    Path(name).write_text(json.dumps(m.as_list(objects)))
-    return name
-
-
 def open_findings(cluster, *arguments):
-    report = cli.run(*arguments, "-c", write("cluster.json", [*BASE, *cluster]), "--no-fixes", "-o", "json").report
+    report = cli.run(
+        *arguments, "-c", write_list("cluster.json", [*BASE, *cluster]), "--no-fixes", "-o", "json"
+    ).report
     return {finding["code"] for finding in report["findings"] if finding["weight"] != "note"}
 
 
 def gate(cluster, release, base=None):
-    options = ["--base", write("base.json", base)] if base else []
-    return open_findings(cluster, "gate", "-f", write("head.json", release), *options)
+    options = ["--base", write_list("base.json", base)] if base else []
+    return open_findings(cluster, "gate", "-f", write_list("head.json", release), *options)
 
 
 @pytest.mark.slow(keep=3)
@@ -115,7 +113,7 @@ def test_resource_chooses_the_kind_of_apply(kind, spec, expected):
 def test_field_that_the_version_may_have_is_not_rejected(version, field, expected):
     release = web()
     release["spec"]["template"]["spec"] |= field
-    arguments = ("gate", "-f", write("head.json", [release]), "--kubernetes-version", version)
+    arguments = ("gate", "-f", write_list("head.json", [release]), "--kubernetes-version", version)
 
     assert open_findings([web(managed("kubectl", "Apply"))], *arguments) == expected
 
@@ -234,8 +232,13 @@ def job(metadata, **container):
 @pytest.mark.parametrize("tool", [FLUX, FLUX_CHART])
 @pytest.mark.parametrize(("field", "value", "has_base"), [("env", [VARIABLE], True), ("image", "app:9", False)])
 def test_immutable_job_names_the_field_and_the_way_of_its_tool(tool, field, value, has_base):
-    options = ["-c", write("c.json", [*BASE, job(tool)]), "-f", write("head.json", [job(tool, **{field: value})])]
-    options += ["--base", write("base.json", [job(tool)])] if has_base else []
+    options = [
+        "-c",
+        write_list("c.json", [*BASE, job(tool)]),
+        "-f",
+        write_list("head.json", [job(tool, **{field: value})]),
+    ]
+    options += ["--base", write_list("base.json", [job(tool)])] if has_base else []
     force = "kustomize.toolkit.fluxcd.io/force"
 
     screen = cli.run("gate", *options, exit_codes=(1,)).stdout

@@ -1,8 +1,6 @@
 """What both node autoscalers share: verdicts, exit codes, fixes and limits, in every command."""
 
-import json
 import pickle
-from pathlib import Path
 
 import jsonpatch
 import pytest
@@ -15,6 +13,7 @@ from kschedctl.whatif.capacity import autoscaler_growth
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.autoscaled_nodes import AUTOSCALERS, karpenter
+from tests.support.input_files import write_list
 from tests.support.mutated_workloads import deployment, running
 
 SIMULATE = "simulate -c cluster.json -f web.json"
@@ -252,7 +251,7 @@ def test_reaching_the_simulated_node_cap_gives_an_unknown_verdict(ask, cluster, 
 
 
 def test_transaction_of_a_pickled_cluster_adds_nodes_and_undoes_them(in_tmp_path, cluster):
-    Path("cluster.json").write_text(json.dumps(m.as_list([*cluster(), web(0)])))
+    write_list("cluster.json", [*cluster(), web(0)])
     loaded = pickle.loads(pickle.dumps(Cluster.load("cluster.json").with_autoscaling()))
     with loaded.transaction() as transaction:
         transaction.apply(Scale(f"{m.NAMESPACE}/deployment/web", 8))
@@ -277,7 +276,7 @@ def test_karpenter_nodes_without_a_node_pool_are_a_caveat(ask, command):
 def test_pod_that_the_real_autoscaler_left_pending_is_a_caveat(in_tmp_path, cluster, minute, is_overdue):
     pod = m.pod("old", m.pod_spec(1000))
     pod["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
-    Path("cluster.json").write_text(json.dumps(m.as_list([*cluster(), pod])))
+    write_list("cluster.json", [*cluster(), pod])
     snapshot = replace(Cluster.load("cluster.json"), headers=(Header(taken_at=f"2026-01-01T00:{minute}:00Z"),))
     caveats = simulate(snapshot.with_autoscaling()).cluster.caveats
     assert any("shop/old" in c.message and c.may_change_answer for c in caveats) == is_overdue

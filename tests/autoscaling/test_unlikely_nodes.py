@@ -13,6 +13,7 @@ from tests.support import recorded_states as s
 from tests.support.autoscaled_nodes import cluster_autoscaler, karpenter
 from tests.support.cases import Case, labeled, parsed, patched, web
 from tests.support.failed_launches import QUOTA_ERROR, group_in_backoff, waiting_for_node, zone_outage
+from tests.support.input_files import write_list
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -62,7 +63,7 @@ def test_group_grows_once_its_backoff_has_ended():
 
 @pytest.mark.parametrize(("options", "is_kept"), [([], True), (["--redact", "names"], False)])
 def test_snapshot_keeps_the_error_unless_it_is_redacted(options, is_kept):
-    Path("cluster.json").write_text(json.dumps(m.as_list(group_in_backoff())))
+    write_list("cluster.json", group_in_backoff())
 
     cli.run("snapshot", "convert", "cluster.json", "-o", "snapshot.json", *options)
 
@@ -146,7 +147,7 @@ def test_node_pool_that_still_allows_a_dead_zone_is_a_doubt():
 
 @pytest.mark.parametrize(("status", "exit_code"), [("Backoff", 2), ("NoActivity", 0)])
 def test_plan_adds_no_node_to_a_group_in_backoff(status, exit_code):
-    Path("cluster.json").write_text(json.dumps(m.as_list(group_in_backoff(status))))
+    write_list("cluster.json", group_in_backoff(status))
 
     run = cli.run("plan", "-c", "cluster.json", exit_codes=[exit_code])
 

@@ -1,8 +1,5 @@
 """A blocked workload is followed to the root of its chain. Each link has a twin whose other workload is healthy."""
 
-import json
-from pathlib import Path
-
 import pytest
 
 from tests.support import chains as c
@@ -39,15 +36,8 @@ def cases(names):
     return [(name, command) for name in names for command in commands if name not in NOT_ASKED.get(command, ())]
 
 
-def run(command, objects, release=(), output="json"):
-    Path("cluster.json").write_text(json.dumps(m.as_list([*c.NODES, *objects])))
-    Path("release.json").write_text(json.dumps(m.as_list(release)))
-    files = ["-f", "release.json"] if release else []
-    return cli.run(*command.split(), *files, "-c", "cluster.json", *(["-o", output] if output else []))
-
-
 def blocked(command, objects, release=(), name="web"):
-    entries = run(command, objects, release).report["blocked"]
+    entries = cli.ask_json(command, [*c.NODES, *objects], release).report["blocked"]
     return next(entry for entry in entries if entry["workload"]["name"] == name)
 
 
@@ -69,7 +59,7 @@ def assert_follows(name, command):
 
 
 def assert_claims_no_link(name, command):
-    entries = run(command, c.TWINS[name]).report["blocked"]
+    entries = cli.ask_json(command, [*c.NODES, *c.TWINS[name]]).report["blocked"]
 
     assert command == "check" or "web" in [entry["workload"]["name"] for entry in entries]
     assert not any(entry["waitsFor"] or entry["root"] for entry in entries)
@@ -107,7 +97,7 @@ def test_entry_names_the_next_workload_and_the_settings_of_the_root_first():
 
 
 def test_members_of_a_cycle_share_one_root():
-    entries = run("explain", c.CHAINS["cycle"][1]).report["blocked"]
+    entries = cli.ask_json("explain", [*c.NODES, *c.CHAINS["cycle"][1]]).report["blocked"]
 
     assert [chain_of(entry) for entry in entries] == [(["PodAffinity"] * 2, "root", "Cycle")] * 2
 
@@ -120,7 +110,7 @@ def test_terminal_states_the_root_once(name, command, monkeypatch):
     objects = c.CHAINS[name][1]
     fact = blocked(command, objects)["root"]["cause"]["reason"]
 
-    text = run(command, objects, output=None).stdout
+    text = cli.ask(command, [*c.NODES, *objects]).stdout
 
     assert " ".join(text.split()).count(fact) == 1
     assert max(map(len, text.splitlines())) <= 80
@@ -132,7 +122,8 @@ def test_terminal_names_a_root_that_the_question_is_not_about(command):
     question = (command, s.deployment("root", 0), [m.deployment("web", 1, c.beside("root"))])
     fact = blocked(*question)["root"]["cause"]["reason"]
 
-    assert " ".join(run(*question, output=None).stdout.split()).count(fact) == 1
+    command, objects, *release = question
+    assert cli.ask(command, [*c.NODES, *objects], *release).text.count(fact) == 1
 
 
 @pytest.mark.slow(keep=2)
@@ -141,7 +132,7 @@ def test_terminal_states_the_outage_of_an_autoscaler_once(command):
     objects = c.CHAINS["autoscaler"][1]
     outage = "Cluster Autoscaler, which runs as shop/root"
 
-    text = " ".join(run(command, objects, output=None).stdout.split())
+    text = cli.ask(command, [*c.NODES, *objects]).text
 
     assert text.count(outage) == 1
 
@@ -150,7 +141,7 @@ def test_terminal_says_why_a_workload_needs_the_autoscaler():
     objects = c.CHAINS["autoscaler"][1]
     shortage = blocked("simulate", objects)["cause"]["evidence"][0]
 
-    assert shortage.lower() in " ".join(run("simulate", objects, output=None).stdout.lower().split())
+    assert shortage.lower() in " ".join(cli.ask("simulate", [*c.NODES, *objects]).stdout.lower().split())
 
 
 def test_recorded_refusal_at_the_root_has_a_step():
@@ -240,7 +231,7 @@ def test_corrected_template_waits_for_the_old_replica(command):
 def test_template_that_keeps_the_fault_does_not_blame_the_old_replica():
     release = [m.stateful_set("web", 2, m.pod_spec(200, image="bad"))]
 
-    entries = run("simulate", with_failing_replica("bad", "web-bad"), release).report["blocked"]
+    entries = cli.ask_json("simulate", [*c.NODES, *with_failing_replica("bad", "web-bad")], release).report["blocked"]
 
     assert entries
     assert not any(map(chain_of, entries))

@@ -10,6 +10,7 @@ from tests.support import karpenter as k
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.causes import GPU, NODES, SPEC, gpu_spec
+from tests.support.input_files import write_list
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 CPU = f"{SPEC}/containers/0/resources/requests/cpu"
@@ -269,7 +270,7 @@ def test_cause_is_what_fails_on_the_closest_node(report_for):
 
 
 def test_sides_have_their_values_and_the_manifest_its_line(in_tmp_path):
-    Path("c.json").write_text(json.dumps(m.as_list(NODES)))
+    write_list("c.json", NODES)
     text = json.dumps(web(9000), indent=1)
     Path("r.json").write_text(text)
     command = ("gate", "-f", "r.json", "-c", "c.json", "--no-fixes")
@@ -292,7 +293,7 @@ def test_sides_have_their_values_and_the_manifest_its_line(in_tmp_path):
 )
 def test_pod_is_compared_with_the_pool_that_it_selects(in_tmp_path, template, fields, expected):
     pools = [k.pool(name="burst", labels={"tier": "burst"}, template=template, **fields), k.pool(name="other")]
-    Path("c.json").write_text(json.dumps(m.as_list([*NODES, *pools, k.node_class()])))
+    write_list("c.json", [*NODES, *pools, k.node_class()])
     Path("r.json").write_text(json.dumps(web(nodeSelector={"tier": "burst"})))
     Path("types.json").write_text(json.dumps({"InstanceTypes": [k.ec2()]}))
     flags = ("--autoscale", "--instance-types", "types.json", "--no-fixes", "-o", "json")
@@ -305,7 +306,7 @@ def test_pod_that_no_new_node_holds_gets_a_lower_request(in_tmp_path, request_cp
     agent = m.workload("DaemonSet", "agent", m.pod_spec(500))
     node = s.node("a1", cpu=2000)
     pods = [s.pod("agent-1", agent, spec=m.pod_spec(500)), s.pod("filler", spec=m.pod_spec(1400))]
-    Path("c.json").write_text(json.dumps(m.as_list([node, agent, *pods, k.pool(), k.node_class()])))
+    write_list("c.json", [node, agent, *pods, k.pool(), k.node_class()])
     Path("r.json").write_text(json.dumps(web(request_cpu)))
     Path("types.json").write_text(json.dumps({"InstanceTypes": [k.ec2()]}))
     flags = ("--autoscale", "--instance-types", "types.json", "-o", "json")

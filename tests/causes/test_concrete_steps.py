@@ -1,30 +1,20 @@
 """A screen names the value at fault, and its step has an edit or a command."""
 
-import json
-from pathlib import Path
-
 import pytest
 
 from kschedctl.admission.refusal_wording import refusal_wording
 from kschedctl.admission.rejection import AdmissionRejection, FieldProblem, LimitBreach
 from kschedctl.causes.suspect import field_label
-from tests.support import kueue
+from tests.support import cli, kueue
 from tests.support import manifests as m
-from tests.support.cli import run
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
-
-
-def gate_screen(cluster, release):
-    Path("cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": cluster}))
-    Path("release.json").write_text(json.dumps(release))
-    return " ".join(run("gate", "-f", "release.json", "-c", "cluster.json").stdout.split())
 
 
 def test_job_above_its_quota_and_the_nodes_gets_a_lower_parallelism():
     cluster = [m.node("a1"), kueue.flavor(), kueue.cluster_queue(), kueue.local_queue()]
 
-    screen = gate_screen(cluster, kueue.job(pods=3, cpu=2000))
+    screen = cli.ask("gate", cluster, kueue.job(pods=3, cpu=2000)).text
 
     assert "3 pods together, and each requests 2 cpu" in screen
     assert "(tested): lower parallelism from 3 to 2" in screen

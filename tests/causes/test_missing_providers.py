@@ -13,6 +13,7 @@ from tests.support.autoscaled_nodes import cluster_autoscaler
 from tests.support.cases import Case, container, web
 from tests.support.check_clusters import running
 from tests.support.failed_launches import waiting_for_node
+from tests.support.input_files import write_list
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 MODES = ["Immediate", "WaitForFirstConsumer"]
@@ -42,7 +43,7 @@ def test_plugin_whose_pod_predates_the_taint_is_not_blamed():
 
 
 def test_snapshot_keeps_why_a_kubelet_is_not_ready(tmp_path):
-    (tmp_path / "dump.json").write_text(json.dumps(m.as_list([p.unready_node("a1")])))
+    write_list(tmp_path / "dump.json", [p.unready_node("a1")])
 
     cli.run("snapshot", "convert", "dump.json", "-o", "snapshot.json")
 

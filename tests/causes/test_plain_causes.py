@@ -7,6 +7,7 @@ import pytest
 
 from tests.support import cli
 from tests.support.builders import HOST, node, pod
+from tests.support.input_files import write_list
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
@@ -74,6 +75,6 @@ NEVER = {
 )
 def test_explain_output_names_the_root_cause(running, new, text):
     items = [node("n1", memory="512M"), node("n2", memory="256M", cordoned=True), *running]
-    Path("cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    write_list("cluster.json", items)
     Path("pod.json").write_text(json.dumps(new))
     assert text in " ".join(cli.run("explain", "pod.json", "-c", "cluster.json").stdout.split())

@@ -11,6 +11,7 @@ from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.causes import SPEC, first_paths, owned
+from tests.support.input_files import write_files
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -42,14 +43,8 @@ UNLABELED = [A1, node("b1"), *WEB]
 RELEASE = [m.deployment("web", 1, m.pod_spec(3000, image="app:2", **ON_SSD))]
 
 
-def write(earlier, current, release=RELEASE):
-    for name, content in {"old": earlier, "c": current, "r": release}.items():
-        Path(f"{name}.json").write_text(json.dumps(content if isinstance(content, dict) else m.as_list(content)))
-
-
-def ask(command, *states):
-    write(*states)
-    return cli.run(*command.split(), "-c", "c.json", "--since", "old.json", "-o", "json").report
+def report_since(command, earlier, current, release=RELEASE):
+    return cli.ask_json(f"{command} --since old.json", current, old=earlier, r=release).report
 
 
 def changed(report):
@@ -71,42 +66,42 @@ def snapshot(objects, **header):
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", COMMANDS)
 def test_lost_label_is_named_and_restored(command):
-    report = ask(f"{command} --save-fix fix.yaml", HEALTHY, UNLABELED)
+    report = report_since(f"{command} --save-fix fix.yaml", HEALTHY, UNLABELED)
     assert changed(report) == [("b1", DISK, "ssd")]
     assert (report["fixes"][0]["proof"], first_paths(report)) == ("passes", [DISK])
-    cli.run(*command.split(), "-c", "c.json", "--changes", "fix.yaml", exit_codes=[0])
+    cli.run(*command.split(), "-c", "cluster.json", "--changes", "fix.yaml", exit_codes=[0])
 
 
 @pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", COMMANDS)
 def test_terminal_shows_the_old_value_without_fixes(command):
-    write(HEALTHY, UNLABELED)
-    text = cli.run(*command.split(), "-c", "c.json", "--since", "old.json", "--no-fixes").stdout
+    write_files(old=HEALTHY, cluster=UNLABELED, r=RELEASE)
+    text = cli.run(*command.split(), "-c", "cluster.json", "--since", "old.json", "--no-fixes").stdout
     assert re.search(r"In old\.json, .*disk.* was ssd", " ".join(text.split()))
 
 
 @pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", COMMANDS)
 def test_terminal_says_that_the_earlier_state_fails_too(command):
-    write(UNLABELED, UNLABELED)
-    text = cli.run(*command.split(), "-c", "c.json", "--since", "old.json", "--no-fixes").stdout
+    write_files(old=UNLABELED, cluster=UNLABELED, r=RELEASE)
+    text = cli.run(*command.split(), "-c", "cluster.json", "--since", "old.json", "--no-fixes").stdout
     assert "in old.json too" in " ".join(text.split())
 
 
 @pytest.mark.parametrize(("old_node", "words"), [(B1, "disk of Node b1 was ssd"), (node("b1"), "in old.json too")])
 def test_overview_of_stuck_workloads_shows_the_result(old_node, words):
     stuck = [obj for index in range(5) for obj in app(f"app{index}", 100 + index, "", **ON_SSD)]
-    write([old_node, *stuck], [node("b1"), *stuck])
-    assert words in " ".join(cli.run("explain", "-c", "c.json", "--since", "old.json").stdout.split())
+    write_files(old=[old_node, *stuck], cluster=[node("b1"), *stuck], r=RELEASE)
+    assert words in " ".join(cli.run("explain", "-c", "cluster.json", "--since", "old.json").stdout.split())
 
 
 def test_pass_stays_as_it_is():
-    report = ask("gate -f r.json", UNLABELED, HEALTHY)
-    assert report == cli.run("gate", "-f", "r.json", "-c", "c.json", "-o", "json").report
+    report = report_since("gate -f r.json", UNLABELED, HEALTHY)
+    assert report == cli.run("gate", "-f", "r.json", "-c", "cluster.json", "-o", "json").report
 
 
 def test_two_independent_faults_are_restored_together():
-    report = ask(EXPLAIN, HEALTHY, [A1, node("b1", taint="repair", rack="7"), *WEB])
+    report = report_since(EXPLAIN, HEALTHY, [A1, node("b1", taint="repair", rack="7"), *WEB])
     assert sorted(changed(report)) == [("b1", DISK, "ssd"), ("b1", "/spec/taints/0", "")]
     paths = [{op["path"] for change in fix["changes"] for op in change["patch"]} for fix in report["fixes"]]
     assert {DISK, "/spec/taints/0"} in paths
@@ -114,7 +109,7 @@ def test_two_independent_faults_are_restored_together():
 
 def test_two_changes_that_only_fail_together_are_both_named():
     earlier = [A1, B1, *app("web", 2100, "a1"), *app("cache", 500, "b1")]
-    report = ask("drain a1", earlier, [A1, B1, *app("web", 3000, "a1"), *app("cache", 1500, "b1")])
+    report = report_since("drain a1", earlier, [A1, B1, *app("web", 3000, "a1"), *app("cache", 1500, "b1")])
     assert sorted(changed(report)) == [("cache", CPU, "500m"), ("web", CPU, "2100m")]
 
 
@@ -124,18 +119,18 @@ def test_two_changes_that_only_fail_together_are_both_named():
     ids=["new", "scaled"],
 )
 def test_neighbor_is_named_and_never_deleted(before, expected):
-    report = ask("gate -f r.json", [*HEALTHY, *before], [*HEALTHY, *app("cache", 800, "b1", "b1")])
+    report = report_since("gate -f r.json", [*HEALTHY, *before], [*HEALTHY, *app("cache", 800, "b1", "b1")])
     assert changed(report) == [expected]
     assert not any("delete" in change["entry"] for fix in report["fixes"] for change in fix["changes"])
 
 
 def test_replaced_nodes_are_matched_by_pool_and_zone():
     earlier = [node("z", "a", disk="ssd"), node("y", disk="ssd"), *app("web", 3000, "z", suffix="old", **ON_SSD)]
-    assert changed(ask("drain a1", earlier, UNLABELED)) == [("b1", DISK, "ssd")]
+    assert changed(report_since("drain a1", earlier, UNLABELED)) == [("b1", DISK, "ssd")]
 
 
 def test_shrunken_pool_is_a_difference():
-    report = ask("drain a1", HEALTHY, [A1, *WEB])
+    report = report_since("drain a1", HEALTHY, [A1, *WEB])
     assert changed(report) == [("b1", "", "1")]
     assert report["fixes"][0]["changes"][0]["object"]["kind"] == "NewNode"
 
@@ -149,23 +144,23 @@ def test_shrunken_pool_is_a_difference():
     ],
 )
 def test_what_a_node_reports_is_named_but_not_restored(now, path):
-    report = ask("gate -f r.json", HEALTHY, [A1, now, *WEB])
+    report = report_since("gate -f r.json", HEALTHY, [A1, now, *WEB])
     assert [setting[:2] for setting in changed(report)] == [("b2", path)]
     assert path not in str([fix["changes"] for fix in report["fixes"]])
 
 
 def test_calling_a_rollout_off_is_no_pass():
-    report = ask("gate -f r.json", UNLABELED, UNLABELED)
+    report = report_since("gate -f r.json", UNLABELED, UNLABELED)
     assert (changed(report), notes(report)) == ([], {"since-failed-too"})
 
 
 def test_new_replica_does_not_stand_in_for_the_rollout():
     release = [m.deployment("web", 2, m.pod_spec(3000, image="app:2", **ON_SSD))]
-    assert changed(ask("gate -f r.json", HEALTHY, HEALTHY, release)) == [("web", "/spec/replicas", "1")]
+    assert changed(report_since("gate -f r.json", HEALTHY, HEALTHY, release)) == [("web", "/spec/replicas", "1")]
 
 
 def test_scaling_back_to_zero_is_no_pass():
-    assert changed(ask("explain", [A1, *app("web", 9000)], [A1, *app("web", 9000, "")])) == []
+    assert changed(report_since("explain", [A1, *app("web", 9000)], [A1, *app("web", 9000, "")])) == []
 
 
 def test_pending_pod_is_admitted_again_with_the_old_default():
@@ -178,22 +173,22 @@ def test_pending_pod_is_admitted_again_with_the_old_default():
     pod = s.pod(
         "web-1", owners[1], on="", spec={"containers": [container | {"resources": {"requests": {"cpu": "100"}}}]}
     )
-    report = ask("explain", [A1, limit_range("100m"), *owners], [A1, limit_range("100"), *owners, pod])
+    report = report_since("explain", [A1, limit_range("100m"), *owners], [A1, limit_range("100"), *owners, pod])
     assert changed(report) == [("defaults", "/spec/limits/0/defaultRequest/cpu", "100m")]
 
 
 @pytest.mark.parametrize(("header", "is_new"), [({}, True), ({"storedKinds": ["nodes", "pods"]}, False)])
 def test_kind_that_was_not_recorded_is_no_difference(header, is_new):
     earlier = snapshot(HEALTHY, takenAt=s.ago(900), **header)
-    report = ask("gate -f r.json", earlier, [*HEALTHY, m.quota({"pods": "1"})])
+    report = report_since("gate -f r.json", earlier, [*HEALTHY, m.quota({"pods": "1"})])
     assert bool(changed(report)) == is_new
 
 
 @pytest.mark.parametrize(("release", "count"), [("0.1.0", 0), ("0.7.0", 1)])
 def test_field_that_an_older_release_did_not_store_is_no_difference(release, count):
     current = [A1, B1, *app("web", 3000, "a1", activeDeadlineSeconds=60, **ON_SSD)]
-    write(snapshot(HEALTHY, takenBy=f"kschedctl {release}"), current)
-    cluster = Cluster.load("c.json").since("old.json")
+    write_files(old=snapshot(HEALTHY, takenBy=f"kschedctl {release}"), cluster=current, r=RELEASE)
+    cluster = Cluster.load("cluster.json").since("old.json")
     assert len(cluster.comparison.differences(cluster.release)) == count
 
 
@@ -206,7 +201,7 @@ def test_only_the_past_of_the_same_cluster_is_compared(uid, age, code):
         namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": m.NAMESPACE, "uid": uid}}
         return snapshot([*objects, namespace], takenAt=s.ago(age))
 
-    report = ask("drain a1 --no-fixes", state(HEALTHY, uid, age), state(UNLABELED, "1", 5))
+    report = report_since("drain a1 --no-fixes", state(HEALTHY, uid, age), state(UNLABELED, "1", 5))
     assert (report["verdict"], notes(report)) == ("no", {code})
 
 
@@ -214,13 +209,13 @@ def test_only_the_past_of_the_same_cluster_is_compared(uid, age, code):
     ("path", "words"), [("none.json", "none.json"), ("r.json", "has no Nodes"), ("24h", "expects a snapshot file")]
 )
 def test_bad_input_is_an_error(path, words):
-    write(HEALTHY, HEALTHY)
-    assert words in cli.run("check", "-c", "c.json", "--since", path, exit_codes=[2]).stderr
+    write_files(old=HEALTHY, cluster=HEALTHY, r=RELEASE)
+    assert words in cli.run("check", "-c", "cluster.json", "--since", path, exit_codes=[2]).stderr
 
 
 def test_python_api():
-    write(HEALTHY, UNLABELED)
-    report = explain_existing(Cluster.load("c.json").since("old.json"), "web", m.NAMESPACE, "deployment")
+    write_files(old=HEALTHY, cluster=UNLABELED, r=RELEASE)
+    report = explain_existing(Cluster.load("cluster.json").since("old.json"), "web", m.NAMESPACE, "deployment")
     assert report.blocked_workloads[0].cause.settings[0].before == "ssd"
 
 
@@ -228,7 +223,7 @@ def test_pod_without_a_controller_is_compared_with_itself():
     def state(disk, on):
         return [A1, s.pod("solo", on=on, spec=m.pod_spec(100, nodeSelector={"disk": disk}))]
 
-    assert changed(ask("explain", state("ssd", "a1"), state("hdd", ""))) == [
+    assert changed(report_since("explain", state("ssd", "a1"), state("hdd", ""))) == [
         ("solo", "/spec/nodeSelector/disk", "ssd")
     ]
 
@@ -237,27 +232,31 @@ def test_operator_with_more_pods_is_named():
     def runners(*names):
         return [owned(name, m.pod_spec(800, nodeName="b1"), "RunnerSet", "ci") for name in names]
 
-    report = ask("drain a1", [*HEALTHY, *runners("x")], [*HEALTHY, *runners("y", "z")])
+    report = report_since("drain a1", [*HEALTHY, *runners("x")], [*HEALTHY, *runners("y", "z")])
     (setting,) = (setting for note in report["findings"] for setting in note["settings"])
     assert (setting["object"]["name"], setting["before"], setting["value"]) == ("ci", "1", "2")
 
 
 def test_scale_down_that_leaves_a_pdb_no_slack_is_named():
     budget = m.pdb("web", minAvailable=1)
-    report = ask("drain a1", [A1, B1, budget, *app("web", 100, "a1", "b1")], [A1, B1, budget, *app("web", 100, "a1")])
+    report = report_since(
+        "drain a1", [A1, B1, budget, *app("web", 100, "a1", "b1")], [A1, B1, budget, *app("web", 100, "a1")]
+    )
     assert changed(report) == [("web", "/spec/replicas", "2")]
 
 
 def test_replaced_node_that_a_workload_names_is_lost():
     pinned = {"nodeSelector": {m.HOSTNAME: "b1"}}
-    report = ask("explain", [B1, *app("web", 100, "b1", **pinned)], [node("b2"), *app("web", 100, "", **pinned)])
+    report = report_since(
+        "explain", [B1, *app("web", 100, "b1", **pinned)], [node("b2"), *app("web", 100, "", **pinned)]
+    )
     assert changed(report) == [("b1", "", "present")]
 
 
 def test_label_that_describes_the_machine_is_not_restored():
     amd64 = {"kubernetes.io/arch": "amd64"}
     current = [node("b2", **{"kubernetes.io/arch": "arm64"}), *app("web", 100, "", nodeSelector=amd64)]
-    report = ask("explain", [node("b1", **amd64), *app("web", 100, "b1", nodeSelector=amd64)], current)
+    report = report_since("explain", [node("b1", **amd64), *app("web", 100, "b1", nodeSelector=amd64)], current)
     assert changed(report) == [("b2", "/metadata/labels/kubernetes.io~1arch", "amd64")]
     assert not any(change["object"]["kind"] == "Node" for fix in report["fixes"] for change in fix["changes"])
 
@@ -271,9 +270,9 @@ def test_failed_expectation_of_a_scenario_is_explained(expectation):
         "expectations": expectation,
     }
     Path("scenario.json").write_text(json.dumps(scenario))
-    assert changed(ask("gate scenario.json --no-fixes", HEALTHY, UNLABELED)) == [("b1", DISK, "ssd")]
+    assert changed(report_since("gate scenario.json --no-fixes", HEALTHY, UNLABELED)) == [("b1", DISK, "ssd")]
 
 
 def test_cordon_of_the_request_is_not_undone_by_a_fix():
-    report = ask(f"{EXPLAIN} --cordon b1", HEALTHY, HEALTHY)
+    report = report_since(f"{EXPLAIN} --cordon b1", HEALTHY, HEALTHY)
     assert not any("uncordon" in change["entry"] for fix in report["fixes"] for change in fix["changes"])

@@ -2,7 +2,6 @@
 
 import json
 from collections import Counter
-from pathlib import Path
 
 import pytest
 
@@ -12,6 +11,7 @@ from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.causes import NODES, SPEC, first_paths, running
+from tests.support.input_files import write_list
 
 SYSTEM_CLASS = m.priority_class("system-node-critical", 2_000_001_000)
 ON_BATCH = {"nodeSelector": {"pool": "batch"}, "tolerations": [m.POOL_TAINT]}
@@ -71,7 +71,7 @@ def test_change_that_looks_meant_is_named_and_gets_nodes_first(report_for):
 
 
 def test_output_says_what_changed(in_tmp_path):
-    Path("c.json").write_text(json.dumps(m.as_list([*NODES, *rolling_out(with_cpu("600m"), with_cpu("600"))])))
+    write_list("c.json", [*NODES, *rolling_out(with_cpu("600m"), with_cpu("600"))])
     text = " ".join(cli.run("explain", "-c", "c.json").stdout.split())
     assert all(part in text for part in ("resources.requests.cpu", "was 600m", "the running revision"))
 

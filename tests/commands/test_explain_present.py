@@ -1,12 +1,12 @@
 """`explain` starts from the pods that exist, and keeps the exit codes for the one that it evaluates."""
 
-import json
 from pathlib import Path
 
 import pytest
 
 from tests.support import cli
 from tests.support import manifests as m
+from tests.support.input_files import write_list
 from tests.support.placed_workloads import EVICTED_STATUS, LOW_MEMORY, eviction_event, placed, replica_set
 
 A1, B1 = NODES = [m.node("a1", "a"), m.node("b1", "b")]
@@ -30,12 +30,9 @@ def soft(app="web", **fields):
 
 def run(command, cluster, *release):
     """Return the exit code, the JSON report and the screen on one line."""
-    Path("cluster.json").write_text(json.dumps(m.as_list(cluster)))
-    Path("release.json").write_text(json.dumps(m.as_list(release)))
-    arguments = [*command.split(), "-c", "cluster.json", *(["-f", "release.json"] if release else [])]
-    result = cli.run(*arguments, "-o", "json", exit_codes=range(3))
-    screen = cli.run(*arguments, exit_codes=[result.exit_code]).stdout
-    return result.exit_code, result.stdout and result.report, " ".join(screen.split())
+    result = cli.ask_json(command, cluster, release, exit_codes=cli.ANY_VERDICT)
+    screen = cli.ask(command, cluster, release, exit_codes=[result.exit_code])
+    return result.exit_code, result.stdout and result.report, screen.text
 
 
 def codes(report):
@@ -241,7 +238,7 @@ def test_evicted_pod_fails_while_its_workload_is_stuck():
 @pytest.mark.parametrize("output", ["wide", "markdown", "html", "name", "yaml"])
 def test_snapshot_keeps_the_message_of_an_eviction_unless_it_is_redacted(output):
     evicted = m.pod("report", PLAIN | {"nodeName": "a1"}) | {"status": EVICTED_STATUS}
-    Path("list.json").write_text(json.dumps(m.as_list([*NODES, *BACKGROUND, evicted])))
+    write_list("list.json", [*NODES, *BACKGROUND, evicted])
     cli.run("snapshot", "convert", "list.json", "--to", "snapshot", "-o", "kept.json")
     cli.run("snapshot", "convert", "list.json", "--redact", "names", "-o", "redacted.json")
 

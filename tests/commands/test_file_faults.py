@@ -2,7 +2,6 @@
 
 import errno
 import io
-import json
 import os
 from pathlib import Path
 from types import SimpleNamespace
@@ -16,6 +15,7 @@ from kschedctl.operations.sweep_results_file import SweepResultsFile
 from kschedctl.sources.content import Input
 from tests.support import cli
 from tests.support.builders import node, pod
+from tests.support.input_files import write_list
 
 QUOTA = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "q"}, "spec": {"hard": {"pods": "9"}}}
 COMMANDS = [
@@ -30,19 +30,15 @@ class Trial(msgspec.Struct):
     error: None = None
 
 
-def write(name, *objects):
-    Path(name).write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
-
-
 def contents():
     return {path.name: path.read_bytes() for path in Path("out").iterdir()}
 
 
 @pytest.fixture(autouse=True)
 def inputs(in_tmp_path):
-    write("old.json", node("a"), pod("p", "a"), QUOTA)
-    write("new.json", node("b"), node("c"), pod("q", "b"))
-    write("pod.json", pod("web"))
+    write_list("old.json", [node("a"), pod("p", "a"), QUOTA])
+    write_list("new.json", [node("b"), node("c"), pod("q", "b")])
+    write_list("pod.json", [pod("web")])
     Path("out").mkdir()
 
 
@@ -71,7 +67,7 @@ def test_failure_at_the_second_file_keeps_the_first(monkeypatch, command, call, 
 
 def test_directory_loses_only_its_own_lists_of_absent_kinds():
     cli.run(*COMMANDS[0].format("old.json").split())
-    write("out/limitranges.json")
+    write_list("out/limitranges.json", [])
     Path("out/backup.json").write_bytes(Path("out/resourcequotas.json").read_bytes())
     cli.run(*COMMANDS[0].format("new.json").split())
     assert sorted(contents()) == ["backup.json", "limitranges.json", "nodes.json", "pods.json"]
@@ -129,7 +125,9 @@ def test_pipe_is_read_in_small_pieces():
     ],
 )
 def test_snapshot_does_not_quote_a_malformed_value(api_version, kind, spec):
-    write("bad.json", node("a"), {"apiVersion": api_version, "kind": kind, "metadata": {"name": "x"}, "spec": spec})
+    write_list(
+        "bad.json", [node("a"), {"apiVersion": api_version, "kind": kind, "metadata": {"name": "x"}, "spec": spec}]
+    )
     snapshot = cli.run("snapshot", "convert", "bad.json").stdout
     assert "object-malformed" in snapshot
     assert "hunter2" not in snapshot

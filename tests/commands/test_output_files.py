@@ -11,6 +11,7 @@ import yaml
 from commands.output_files import OUTPUT_OPTIONS
 from tests.support import cli
 from tests.support import manifests as m
+from tests.support.input_files import write_list
 from tests.support.pull_requests import app, write
 
 VERSION = {"apiVersion": "kschedctl.dev/v1alpha1"}
@@ -107,7 +108,7 @@ def test_inputs_from_the_environment_and_stdin_are_spared(monkeypatch):
 
 
 def test_export_is_not_converted_in_place():
-    Path("release/nodes.json").write_text(json.dumps(m.as_list([m.node("a")])))
+    write_list("release/nodes.json", [m.node("a")])
     assert_refused("snapshot convert release --to directory -o release")
 
 

@@ -12,6 +12,9 @@ import yaml
 from kschedctl.operations.preempt import evaluate_preemption
 from kschedctl.scheduler.dra import search
 from tests.support.builders import node, pod
+from tests.support.input_files import write_yaml
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 STORED = Path(__file__).parent / "golden"
 VERBS = ["explain", "preempt"]
@@ -31,18 +34,6 @@ EAGER = [pod(f"eager-{i}", cpu="2", priority=7, nodeSelector={"kubernetes.io/hos
 MIXED = [*NODES, LOW, *SMALL, *LARGE, GATED, *EAGER]
 
 
-@pytest.fixture
-def asked(run, tmp_path, monkeypatch):
-    """Return a function that runs a command on a cluster of the given objects."""
-    monkeypatch.chdir(tmp_path)
-
-    def asked_in(objects, *arguments):
-        (tmp_path / "cluster.yaml").write_text(yaml.dump_all(objects, Dumper=yaml.CSafeDumper))
-        return run(*arguments, "-c", "cluster.yaml")
-
-    return asked_in
-
-
 def items(done):
     report = json.loads(done.out)
     return report["items"] if report["kind"] == "List" else [report]
@@ -51,15 +42,18 @@ def items(done):
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "name"])
-def test_output_matches_golden_file(asked, golden, verb, output):
-    result = asked(MIXED, verb, "-o", output)
+def test_output_matches_golden_file(run, golden, verb, output):
+    result = run(verb, "-o", output, "-c", write_yaml("cluster.yaml", MIXED))
     assert (result.code, result.err) == (1, "")
     golden(STORED / f"{verb}-pending-{output}.txt", result.out)
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_equivalent_pods_are_grouped_and_each_listed_once(asked, verb):
-    reported = [[item["pod"]["name"], *item["pod"]["equalPods"]] for item in items(asked(MIXED, verb, "-o", "json"))]
+def test_equivalent_pods_are_grouped_and_each_listed_once(run, verb):
+    reported = [
+        [item["pod"]["name"], *item["pod"]["equalPods"]]
+        for item in items(run(verb, "-o", "json", "-c", write_yaml("cluster.yaml", MIXED)))
+    ]
     assert reported == [
         ["eager-1", "eager-2"],
         ["gated"],
@@ -83,28 +77,28 @@ def without_name(report):
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("drawn", [(), ("--tie-break", "random"), ("--sampling", "upstream")], ids=" ".join)
 @pytest.mark.parametrize("version", ["1.36", "1.34"])
-def test_grouped_result_equals_result_for_each_pod_alone(asked, verb, drawn, version):
+def test_grouped_result_equals_result_for_each_pod_alone(run, verb, drawn, version):
     options = ("-o", "json", *drawn, "--kubernetes-version", version)
-    for item in items(asked(MIXED, verb, *options)):
+    for item in items(run(verb, *options, "-c", write_yaml("cluster.yaml", MIXED))):
         for name in [item["pod"]["name"], *item["pod"]["equalPods"]]:
-            (alone,) = items(asked(MIXED, verb, f"pod/{name}", *options))
+            (alone,) = items(run(verb, f"pod/{name}", *options, "-c", write_yaml("cluster.yaml", MIXED)))
             assert without_name(alone) == without_name(item)
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_equivalent_pods_share_a_single_report(asked, verb):
-    (report,) = items(asked([*NODES, *SMALL], verb, "-o", "json"))
+def test_equivalent_pods_share_a_single_report(run, verb):
+    (report,) = items(run(verb, "-o", "json", "-c", write_yaml("cluster.yaml", [*NODES, *SMALL])))
     assert report["pod"]["equalPods"] == ["small-2", "small-3"]
-    result = asked([*NODES, *SMALL], verb)
+    result = run(verb, "-c", write_yaml("cluster.yaml", [*NODES, *SMALL]))
     assert result.out.startswith("✓ default/small-1 and 2 equivalent pods ")
     assert "small-2 and small-3 (each evaluated alone)" in result.out
 
 
-def test_random_tie_break_reports_equivalent_pods_separately(asked):
+def test_random_tie_break_reports_equivalent_pods_separately(run):
     many = [node(f"n{i}") for i in range(8)] + [pod(f"p-{i}", cpu="1") for i in range(12)]
-    (together,) = items(asked(many, "explain", "-o", "json"))
+    (together,) = items(run("explain", "-o", "json", "-c", write_yaml("cluster.yaml", many)))
     assert len(together["ties"]["nodes"]) == 8
-    drawn = items(asked(many, "explain", "-o", "json", "--tie-break", "random"))
+    drawn = items(run("explain", "-o", "json", "--tie-break", "random", "-c", write_yaml("cluster.yaml", many)))
     assert [item["pod"]["equalPods"] for item in drawn] == [[]] * 12
     assert len({item["selectedNode"] for item in drawn}) > 1
 
@@ -113,16 +107,18 @@ def test_random_tie_break_reports_equivalent_pods_separately(asked):
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("quiet", [(), ("-q",)], ids=["whole", "quiet"])
 @pytest.mark.parametrize("output", ["json", "yaml"])
-def test_reports_match_their_schemas(asked, verb, quiet, output):
-    result = asked(MIXED, verb, "-o", output, *quiet)
+def test_reports_match_their_schemas(run, verb, quiet, output):
+    result = run(verb, "-o", output, *quiet, "-c", write_yaml("cluster.yaml", MIXED))
     name = {"explain": "explanation", "preempt": "preemption"}[verb]
     schema = json.loads(files("kschedctl.reports").joinpath("schemas", f"{name}.schema.json").read_text())
     jsonschema.Draft202012Validator(schema).validate(yaml.safe_load(result.out))
 
 
 @pytest.mark.slow
-def test_quiet_json_omits_per_node_details(asked):
-    whole, brief = (items(asked(MIXED, "explain", "-o", "json", *more)) for more in ((), ("-q",)))
+def test_quiet_json_omits_per_node_details(run):
+    whole, brief = (
+        items(run("explain", "-o", "json", *more, "-c", write_yaml("cluster.yaml", MIXED))) for more in ((), ("-q",))
+    )
     assert [len(item["nodes"]) for item in whole] == [3, 0, 3, 3]
     for item in whole:
         item["nodes"] = []
@@ -142,23 +138,25 @@ def test_quiet_json_omits_per_node_details(asked):
         pytest.param([*SMALL, GATED], 1, 1, id="one is gated"),
     ],
 )
-def test_exit_code_is_1_if_any_pod_stays_pending(asked, pods, explain, preempt, output):
-    assert asked([*NODES, LOW, *pods], "explain", "-o", output).code == explain
-    assert asked([*NODES, LOW, *pods], "preempt", "-o", output).code == preempt
+def test_exit_code_is_1_if_any_pod_stays_pending(run, pods, explain, preempt, output):
+    assert run("explain", "-o", output, "-c", write_yaml("cluster.yaml", [*NODES, LOW, *pods])).code == explain
+    assert run("preempt", "-o", output, "-c", write_yaml("cluster.yaml", [*NODES, LOW, *pods])).code == preempt
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_caveat_on_any_pod_fails_strict_caveats(asked, verb):
+def test_caveat_on_any_pod_fails_strict_caveats(run, verb):
     selector = {"namespaceSelector": {"matchLabels": {"a": "b"}}, "labelSelector": {}, "topologyKey": "x"}
     near = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [selector]}}
-    result = asked([*NODES, *SMALL, pod("near", affinity=near)], verb, "--strict-caveats")
+    result = run(
+        verb, "--strict-caveats", "-c", write_yaml("cluster.yaml", [*NODES, *SMALL, pod("near", affinity=near)])
+    )
     assert result.code == 2
     assert "the answer may be wrong" in result.err
 
 
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("output", ["table", "json"])
-def test_nothing_is_printed_if_one_pod_cannot_be_evaluated(asked, monkeypatch, verb, output):
+def test_nothing_is_printed_if_one_pod_cannot_be_evaluated(run, monkeypatch, verb, output):
     monkeypatch.setattr(search, "MAX_STEPS", 0)  # simulates a search that never finishes
     resource = {"apiVersion": "resource.k8s.io/v1"}
     request = {"name": "r", "exactly": {"deviceClassName": "x"}}
@@ -183,24 +181,28 @@ def test_nothing_is_printed_if_one_pod_cannot_be_evaluated(asked, monkeypatch, v
         },
     ]
     last = pod("last", resourceClaims=[{"name": "gpu", "resourceClaimName": "c"}])
-    result = asked([*NODES, *objects, *SMALL, last], verb, "-o", output)
+    result = run(verb, "-o", output, "-c", write_yaml("cluster.yaml", [*NODES, *objects, *SMALL, last]))
     assert (result.code, result.out) == (2, "")
     assert "exceeded the step limit" in result.err
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_namespace_flag_filters_pending_pods(asked, verb):
+def test_namespace_flag_filters_pending_pods(run, verb):
     elsewhere = [pod(f"shop-{i}", namespace="shop") for i in (1, 2)]
-    (item,) = items(asked([*NODES, *SMALL, *elsewhere], verb, "-n", "shop", "-o", "json"))
+    (item,) = items(
+        run(verb, "-n", "shop", "-o", "json", "-c", write_yaml("cluster.yaml", [*NODES, *SMALL, *elsewhere]))
+    )
     assert (item["pod"]["name"], item["pod"]["equalPods"]) == ("shop-1", ["shop-2"])
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_empty_namespace_flag_means_all_namespaces(asked, verb):
+def test_empty_namespace_flag_means_all_namespaces(run, verb):
     elsewhere = [pod(f"shop-{i}", namespace="shop") for i in (1, 2)]
-    everything = asked([*NODES, *SMALL, *elsewhere], verb, "-o", "json")
+    everything = run(verb, "-o", "json", "-c", write_yaml("cluster.yaml", [*NODES, *SMALL, *elsewhere]))
 
-    assert asked([*NODES, *SMALL, *elsewhere], verb, "-o", "json", "-n", "") == everything
+    assert (
+        run(verb, "-o", "json", "-n", "", "-c", write_yaml("cluster.yaml", [*NODES, *SMALL, *elsewhere])) == everything
+    )
 
 
 @pytest.mark.parametrize("verb", VERBS)
@@ -214,18 +216,20 @@ def test_empty_namespace_flag_means_all_namespaces(asked, verb):
         ("A b", "'A b' is not a valid namespace name"),
     ],
 )
-def test_namespace_without_pending_pods_exits_2(asked, verb, namespace, message):
-    result = asked([*NODES, pod("shop-1", namespace="shop")], verb, "-n", namespace)
+def test_namespace_without_pending_pods_exits_2(run, verb, namespace, message):
+    result = run(verb, "-n", namespace, "-c", write_yaml("cluster.yaml", [*NODES, pod("shop-1", namespace="shop")]))
 
     assert (result.code, result.out) == (2, "")
     assert message in result.err
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_namespace_that_the_cluster_lacks_exits_2(asked, verb):
+def test_namespace_that_the_cluster_lacks_exits_2(run, verb):
     cluster = [*NODES, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}]
 
-    assert [asked(cluster, verb, "-n", name).code for name in ("shpo", "shop", "default")] == [2, 0, 0]
+    assert [
+        run(verb, "-n", name, "-c", write_yaml("cluster.yaml", cluster)).code for name in ("shpo", "shop", "default")
+    ] == [2, 0, 0]
 
 
 def with_scheduler_message(data, message):
@@ -262,24 +266,27 @@ SIMULATED_MESSAGE = (
         ),
     ],
 )
-def test_recorded_scheduler_messages_are_compared_for_equivalent_pods(asked, messages, first, told):
+def test_recorded_scheduler_messages_are_compared_for_equivalent_pods(run, messages, first, told):
     pods = [with_scheduler_message(web(i), message) for i, message in enumerate(messages, start=1)]
     in_its_words = ("--kubernetes-version", "1.36")
-    result = asked([*NODES, *pods], "explain", "-o", "wide", *in_its_words)
+    result = run("explain", "-o", "wide", *in_its_words, "-c", write_yaml("cluster.yaml", [*NODES, *pods]))
     assert told in " ".join(result.out.split())
-    (item,) = items(asked([*NODES, *pods], "explain", "-o", "json", *in_its_words))
+    (item,) = items(run("explain", "-o", "json", *in_its_words, "-c", write_yaml("cluster.yaml", [*NODES, *pods])))
     assert item["pod"]["name"] == first
     assert len(item["pod"]["equalPods"]) == len(messages) - 1
 
 
-def test_graph_has_one_vertex_for_equivalent_pods(asked, tmp_path):
-    assert asked([*NODES, LOW, *EAGER, *SMALL], "preempt", "--graph", "g.graphml").code == 0
+def test_graph_has_one_vertex_for_equivalent_pods(run, tmp_path):
+    assert (
+        run("preempt", "--graph", "g.graphml", "-c", write_yaml("cluster.yaml", [*NODES, LOW, *EAGER, *SMALL])).code
+        == 0
+    )
     graph = nx.read_graphml(tmp_path / "g.graphml", force_multigraph=True)
     assert graph.nodes["pod/default/eager-1"]["label"] == "default/eager-1 and 1 equivalent pod"
     assert "pod/default/eager-2" not in graph
 
 
-def test_graph_flag_evaluates_no_pod_twice(asked, monkeypatch, tmp_path):
+def test_graph_flag_evaluates_no_pod_twice(run, monkeypatch, tmp_path):
     made = []
 
     def counted(one, **options):
@@ -287,23 +294,23 @@ def test_graph_flag_evaluates_no_pod_twice(asked, monkeypatch, tmp_path):
         return evaluate_preemption(one, **options)
 
     monkeypatch.setattr("kschedctl.operations.preempt.evaluate_preemption", counted)
-    result = asked(MIXED, "preempt", "--graph", "g.dot")
+    result = run("preempt", "--graph", "g.dot", "-c", write_yaml("cluster.yaml", MIXED))
     assert (tmp_path / "g.dot").read_text().startswith("digraph evictions {")
     assert len(made) == len(set(made)) > 1
-    assert result == asked(MIXED, "preempt")
+    assert result == run("preempt", "-c", write_yaml("cluster.yaml", MIXED))
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_caveat_shared_by_several_pods_is_printed_once(asked, verb):
+def test_caveat_shared_by_several_pods_is_printed_once(run, verb):
     cluster = [*NODES, *(pod(f"low-{n}", n, cpu="2") for n in ("n1", "n2")), *EAGER, *LARGE]
-    text = " ".join(asked(cluster, verb, "-o", "wide").out.split())
+    text = " ".join(run(verb, "-o", "wide", "-c", write_yaml("cluster.yaml", cluster)).out.split())
 
     assert text.count("input has no PodDisruptionBudget") == 1
 
 
-def test_pods_from_manifests_are_reported_individually(asked, tmp_path):
+def test_pods_from_manifests_are_reported_individually(run, tmp_path):
     (tmp_path / "pods.yaml").write_text(yaml.safe_dump_all(SMALL))
-    result = asked(NODES, "explain", "pods.yaml", "-o", "wide")
+    result = run("explain", "pods.yaml", "-o", "wide", "-c", write_yaml("cluster.yaml", NODES))
     assert result.out.startswith("! default/small-1 can be scheduled on n")
     assert "pending" not in result.out
     assert "\n3 of 3 pods can be scheduled individually\n" in result.out

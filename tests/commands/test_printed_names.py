@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.builders import node, pod
+from tests.support.input_files import input_options
 
 SUFFIX = ".eu-west-1.compute.internal"
 POOL = "eks.amazonaws.com/nodegroup"
@@ -34,10 +35,10 @@ def labeled_node(name, pool, zone):
 
 
 @pytest.fixture
-def ask(run, in_tmp_path):
+def cluster(in_tmp_path):
     lone_pod = pod("lone")
     lone_pod["metadata"]["namespace"] = "shop"
-    objects = [
+    return [
         labeled_node(f"ip-1{SUFFIX}", "general", "a"),
         labeled_node(f"ip-2{SUFFIX}", "general", "b"),
         labeled_node(f"ip-3{SUFFIX}", "b", "c"),
@@ -49,8 +50,6 @@ def ask(run, in_tmp_path):
         replica_set("head", "Fleet", "ray"),
         replica_set("workers", "Fleet", "ray"),
     ]
-    Path("cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
-    return lambda *arguments: run(*arguments, "-c", "cluster.json", "-o", "json")
 
 
 @pytest.mark.parametrize(
@@ -66,13 +65,18 @@ def ask(run, in_tmp_path):
         ("other", ["other"]),
     ],
 )
-def test_nodes_are_selected_by_short_name_pool_or_zone(ask, name, nodes):
-    assert json.loads(ask("drain", name).out)["nodes"] == nodes
+def test_nodes_are_selected_by_short_name_pool_or_zone(run, cluster, name, nodes):
+    assert json.loads(run("drain", name, *input_options(cluster), "-o", "json").out)["nodes"] == nodes
 
 
-def test_added_node_is_drained_by_its_short_name_but_not_with_its_pool(ask):
+def test_added_node_is_drained_by_its_short_name_but_not_with_its_pool(run, cluster):
     for name, nodes in (("ip-1-new-1", [f"ip-1{SUFFIX}-new-1"]), ("a", [f"ip-1{SUFFIX}"])):
-        assert json.loads(ask("drain", name, "--add-node", "like=ip-1").out)["nodes"] == nodes
+        assert (
+            json.loads(run("drain", name, "--add-node", "like=ip-1", *input_options(cluster), "-o", "json").out)[
+                "nodes"
+            ]
+            == nodes
+        )
 
 
 @pytest.mark.parametrize(
@@ -93,12 +97,12 @@ def test_added_node_is_drained_by_its_short_name_but_not_with_its_pool(ask):
         "plan --shrink --keep general --ignore-pending",
     ],
 )
-def test_printed_name_is_accepted(ask, command):
-    result = ask(*command.split())
+def test_printed_name_is_accepted(run, cluster, command):
+    result = run(*command.split(), *input_options(cluster), "-o", "json")
     assert result.code == 0, result.err
 
 
-def test_scenario_accepts_printed_names(ask):
+def test_scenario_accepts_printed_names(run, cluster):
     scenario = {
         "apiVersion": "kschedctl.dev/v1alpha1",
         "kind": "Scenario",
@@ -107,7 +111,7 @@ def test_scenario_accepts_printed_names(ask):
         "expectations": {"schedulable": ["shop/lone"], "headroom": [{"nodes": "general", "cpu": "1%"}]},
     }
     Path("scenario.json").write_text(json.dumps(scenario))
-    result = ask("gate", "scenario.json")
+    result = run("gate", "scenario.json", *input_options(cluster), "-o", "json")
     assert result.code == 0, result.err
 
 
@@ -122,7 +126,7 @@ def test_scenario_accepts_printed_names(ask):
         ("drain ip-9", ["ip-3"]),
     ],
 )
-def test_ambiguous_or_unknown_name_is_an_error_that_lists_candidates(ask, command, candidates):
-    result = ask(*command.split())
+def test_ambiguous_or_unknown_name_is_an_error_that_lists_candidates(run, cluster, command, candidates):
+    result = run(*command.split(), *input_options(cluster), "-o", "json")
     assert (result.code, result.out) == (2, "")
     assert [candidate for candidate in candidates if candidate not in result.err] == []

@@ -11,6 +11,7 @@ from commands.output import StderrObserver
 from tests.support import manifests as m
 from tests.support.cases import web
 from tests.support.check_clusters import app
+from tests.support.input_files import write_list
 from tests.support.own_formats import scenario
 
 VERSIONS = "--kubernetes-version 1.36,1.37"
@@ -31,7 +32,7 @@ MISSPELLED = json.dumps(web(nodeSelecter={"a": "b"})).encode()
 
 @pytest.fixture(autouse=True)
 def _files(in_tmp_path):
-    Path("c.json").write_text(json.dumps(m.as_list([m.node("a1"), m.node("b1"), *app("api", "a1")])))
+    write_list("c.json", [m.node("a1"), m.node("b1"), *app("api", "a1")])
     Path("web.json").write_text(json.dumps(web()))
     Path("gate.json").write_text(json.dumps(scenario({"maxPending": 0})))
     Path("sweep.json").write_text(json.dumps(scenario({"maxPending": 0}, kind="Sweep", axes=[{"seeds": [0]}])))

@@ -8,6 +8,7 @@ import yaml
 from kschedctl.reports.schema import shipped_schema
 from kschedctl.reports.simulate.model import Simulation
 from tests.support.builders import node, pod
+from tests.support.input_files import write_list
 
 ROOT = Path(__file__).parents[2]
 STORED = Path(__file__).parent / "golden"
@@ -193,7 +194,7 @@ def replicas(tmp_path):
     path = tmp_path / "cluster.json"
     pods = [web("web-1", "n1"), web("web-2", "n2"), web("web-3", "")]
     items = [node("n1"), node("n2"), *pods, yaml.safe_load(SCALED_DOWN)]
-    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    write_list(path, items)
     return path
 
 
@@ -329,7 +330,7 @@ def test_pods_pending_for_the_same_reason_share_a_line(run, tmp_path):
     pods = [pod(f"p{i}", cpu="9", labels={"name": f"p{i}"}) for i in range(1003)]
     path = tmp_path / "cluster.json"
     items = [node("n1"), *pods, pod("fits", cpu="1")]
-    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    write_list(path, items)
     out = run("simulate", "-c", str(path)).out
 
     assert out.count("Pod/p0 and 1002 more like it") == 1
@@ -360,7 +361,7 @@ def test_fixes_are_found_after_replacement_pods_reuse_names(run, tmp_path):
         pod("urgent", cpu="4", priority=2_000_000_000),
         pod("waiting", cpu="3", priority=-1, **toleration),
     ]
-    (tmp_path / "cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    write_list(tmp_path / "cluster.json", items)
     cluster = ("-c", str(tmp_path / "cluster.json"))
 
     result = run("simulate", *cluster, "--effects", "immediate", "--detail", "-o", "json")

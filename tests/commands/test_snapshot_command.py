@@ -17,6 +17,7 @@ from kschedctl.reports.snapshot.diff import SnapshotDiff
 from kschedctl.reports.snapshot.info import SnapshotInfo
 from kschedctl.sources.load import load
 from tests.support.builders import node
+from tests.support.input_files import write_list
 
 ROOT = Path(__file__).parents[2]
 STORED = Path(__file__).parent / "golden"
@@ -134,7 +135,7 @@ class TestInfo:
     def test_huge_resource_totals_use_scientific_notation(self, run, output):
         for name, count in (("few.json", 1), ("many.json", 12)):
             nodes = [node(f"n{i}", cpu="9" * 10_000, memory="9" * 10_000) for i in range(count)]
-            Path(name).write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": nodes}))
+            write_list(name, nodes)
         reported = run("snapshot", "info", "many.json", "-o", output)
         compared = run("snapshot", "diff", "few.json", "many.json", "-o", output)
 

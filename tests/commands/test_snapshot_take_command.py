@@ -11,6 +11,7 @@ import pytest
 
 from kschedctl.sources.load import load
 from tests.support.builders import node, pod
+from tests.support.input_files import write_list
 from tests.support.live.proxy import closed_port
 from tests.support.live.server import CERTIFICATE, TOKENS, items, running, status
 
@@ -211,7 +212,7 @@ class TestRbacAllowsOnlyOneNamespace:
             pods, items("Pod", pod("a", "n1", namespace="shop", cpu="3"), pod("b", namespace="shop", cpu="1"))
         )
         server.hook = hook
-        Path("nodes.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [node("n1")]}))
+        write_list("nodes.json", [node("n1")])
 
     def test_nodes_from_file_are_combined_with_live_pods(self, run):
         result = run("explain", "-n", "shop", "-c", "nodes.json", "--kubeconfig", "config", "-o", "json")
@@ -242,7 +243,7 @@ class TestRbacAllowsOnlyOneNamespace:
         assert json.loads(result.out)["selectedNode"] == "n1"
 
     def test_cluster_file_with_pods_cannot_be_combined_with_kubeconfig(self, run, server):
-        Path("all.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [node("n1"), pod("x")]}))
+        write_list("all.json", [node("n1"), pod("x")])
         result = run("explain", "-c", "all.json", "--kubeconfig", "config")
         assert result.code == 2
         assert "--cluster contains pods, so it cannot be combined with --kubeconfig" in result.err

@@ -15,6 +15,7 @@ from kschedctl.reports.sweep.model import SweepReport
 from tests.support.builders import node, pod
 from tests.support.extender_server import Server
 from tests.support.extenders import extender, names, with_extenders
+from tests.support.input_files import write_list
 
 STORED = Path(__file__).parent / "golden"
 FILE = "fixtures/sweep/sweep.yaml"
@@ -26,7 +27,7 @@ pytestmark = pytest.mark.usefixtures("in_the_root")
 def sweep_of(run, tmp_path):
     """Return a function that runs a sweep on two 1-CPU nodes in two zones, with one pending pod."""
     objects = [node("n1", "a", cpu="1"), node("n2", "b", cpu="1"), pod("waits", cpu="600m")]
-    (tmp_path / "cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    write_list(tmp_path / "cluster.json", objects)
 
     def sweep(axes, *more, stdin=b"", **parts):
         data = {

@@ -11,6 +11,7 @@ from kschedctl.sources.load import load
 from kschedctl.sources.node_templates import load_nodes_with_drivers
 from tests.support import cli
 from tests.support import manifests as m
+from tests.support.input_files import write_list
 from tests.support.pull_requests import app, write
 
 RUNNING = m.pod("dns", m.pod_spec(100, nodeName="a"))
@@ -59,7 +60,7 @@ def test_broken_object_in_an_export_is_an_error(text):
 
 def test_items_without_a_kind_give_one_error():
     for name in "ab":
-        Path(f"export/{name}.json").write_text(json.dumps(m.as_list([{"metadata": {"name": name}}] * 9)))
+        write_list(f"export/{name}.json", [{"metadata": {"name": name}}] * 9)
     with pytest.raises(InputError) as raised:
         load(["export"])
     assert (raised.value.place.field, bool(raised.value.hint)) == ("items[0].kind", True)

@@ -14,6 +14,7 @@ from kschedctl.sources.snapshot import Header, Snapshot
 from kschedctl.sources.snapshot_writer import save_snapshot
 from kschedctl.whatif.changes.changes import AddNode, DrainNodes
 from tests.support.builders import made, node, pod
+from tests.support.input_files import write_list
 
 SMALL = {"cpu": "1"}
 BIG = {"cpu": "4"}
@@ -90,7 +91,7 @@ def load(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
     def load_objects(*objects, **options):
-        (tmp_path / "cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+        write_list(tmp_path / "cluster.json", objects)
         return Cluster.load("cluster.json", **options)
 
     return load_objects
@@ -205,7 +206,7 @@ class TestExplain:
     def test_pdb_in_manifests_does_not_clear_absent_pdb_caveat(self, load, tmp_path):
         cluster = load(*NODES, *FULL)
         items = [pod("p", priority=9, **SMALL), budget()]
-        (tmp_path / "manifests.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+        write_list(tmp_path / "manifests.json", items)
         (answer,) = explain(cluster, "manifests.json")
         assert absent_kinds(answer.cluster) == {"PodDisruptionBudget": False}
 

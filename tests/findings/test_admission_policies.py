@@ -13,6 +13,7 @@ from kschedctl.operations import manifests
 from tests.support import manifests as m
 from tests.support.cli import exit_code
 from tests.support.findings import BASE, SPEC, YES, live_deployment, outcome, report_of, service
+from tests.support.input_files import write_list
 from tests.support.reference_cluster import policy, webhook
 
 DENIED = (1, {"admission-policy"})
@@ -195,7 +196,7 @@ def test_custom_parameter_without_a_namespace_may_be_cluster_scoped(run_on):
 @pytest.mark.parametrize(("flags", "expected"), [((), 1), (("--redact", "names"), 2)])
 def test_snapshot_keeps_a_denial_and_a_redacted_one_is_unknown(in_tmp_path, flags, expected):
     policies = policy("p", ["pods"], "object.metadata.labels.app != 'web'")
-    Path("c.json").write_text(json.dumps(m.as_list([*BASE, *policies])))
+    write_list("c.json", [*BASE, *policies])
     Path("m.json").write_text(json.dumps(m.workload("Deployment", "web", SPEC, "default")))
     assert exit_code("snapshot", "convert", "c.json", "-o", "s.json", *flags) == 0
     assert exit_code("explain", "m.json", "-c", "s.json", "--strict-caveats") == expected

@@ -12,6 +12,7 @@ from kschedctl.sources.snapshot_writer import save_snapshot
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
+from tests.support.input_files import write_list
 
 SCHEDULER = "kube-scheduler"
 MANAGER = "kube-controller-manager"
@@ -90,7 +91,7 @@ def test_pods_that_do_not_need_the_component_are_not_concerned(run_on, stopped, 
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize("skew_minutes", [-30, 0, 9])
 def test_clock_of_the_machine_that_takes_a_snapshot_may_differ(skew_minutes):
-    Path("c.json").write_text(json.dumps(m.as_list([*BASE, *LIVE, untried(0), SCALED])))
+    write_list("c.json", [*BASE, *LIVE, untried(0), SCALED])
     Path("m.json").write_text(json.dumps(WEB))
     snapshot = to_snapshot(load(["c.json"]), [])
     header = replace(snapshot.header, taken_at=s.ago(-skew_minutes), latest_time="")
@@ -101,7 +102,7 @@ def test_clock_of_the_machine_that_takes_a_snapshot_may_differ(skew_minutes):
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize(("age", "codes"), [(5, ["control-plane-stalled"]), (0, [])])
 def test_explain_lists_the_workloads_that_wait_for_the_controller_manager(age, codes):
-    Path("c.json").write_text(json.dumps(m.as_list([*BASE, s.lease(MANAGER, age), UNOBSERVED])))
+    write_list("c.json", [*BASE, s.lease(MANAGER, age), UNOBSERVED])
     save_snapshot(to_snapshot(load(["c.json"]), []), "snapshot.json")
     for path in ("c.json", "snapshot.json"):
         reports = cli.run("explain", "-c", path, "-o", "json").report

@@ -1,7 +1,5 @@
 """Every command that schedules pods reports those that fit but may not be created or started."""
 
-import json
-
 import pytest
 
 from kschedctl import Cluster, DrainQuestion, SimulationQuestion, drain, explain, simulate
@@ -9,6 +7,7 @@ from tests.support import manifests as m
 from tests.support.builders import node, pod
 from tests.support.cases import Case, patched, web
 from tests.support.check_clusters import app
+from tests.support.input_files import write_list
 
 MOUNTED = [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]
 CLAIM = {
@@ -44,7 +43,7 @@ def cluster(tmp_path):
         *(CLAIM, VOLUME, NAMESPACE),
     ]
     path = tmp_path / "cluster.json"
-    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    write_list(path, objects)
     return Cluster.load(str(path))
 
 
@@ -52,7 +51,7 @@ def cluster(tmp_path):
 def manifests(tmp_path):
     path = tmp_path / "new.json"
     pods = [pod(name, cpu="1500m", volumes=MOUNTED) for name in ("new-1", "new-2")]
-    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": pods}))
+    write_list(path, pods)
     return [str(path)]
 
 

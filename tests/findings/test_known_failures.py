@@ -50,7 +50,7 @@ BLOCKERS = {
 
 
 @pytest.fixture
-def ask(run_on):
+def run_given(run_on):
     def run(command, given, *flags, **fields):
         return run_on(command, [*BASE, *given.cluster], given.manifests, *flags, drain=given.drain, **fields)
 
@@ -58,9 +58,9 @@ def ask(run_on):
 
 
 @pytest.fixture
-def report_of(ask):
+def report_of(run_given):
     def run(command, given, *flags, **fields):
-        code, out = ask(command, given, *flags, "-o", "json", **fields)
+        code, out = run_given(command, given, *flags, "-o", "json", **fields)
         return code, json.loads(out)
 
     return run
@@ -72,12 +72,12 @@ def weights(report, code):
 
 @pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("code", BLOCKERS)
-def test_blocker_is_a_no_until_it_is_accepted(ask, report_of, command, code):
+def test_blocker_is_a_no_until_it_is_accepted(run_given, report_of, command, code):
     failing = BLOCKERS[code][0]
     exit_code, report = report_of(command, failing, "--strict-caveats")
     assert (exit_code, report["verdict"], weights(report, code)) == (1, "no", {"blocker"})
     assert report.get("passed", False) is False
-    exit_code, out = ask(command, failing)
+    exit_code, out = run_given(command, failing)
     assert (exit_code, out[0]) == (1, "✗")
 
     exit_code, report = report_of(command, failing, "--strict-caveats", "--allow-caveat", code)
@@ -123,18 +123,18 @@ def test_no_from_the_simulation_is_a_finding_too(report_of, command):
 
 
 @pytest.mark.slow(keep=1)
-def test_unknown_never_has_a_check_mark(ask, report_of, command):
+def test_unknown_never_has_a_check_mark(run_given, report_of, command):
     typo = Input([], [m.pod("probe", SPEC | {"nodeSelecter": {}})])
-    exit_code, out = ask(command, typo)
+    exit_code, out = run_given(command, typo)
     assert (exit_code, out[0]) == (0, "!")
     assert report_of(command, typo)[1]["verdict"] == "unknown"
-    assert ask(command, typo, "--strict-caveats")[0] == 2
+    assert run_given(command, typo, "--strict-caveats")[0] == 2
 
 
 @pytest.mark.slow(keep=2)
-def test_blocker_outranks_an_unknown_in_strict_mode(ask, command):
+def test_blocker_outranks_an_unknown_in_strict_mode(run_given, command):
     both = Input([], [m.pod("probe", SPEC | {"nodeSelecter": {}, "hostNetwork": True})])
-    assert ask(command, both, "--strict-caveats")[0] == 1
+    assert run_given(command, both, "--strict-caveats")[0] == 1
 
 
 def test_violation_that_the_release_creates_no_pod_for_is_not_a_blocker(report_of):
@@ -170,34 +170,36 @@ def test_explain_does_not_block_an_update_on_the_volume_of_its_own_old_pod(repor
 @pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("expectations", [{"survives": {"nodes": 1}}, {"drainable": "a1"}])
 @pytest.mark.parametrize(("backoff_limit", "expected"), [(0, 1), (6, 0)])
-def test_job_that_a_disruption_would_fail_blocks_the_gate(ask, expectations, backoff_limit, expected):
-    assert ask("gate", Input(job(backoff_limit), [PROBE]), expectations=expectations)[0] == expected
+def test_job_that_a_disruption_would_fail_blocks_the_gate(run_given, expectations, backoff_limit, expected):
+    assert run_given("gate", Input(job(backoff_limit), [PROBE]), expectations=expectations)[0] == expected
 
 
-def test_ci_formats_fail_at_the_manifest_of_a_blocker(ask):
+def test_ci_formats_fail_at_the_manifest_of_a_blocker(run_given):
     failing = BLOCKERS["pod-security"][0]
-    failures = ElementTree.fromstring(ask("gate", failing, "-o", "junit")[1]).findall(".//failure")
+    failures = ElementTree.fromstring(run_given("gate", failing, "-o", "junit")[1]).findall(".//failure")
     assert [failure.get("type") for failure in failures] == ["schedulable", "pod-security"]
 
-    [sarif] = json.loads(ask("gate", failing, "-o", "sarif")[1])["runs"]
+    [sarif] = json.loads(run_given("gate", failing, "-o", "sarif")[1])["runs"]
     [result] = sarif["results"]
     assert sarif["tool"]["driver"]["rules"][result["ruleIndex"]]["id"] == result["ruleId"] == "pod-security"
     assert result["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] == "m.json"
 
-    errors = [line for line in ask("gate", failing, "-o", "github")[1].splitlines() if line.startswith("::error")]
+    errors = [
+        line for line in run_given("gate", failing, "-o", "github")[1].splitlines() if line.startswith("::error")
+    ]
     assert [line.split(",")[0] for line in errors] == ["::error file=m.json"]
 
 
-def test_python_api_accepts_a_blocker_per_cluster(ask):
-    ask("simulate", BLOCKERS["pod-security"][0])
+def test_python_api_accepts_a_blocker_per_cluster(run_given):
+    run_given("simulate", BLOCKERS["pod-security"][0])
     cluster = kschedctl.Cluster.load("c.json")
     request = kschedctl.SimulationQuestion(manifests=["m.json"])
     accepting = cluster.with_allowed_caveats("pod-security")
     assert [kschedctl.simulate(given, request).verdict for given in (accepting, cluster)] == ["yes", "no"]
 
 
-def test_drain_takes_the_shared_options(ask):
-    ask("simulate", Input(web(), [m.deployment("api", 1, m.pod_spec(7500))]))
+def test_drain_takes_the_shared_options(run_given):
+    run_given("simulate", Input(web(), [m.deployment("api", 1, m.pod_spec(7500))]))
     cluster = kschedctl.Cluster.load("c.json").with_allowed_caveats("kind-absent")
     requests = [kschedctl.DrainQuestion(nodes=["a1"], manifests=paths) for paths in ([], ["m.json"])]
     assert [kschedctl.drain(cluster, request).verdict for request in requests] == ["yes", "no"]
@@ -230,8 +232,8 @@ def test_newest_kubelet_stands_in_for_a_missing_version(run_on, kubelets, simula
     ],
     ids=["quota may reject a new pod", "HPA may set the replicas", "nothing depends on it", "stored both"],
 )
-def test_snapshot_does_not_prove_absent_what_its_release_did_not_store(ask, writer, manifest, expected):
-    ask("simulate", Input(web(), [manifest]))
+def test_snapshot_does_not_prove_absent_what_its_release_did_not_store(run_given, writer, manifest, expected):
+    run_given("simulate", Input(web(), [manifest]))
     snapshot = {
         "apiVersion": "kschedctl.dev/v1alpha1",
         "kind": "ClusterSnapshot",

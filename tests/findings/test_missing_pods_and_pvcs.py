@@ -1,14 +1,12 @@
 """No command gives a yes, a no or a list of nodes that rests on pods or PVCs which the input lacks."""
 
 import contextlib
-import io
 import json
 import re
 from pathlib import Path
 
 import pytest
 
-from commands import main
 from kschedctl import Cluster
 from kschedctl.findings.checks.kinds import NOT_JUDGED
 from kschedctl.objects.core import PriorityClass
@@ -16,6 +14,7 @@ from kschedctl.objects.phrases import lower_first
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
+from tests.support.input_files import write_list
 
 NODES = [m.node(f"n{index}") for index in range(3)]
 SYSTEM_POD = m.pod("dns", m.pod_spec(100, nodeName="n0"), "kube-system")
@@ -30,7 +29,7 @@ def workload(**fields):
 
 def export(items):
     items = [item | {"metadata": item["metadata"] | {"resourceVersion": "1"}} for item in items]
-    Path("c.json").write_text(json.dumps(m.as_list(items)))
+    write_list("c.json", items)
     return ["-c", "c.json", "--kubernetes-version", "1.34", "-o", "json"]
 
 
@@ -90,13 +89,9 @@ def test_pvc_that_was_not_collected_does_not_fail_the_loss_of_a_node(in_tmp_path
 
 def answer(*arguments):
     """Return the exit code, the verdict, and the mark and next steps of the terminal report."""
-    outputs = []
-    for output in ("json", "table"):
-        out = io.TextIOWrapper(io.BytesIO(), encoding="utf-8", write_through=True)
-        with contextlib.redirect_stdout(out), pytest.raises(SystemExit) as exit_:
-            main.run([*arguments, "-o", output])
-        outputs.append(out.buffer.getvalue().decode())
-    return int(exit_.value.code or 0), json.loads(outputs[0])["verdict"], outputs[1][0], outputs[1]
+    report = cli.run(*arguments, "-o", "json", exit_codes=cli.ANY_VERDICT).report
+    screen = cli.run(*arguments, "-o", "table", exit_codes=cli.ANY_VERDICT)
+    return screen.exit_code, report["verdict"], screen.stdout[0], screen.stdout
 
 
 def question(text):
@@ -139,7 +134,7 @@ def test_disruption_of_a_complete_export_passes_in_strict_mode(in_tmp_path, text
 
 
 def test_handwritten_nodes_may_well_be_empty(in_tmp_path):
-    Path("c.json").write_text(json.dumps(m.as_list(NODES)))
+    write_list("c.json", NODES)
     assert "Cannot tell" not in answer("drain", "n1", "-c", "c.json")[3]
 
 

@@ -1,13 +1,13 @@
 """A copy of an operator's pod gives no firm no if the operator has reason to create something else."""
 
 import json
-from pathlib import Path
 
 import pytest
 
 from commands import main
 from tests.support import manifests as m
 from tests.support import recorded_states as s
+from tests.support.input_files import write_list
 
 STORE = m.manifest("stores.example.com/v1", "Store", "vault", m.NAMESPACE)
 BUILT_IN = s.deployment("vault", spec=m.pod_spec(9000))
@@ -30,7 +30,7 @@ def owned(owner, on, spec):
     ],
 )
 def test_deleting_a_pod(capsys, objects, changes, verdict):
-    Path("c.json").write_text(json.dumps(m.as_list([s.node("a1"), m.zonal_volume(CLAIM, "a"), *objects])))
+    write_list("c.json", [s.node("a1"), m.zonal_volume(CLAIM, "a"), *objects])
     with pytest.raises(SystemExit):
         main.run(f"simulate -c c.json {changes} --delete shop/pod/vault-a -o json".split())
     report = json.loads(capsys.readouterr().out)

@@ -13,6 +13,7 @@ from kschedctl.cel import policy_scope
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.findings import BASE, SPEC, live_deployment
+from tests.support.input_files import write_list
 from tests.support.reference_cluster import policy
 from tests.support.running_workloads import running
 
@@ -26,7 +27,7 @@ FORMS = {"dump": None, "snapshot": (), "redacted": ("--redact", "names"), "list"
 
 
 def store(objects, form="snapshot"):
-    Path("c.json").write_text(json.dumps(m.as_list([*BASE, *objects])))
+    write_list("c.json", [*BASE, *objects])
     if FORMS[form] is not None:
         Path("c.json").rename("dump.json")
         assert cli.exit_code("snapshot", "convert", "dump.json", "-o", "c.json", *FORMS[form]) == 0
@@ -215,5 +216,5 @@ def test_deploy_tool_adds_its_metadata(comment, is_managed, expected):
 def test_policy_engine_may_generate_a_quota(kind, expected):
     store([], "dump")
     rule = m.manifest("kyverno.io/v1", "ClusterPolicy", "p", spec={"rules": [{"generate": {"kind": kind}}]})
-    Path("m.json").write_text(json.dumps(m.as_list([rule, m.deployment("web", 1, SPEC)])))
+    write_list("m.json", [rule, m.deployment("web", 1, SPEC)])
     assert weights("gate", "-f", "m.json", code="mutation-unknown") == expected

@@ -8,24 +8,20 @@ import pytest
 from commands import main
 from tests.support import manifests as m
 from tests.support.findings import BASE, NODES, PROBE, SPEC, live_deployment, report_of
+from tests.support.input_files import input_options, write_list
 from tests.support.running_workloads import running
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 CONTROL_PLANE = {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}
 
 
-@pytest.fixture
-def ask(in_tmp_path, capsys):
-    """Return a function that runs a command in strict mode, and returns its exit code and JSON reports."""
+STRICT_JSON = ("-n", m.NAMESPACE, "--strict-caveats", "-o", "json")
 
-    def run_command(cluster, *arguments):
-        if cluster is not None:
-            Path("c.json").write_text(json.dumps(m.as_list(cluster)))
-        with pytest.raises(SystemExit) as exit_:
-            main.run([*arguments, "-c", "c.json", "-n", m.NAMESPACE, "--strict-caveats", "-o", "json"])
-        report = json.loads(capsys.readouterr().out or "{}")
-        return int(exit_.value.code or 0), report.get("items", [report])
 
-    return run_command
+def code_and_reports(result):
+    report = json.loads(result.out or "{}")
+    return result.code, report.get("items", [report])
 
 
 def objects_of(report, code):
@@ -69,10 +65,19 @@ def test_release_fails_if_taints_keep_a_daemon_set_off_all_its_nodes(run_on, que
         ({}, ["a1", "a2", "b1"], False),  # the taint came later, and does not evict
     ],
 )
-def test_explain_reports_every_node_that_a_daemon_set_skips(ask, fields, nodes, is_reported):
+def test_explain_reports_every_node_that_a_daemon_set_skips(run, fields, nodes, is_reported):
     agent = m.workload("DaemonSet", "agent", SPEC | fields)
     pods = [running(agent, f"agent-{node}", SPEC | fields, node) for node in nodes]
-    code, (report,) = ask([*BASE, m.node("b1", tainted=True), agent, *pods], "explain", "ds/agent", "--node", "b1")
+    code, (report,) = code_and_reports(
+        run(
+            "explain",
+            "ds/agent",
+            "--node",
+            "b1",
+            *input_options([*BASE, m.node("b1", tainted=True), agent, *pods]),
+            *STRICT_JSON,
+        )
+    )
     assert (code, objects_of(report, "daemonset-skips-nodes")) == (0, [["agent"]] * is_reported)
     assert "affinity" not in str([[reason["text"] for reason in report["reasons"]], report["stories"]]).lower()
 
@@ -100,8 +105,8 @@ RELATED = {"related": {"apiVersion": "v1", "kind": "Pod", "namespace": m.NAMESPA
         (preemption(lastTimestamp="2026-03-02T08:00:00Z"), []),
     ],
 )
-def test_recent_preemption_is_reported_once_the_replacement_runs(ask, cluster, objects):
-    code, (report,) = ask(cluster, "explain", "deploy/web")
+def test_recent_preemption_is_reported_once_the_replacement_runs(run, cluster, objects):
+    code, (report,) = code_and_reports(run("explain", "deploy/web", *input_options(cluster), *STRICT_JSON))
     assert (code, objects_of(report, "recently-preempted")) == (0, objects)
 
 
@@ -114,16 +119,18 @@ def test_recent_preemption_is_reported_once_the_replacement_runs(ask, cluster, o
         ("ReplicaSet", "w" * 70, "w" * 58 + "x7k2p", True),
     ],
 )
-def test_preempted_pod_is_traced_by_name_without_its_controller_in_the_input(ask, kind, name, victim, is_own):
+def test_preempted_pod_is_traced_by_name_without_its_controller_in_the_input(run, kind, name, victim, is_own):
     pod = running(m.workload(kind, name, SPEC), "replacement", SPEC) | {"status": {"phase": "Running"}}
     pod["metadata"]["labels"] = {}
-    _, (report,) = ask([*preemption(victim), pod], "explain", "replacement")
+    _, (report,) = code_and_reports(
+        run("explain", "replacement", *input_options([*preemption(victim), pod]), *STRICT_JSON)
+    )
     assert objects_of(report, "recently-preempted") == [[name, "crunch"]] * is_own
 
 
 @pytest.mark.parametrize("fields", [{}, RELATED])
-def test_redacted_snapshot_keeps_the_preemption(ask, capsys, fields):
-    Path("dump.json").write_text(json.dumps(m.as_list(preemption(**fields))))
+def test_redacted_snapshot_keeps_the_preemption(run, capsys, fields):
+    write_list("dump.json", preemption(**fields))
     with pytest.raises(SystemExit):
         main.run(["snapshot", "convert", "dump.json", "--redact", "names", "-o", "c.json"])
     capsys.readouterr()
@@ -131,15 +138,17 @@ def test_redacted_snapshot_keeps_the_preemption(ask, capsys, fields):
     assert "crunch" not in text
     assert "web" not in text.replace("webhook", "")
     (name,) = (item["metadata"] for item in json.loads(text)["items"] if item["kind"] == "Deployment")
-    _, (report,) = ask(None, "explain", f"{name['namespace']}/deploy/{name['name']}")
+    _, (report,) = code_and_reports(
+        run("explain", f"{name['namespace']}/deploy/{name['name']}", "-c", "c.json", *STRICT_JSON)
+    )
     assert list(map(len, objects_of(report, "recently-preempted"))) == [2]
 
 
 @pytest.mark.parametrize(("replicas", "start", "name"), [(2, 0, "db-2"), (2, 5, "db-7"), (0, 0, "db-0")])
-def test_additional_replica_of_a_stateful_set_is_the_next_ordinal(ask, replicas, start, name):
+def test_additional_replica_of_a_stateful_set_is_the_next_ordinal(run, replicas, start, name):
     owner = m.stateful_set("db", replicas, SPEC, ordinals={"start": start})
     pods = [running(owner, f"db-{start + index}", SPEC) for index in range(replicas)]
-    code, (report,) = ask([*BASE, owner, *pods], "explain", "sts/db")
+    code, (report,) = code_and_reports(run("explain", "sts/db", *input_options([*BASE, owner, *pods]), *STRICT_JSON))
     assert (code, report["pod"]["name"], report["pod"]["runningOn"]) == (0, name, None)
 
 
@@ -154,18 +163,22 @@ def test_additional_replica_of_a_stateful_set_is_the_next_ordinal(ask, replicas,
         (["a1", "a1"], ["--drain", "a1"], False),
     ],
 )
-def test_simulated_failure_stops_all_replicas(ask, nodes, flags, is_lost):
+def test_simulated_failure_stops_all_replicas(run, nodes, flags, is_lost):
     owner = m.workload("ReplicaSet", "web", SPEC, replicas=len(nodes))
     pods = [running(owner, f"web-{index}", SPEC, node) for index, node in enumerate(nodes)]
-    code, (report,) = ask([*BASE, m.node("b1"), owner, *pods], "simulate", *flags)
+    code, (report,) = code_and_reports(
+        run("simulate", *flags, *input_options([*BASE, m.node("b1"), owner, *pods]), *STRICT_JSON)
+    )
     assert (code, objects_of(report, "all-replicas-lost")) == (0, [["web"]] * is_lost)
 
 
 @pytest.mark.parametrize("verb", ["explain", "preempt"])
-def test_healthy_namespace_passes_whatever_is_pending_elsewhere(ask, verb):
+def test_healthy_namespace_passes_whatever_is_pending_elsewhere(run, verb):
     elsewhere = m.pod("large", m.pod_spec(9000), "other")
-    assert ask([*BASE, elsewhere], verb) == (0, [])
-    assert ask([*NODES, elsewhere], verb)[0] == 2  # the namespace is probably misspelled
+    assert code_and_reports(run(verb, *input_options([*BASE, elsewhere]), *STRICT_JSON)) == (0, [])
+    assert (
+        code_and_reports(run(verb, *input_options([*NODES, elsewhere]), *STRICT_JSON))[0] == 2
+    )  # the namespace is probably misspelled
 
 
 @pytest.mark.parametrize(

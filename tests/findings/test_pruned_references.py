@@ -1,11 +1,11 @@
 """Pruning an object that a remaining workload needs is a no, although its running pods stay."""
 
 import json
-from pathlib import Path
 
 import pytest
 
 from tests.support import manifests as m
+from tests.support.input_files import write_list
 from tests.support.references import BASE, MOUNTS, NEEDS, SPEC, annotated, named, runtime_class, volume, web
 
 CLAIM = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC)
@@ -25,7 +25,7 @@ PASSES = (0, set())
 def gate(run_on):
     def run(cluster, base, head):
         other = named("ConfigMap", "other")
-        Path("base.json").write_text(json.dumps(m.as_list([other, *base])))
+        write_list("base.json", [other, *base])
         flags = ("--strict-caveats", "--no-fixes", "-o", "json")
         scenario = {"base": ["base.json"]}
         code, out = run_on("gate", [*BASE, *STORAGE, *cluster], [other, *head], *flags, scenario_fields=scenario)

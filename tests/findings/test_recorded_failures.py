@@ -10,6 +10,7 @@ from commands import main
 from kschedctl.products.start_failures import start_failure_of
 from tests.support import manifests as m
 from tests.support import recorded_states as s
+from tests.support.input_files import write_list
 from tests.support.recorded_states import BASE, IGNORED, LIVE, LIVE_RS, OTHER, WEB, recorded
 
 STORE = m.stateful_set("store", 1, s.SPEC, zonal=True)
@@ -228,7 +229,7 @@ def test_refused_pod_gets_no_node(run_on, autoscaler, refusal):
 @pytest.mark.parametrize(("container", "injector"), [("linkerd-proxy", "Linkerd"), ("x", "webhook"), ("main", None)])
 def test_refusal_names_the_injector_of_a_container(container, injector, tmp_path, capsys):
     failure = f"failed quota: compute: must specify limits.cpu for: {container}"
-    (path := tmp_path / "c.json").write_text(json.dumps(m.as_list([*BASE, *s.deployment("web", failure=failure)])))
+    write_list(path := tmp_path / "c.json", [*BASE, *s.deployment("web", failure=failure)])
     with pytest.raises(SystemExit, match="1"):
         main.run(["explain", "-c", str(path), "-o", "json"])
     out = capsys.readouterr().out

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from commands import main
 from kschedctl.objects.references import required_references
 from tests.support import manifests as m
+from tests.support.input_files import write_list
 from tests.support.references import (
     BASE,
     LISTED_KINDS,
@@ -43,21 +43,11 @@ def outcome(code, out):
 
 
 @pytest.fixture
-def ask(run_on):
+def strict_outcome(run_on):
     def run(cluster, manifests, *flags, command="gate", **fields):
         return outcome(
             *run_on(command, [*BASE, *cluster], manifests, "--strict-caveats", "-o", "json", *flags, **fields)
         )
-
-    return run
-
-
-@pytest.fixture
-def cli(capsys):
-    def run(*arguments):
-        with pytest.raises(SystemExit) as exit_:
-            main.run(list(arguments))
-        return int(exit_.value.code or 0), capsys.readouterr().out
 
     return run
 
@@ -88,48 +78,51 @@ def test_required_references(spec, expected):
 
 @pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
-def test_listed_kind_blocks_in_every_command(ask, command, kind):
-    assert ask(LISTS, [api(kind)], command=command) == BLOCKED
-    assert ask([*LISTS, named(kind)], [api(kind)], command=command) == PASSES
-    assert ask(LISTS, [api(kind), named(kind)], command=command) == PASSES
+def test_listed_kind_blocks_in_every_command(strict_outcome, command, kind):
+    assert strict_outcome(LISTS, [api(kind)], command=command) == BLOCKED
+    assert strict_outcome([*LISTS, named(kind)], [api(kind)], command=command) == PASSES
+    assert strict_outcome(LISTS, [api(kind), named(kind)], command=command) == PASSES
 
 
 @pytest.mark.parametrize("kind", LISTED_KINDS)
-def test_namespace_must_match_unless_the_manifest_has_none(ask, kind):
-    assert ask([*LISTS, named(kind, namespace="other")], [api(kind), named(kind, namespace="default")]) == BLOCKED
-    assert ask(LISTS, [api(kind), named(kind, namespace=None)]) == PASSES
+def test_namespace_must_match_unless_the_manifest_has_none(strict_outcome, kind):
+    assert (
+        strict_outcome([*LISTS, named(kind, namespace="other")], [api(kind), named(kind, namespace="default")])
+        == BLOCKED
+    )
+    assert strict_outcome(LISTS, [api(kind), named(kind, namespace=None)]) == PASSES
 
 
 @pytest.mark.parametrize(("kind", "expected"), [("ServiceAccount", UNKNOWN), ("ConfigMap", NOTED), ("Secret", NOTED)])
-def test_unlisted_kind_is_proven_by_a_running_pod(ask, kind, expected):
-    assert ask(web(), [api(kind)]) == expected
-    assert ask(web(NEEDS[kind]), [api(kind)]) == PASSES
+def test_unlisted_kind_is_proven_by_a_running_pod(strict_outcome, kind, expected):
+    assert strict_outcome(web(), [api(kind)]) == expected
+    assert strict_outcome(web(NEEDS[kind]), [api(kind)]) == PASSES
 
 
-def test_template_without_running_pods_proves_nothing(ask):
-    assert ask([m.deployment("idle", 0, NEEDS["ServiceAccount"])], [api("ServiceAccount")]) == UNKNOWN
+def test_template_without_running_pods_proves_nothing(strict_outcome):
+    assert strict_outcome([m.deployment("idle", 0, NEEDS["ServiceAccount"])], [api("ServiceAccount")]) == UNKNOWN
 
 
 @pytest.mark.parametrize("kind", LISTED_KINDS)
-def test_part_of_a_list_is_no_proof_of_absence(ask, kind):
-    assert ask([named(kind, "other")], [api(kind)]) == UNKNOWN
+def test_part_of_a_list_is_no_proof_of_absence(strict_outcome, kind):
+    assert strict_outcome([named(kind, "other")], [api(kind)]) == UNKNOWN
 
 
 def test_default_output_shows_the_note(run_on):
     assert "Secret shop/orders" in run_on("gate", BASE, [api("Secret")])[1]
 
 
-def test_custom_resource_may_create_it(ask, run_on):
+def test_custom_resource_may_create_it(strict_outcome, run_on):
     def creator(**spec):
         return m.manifest("cert-manager.io/v1", "Certificate", "tls", m.NAMESPACE, spec=spec)
 
-    assert ask([], [api("Secret"), creator(secretName="orders")])[1] == set()
-    assert ask(LISTS, [api("ConfigMap"), creator(target={"name": "orders"})]) == UNKNOWN
-    assert ask(LISTS, [api("ConfigMap"), creator(target={"name": "other"})]) == BLOCKED
+    assert strict_outcome([], [api("Secret"), creator(secretName="orders")])[1] == set()
+    assert strict_outcome(LISTS, [api("ConfigMap"), creator(target={"name": "orders"})]) == UNKNOWN
+    assert strict_outcome(LISTS, [api("ConfigMap"), creator(target={"name": "other"})]) == BLOCKED
 
 
 @pytest.mark.parametrize(("name", "expected"), [("kube-root-ca.crt", PASSES), ("mesh-ca", PASSES), ("own", BLOCKED)])
-def test_new_namespace_gets_what_all_others_have(ask, name, expected):
+def test_new_namespace_gets_what_all_others_have(strict_outcome, name, expected):
     system = m.manifest("v1", "Namespace", "kube-system")
     system["metadata"]["creationTimestamp"] = "2026-03-01T10:00:00Z"
     lists = [
@@ -142,91 +135,102 @@ def test_new_namespace_gets_what_all_others_have(ask, name, expected):
         )
     ]
     pod = m.pod("probe", mounted(configMap={"name": name}) | {"serviceAccountName": "default"}, "new")
-    assert ask([system, *lists, named("ConfigMap", "own")], [m.manifest("v1", "Namespace", "new"), pod]) == expected
+    assert (
+        strict_outcome([system, *lists, named("ConfigMap", "own")], [m.manifest("v1", "Namespace", "new"), pod])
+        == expected
+    )
 
 
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("kind", "late"), [("ServiceAccount", BLOCKED), ("ConfigMap", BLOCKED), ("Secret", UNKNOWN)])
-def test_order_of_the_release(ask, kind, late):
+def test_order_of_the_release(strict_outcome, kind, late):
     job = m.workload("Job", "migrate", NEEDS[kind] | {"restartPolicy": "Never"}) | {"apiVersion": "batch/v1"}
     del job["spec"]["selector"]
     release = [annotated(job, {HOOK: "pre-install,pre-upgrade"}), m.deployment("web", 1, SPEC)]
-    assert ask(LISTS, [*release, named(kind)]) == late
-    assert ask(LISTS, [*release, named(kind, **{HOOK: "pre-install"})]) == late  # migrate sorts before orders
-    assert ask(LISTS, [*release, named(kind, **{HOOK: "pre-install", f"{HOOK}-weight": "-1"})]) == PASSES
-    assert ask(LISTS, [api(kind), named(kind, **{HOOK: "pre-install"})]) == PASSES
+    assert strict_outcome(LISTS, [*release, named(kind)]) == late
+    assert (
+        strict_outcome(LISTS, [*release, named(kind, **{HOOK: "pre-install"})]) == late
+    )  # migrate sorts before orders
+    assert strict_outcome(LISTS, [*release, named(kind, **{HOOK: "pre-install", f"{HOOK}-weight": "-1"})]) == PASSES
+    assert strict_outcome(LISTS, [api(kind), named(kind, **{HOOK: "pre-install"})]) == PASSES
     expiring = named(kind, **{HOOK: "pre-install", f"{HOOK}-delete-policy": "hook-succeeded"})
-    assert ask([*LISTS, named(kind)], [api(kind), expiring]) == BLOCKED
-    assert ask(web(), [*release, named(kind)]) == PASSES  # an upgrade
-    assert ask(LISTS, [api(kind), named(kind, **{WAVE: "1"})]) == late
-    assert ask(LISTS, [api(kind), named(kind, **{WAVE: "-1"})]) == PASSES
-    assert ask(LISTS, [api(kind), named(kind, **{HOOK: "post-install"})]) == UNKNOWN  # it fails only with --wait
-    assert ask(LISTS, [annotated(job, {HOOK: "test"}), PROBE]) == PASSES
+    assert strict_outcome([*LISTS, named(kind)], [api(kind), expiring]) == BLOCKED
+    assert strict_outcome(web(), [*release, named(kind)]) == PASSES  # an upgrade
+    assert strict_outcome(LISTS, [api(kind), named(kind, **{WAVE: "1"})]) == late
+    assert strict_outcome(LISTS, [api(kind), named(kind, **{WAVE: "-1"})]) == PASSES
+    assert (
+        strict_outcome(LISTS, [api(kind), named(kind, **{HOOK: "post-install"})]) == UNKNOWN
+    )  # it fails only with --wait
+    assert strict_outcome(LISTS, [annotated(job, {HOOK: "test"}), PROBE]) == PASSES
 
 
 @pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("kind", NEEDS)
 @pytest.mark.parametrize(("annotations", "expected"), [({}, BLOCKED), ({"helm.sh/resource-policy": "keep"}, PASSES)])
-def test_pruned_object(ask, cli, kind, annotations, expected):
-    Path("base.json").write_text(json.dumps(m.as_list([named(kind, **annotations)])))
+def test_pruned_object(strict_outcome, run, kind, annotations, expected):
+    write_list("base.json", [named(kind, **annotations)])
     for release, result in (([api(kind)], expected), ([api(kind), named(kind)], PASSES)):
-        ask([*LISTS, named(kind), *web(NEEDS[kind])], release)
+        strict_outcome([*LISTS, named(kind), *web(NEEDS[kind])], release)
         arguments = ("-f", "m.json", "--base", "base.json", "-c", "c.json", "--strict-caveats", "-o", "json")
-        assert outcome(*cli("gate", *arguments)) == result
+        done = run("gate", *arguments)
+        assert outcome(done.code, done.out) == result
 
 
 @pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 @pytest.mark.parametrize("question", [{"drain": "a1"}, {"expectations": {"survives": {"nodes": 1}}}])
-def test_replacement_needs_what_was_deleted(ask, kind, question):
+def test_replacement_needs_what_was_deleted(strict_outcome, kind, question):
     cluster = web(NEEDS[kind])
-    assert ask([*cluster, *LISTS], [named("Secret", "other"), m.deployment("api", 1, SPEC)], **question)[1] == {
-        "blocker"
-    }
-    assert ask([*cluster, *LISTS], [named(kind), PROBE], **question)[1] == set()
-    assert ask(cluster, [PROBE], **question)[1] == set()
+    assert strict_outcome([*cluster, *LISTS], [named("Secret", "other"), m.deployment("api", 1, SPEC)], **question)[
+        1
+    ] == {"blocker"}
+    assert strict_outcome([*cluster, *LISTS], [named(kind), PROBE], **question)[1] == set()
+    assert strict_outcome(cluster, [PROBE], **question)[1] == set()
 
 
 @pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
-def test_release_repairs_a_live_workload(ask, command, kind):
+def test_release_repairs_a_live_workload(strict_outcome, command, kind):
     cluster = [*web(NEEDS[kind]), *LISTS]
-    assert ask(cluster, [m.deployment("web", 2, NEEDS[kind]), named(kind)], command=command)[1] == set()
-    assert ask(cluster, [m.deployment("web", 2, SPEC)], command=command)[1] == set()
+    assert strict_outcome(cluster, [m.deployment("web", 2, NEEDS[kind]), named(kind)], command=command)[1] == set()
+    assert strict_outcome(cluster, [m.deployment("web", 2, SPEC)], command=command)[1] == set()
 
 
 @pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("redact", [(), ("--redact", "names")])
 @pytest.mark.parametrize("kind", LISTED_KINDS)
-def test_snapshot_keeps_names_and_references(ask, cli, kind, redact):
+def test_snapshot_keeps_names_and_references(strict_outcome, run, kind, redact):
     for supplied, expected in (([], {"blocker"}), ([named(kind) | {"data": {"key": "hunter2"}}], set())):
-        ask([*web(NEEDS[kind]), *LISTS, *supplied], [PROBE])
-        cli("snapshot", "convert", "c.json", "-o", "s.json", *redact)
+        strict_outcome([*web(NEEDS[kind]), *LISTS, *supplied], [PROBE])
+        run("snapshot", "convert", "c.json", "-o", "s.json", *redact)
         text = Path("s.json").read_text()
         assert "hunter2" not in text
         assert ("orders" in text) != bool(redact)
-        assert outcome(*cli("drain", "node0001" if redact else "a1", "-c", "s.json", "-o", "json"))[1] == expected
+        done = run("drain", "node0001" if redact else "a1", "-c", "s.json", "-o", "json")
+        assert outcome(done.code, done.out)[1] == expected
 
 
 @pytest.mark.parametrize("kind", LISTED_KINDS)
-def test_redacted_names_prove_no_absence(ask, cli, kind):
+def test_redacted_names_prove_no_absence(strict_outcome, run, kind):
     cluster = [named(obj["kind"], obj["metadata"]["name"], "default") for obj in (*LISTS, named(kind))]
-    ask(cluster, [m.pod("probe", NEEDS[kind], "default")])
-    cli("snapshot", "convert", "c.json", "-o", "s.json", "--redact", "names")
-    assert outcome(*cli("gate", "-f", "m.json", "-c", "s.json", "--strict-caveats", "-o", "json")) == UNKNOWN
+    strict_outcome(cluster, [m.pod("probe", NEEDS[kind], "default")])
+    run("snapshot", "convert", "c.json", "-o", "s.json", "--redact", "names")
+    done = run("gate", "-f", "m.json", "-c", "s.json", "--strict-caveats", "-o", "json")
+    assert outcome(done.code, done.out) == UNKNOWN
 
 
-def test_snapshot_recognizes_a_secret_without_its_name(ask, cli):
-    ask(web(NEEDS["Secret"]), [api("Secret")])
-    cli("snapshot", "convert", "c.json", "-o", "s.json")
+def test_snapshot_recognizes_a_secret_without_its_name(strict_outcome, run):
+    strict_outcome(web(NEEDS["Secret"]), [api("Secret")])
+    run("snapshot", "convert", "c.json", "-o", "s.json")
     assert "orders" not in Path("s.json").read_text()
-    assert outcome(*cli("gate", "-f", "m.json", "-c", "s.json", "--strict-caveats", "-o", "json")) == PASSES
+    done = run("gate", "-f", "m.json", "-c", "s.json", "--strict-caveats", "-o", "json")
+    assert outcome(done.code, done.out) == PASSES
 
 
 @pytest.mark.parametrize("kind", NEEDS)
-def test_old_snapshot_raises_no_doubt_and_starts_no_rollout(ask, cli, kind):
-    ask(web(NEEDS[kind]), [m.deployment("web", 1, NEEDS[kind]), api(kind)])
-    cli("snapshot", "convert", "c.json", "-o", "s.json")
+def test_old_snapshot_raises_no_doubt_and_starts_no_rollout(strict_outcome, run, kind):
+    strict_outcome(web(NEEDS[kind]), [m.deployment("web", 1, NEEDS[kind]), api(kind)])
+    run("snapshot", "convert", "c.json", "-o", "s.json")
 
     def without_new_fields(fields):
         return {
@@ -235,8 +239,8 @@ def test_old_snapshot_raises_no_doubt_and_starts_no_rollout(ask, cli, kind):
 
     old = json.loads(Path("s.json").read_text(), object_hook=without_new_fields) | {"takenBy": "kschedctl 0.6.0"}
     Path("s.json").write_text(json.dumps(old))
-    code, out = cli("simulate", "-f", "m.json", "-c", "s.json", "--strict-caveats", "-o", "json")
-    assert (outcome(code, out), json.loads(out)["wanted"]) == (PASSES, 1)
+    done = run("simulate", "-f", "m.json", "-c", "s.json", "--strict-caveats", "-o", "json")
+    assert (outcome(done.code, done.out), json.loads(done.out)["wanted"]) == (PASSES, 1)
 
 
 @pytest.mark.parametrize("command", ["gate", "simulate"])
@@ -256,9 +260,9 @@ def test_misspelled_name_is_a_no_with_a_verified_fix(run_on, command, field, kno
     assert "ordrs to orders" in run_on(command, [*BASE, *LISTS, *web(), known], release)[1]
 
 
-def test_undoing_another_change_does_not_bring_back_a_pruned_object(ask, cli):
-    Path("base.json").write_text(json.dumps(m.as_list([named("ServiceAccount")])))
+def test_undoing_another_change_does_not_bring_back_a_pruned_object(strict_outcome, run):
+    write_list("base.json", [named("ServiceAccount")])
     changed = NEEDS["ServiceAccount"] | {"nodeSelector": {m.HOSTNAME: "a2"}}
-    ask([*LISTS, named("ServiceAccount"), *web(NEEDS["ServiceAccount"])], [m.deployment("web", 1, changed)])
-    code, out = cli("gate", "-f", "m.json", "--base", "base.json", "-c", "c.json", "-o", "json")
-    assert (outcome(code, out), json.loads(out)["fixes"]) == (BLOCKED, [])
+    strict_outcome([*LISTS, named("ServiceAccount"), *web(NEEDS["ServiceAccount"])], [m.deployment("web", 1, changed)])
+    done = run("gate", "-f", "m.json", "--base", "base.json", "-c", "c.json", "-o", "json")
+    assert (outcome(done.code, done.out), json.loads(done.out)["fixes"]) == (BLOCKED, [])

@@ -1,13 +1,11 @@
 """A release that adds or changes a policy engine's mutation rule is an unknown."""
 
-import json
-from pathlib import Path
-
 import pytest
 
 from tests.support import manifests as m
 from tests.support.cli import exit_code
 from tests.support.findings import BASE, SPEC, YES, outcome
+from tests.support.input_files import write_list
 
 MUTATED = (2, {"mutation-unknown"})
 WEB = m.deployment("web", 2, SPEC)
@@ -28,8 +26,8 @@ def test_mutator_in_the_release(run_on, api_version, kind, spec, expected):
 @pytest.mark.parametrize(("location", "expected"), [("spec.nodeSelector", 0), ("spec.tolerations", 2)])
 def test_mutator_that_the_base_revision_has_is_excused(in_tmp_path, location, expected):
     base = m.manifest("mutations.gatekeeper.sh/v1", "Assign", "rule", spec={"location": "spec.nodeSelector"})
-    Path("base.json").write_text(json.dumps(m.as_list([WEB, base])))
+    write_list("base.json", [WEB, base])
     release = [WEB, base | {"spec": {"location": location}}]
-    Path("new.json").write_text(json.dumps(m.as_list(release)))
-    Path("c.json").write_text(json.dumps(m.as_list(BASE)))
+    write_list("new.json", release)
+    write_list("c.json", BASE)
     assert exit_code("gate", "-c", "c.json", "-f", "new.json", "--base", "base.json", "--strict-caveats") == expected

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from commands import main
 from kschedctl import Cluster, explain_stuck
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.call_limit import max_calls
+from tests.support.input_files import write_list
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -124,20 +124,8 @@ HEALTHY = {
 
 
 def cluster_file(objects):
-    Path("c.json").write_text(json.dumps(m.as_list([s.node("a1"), s.pod("running"), *objects])))
+    write_list("c.json", [s.node("a1"), s.pod("running"), *objects])
     return "c.json"
-
-
-@pytest.fixture
-def cli(capsys, monkeypatch):
-    monkeypatch.setenv("COLUMNS", "80")
-
-    def run(*arguments):
-        with pytest.raises(SystemExit) as exit_:
-            main.run(list(arguments))
-        return int(exit_.value.code or 0), capsys.readouterr().out
-
-    return run
 
 
 def shortfalls(path):
@@ -146,7 +134,7 @@ def shortfalls(path):
 
 @pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("name", STUCK)
-def test_stuck_workload_is_reported_from_files_and_from_a_redacted_snapshot(cli, name):
+def test_stuck_workload_is_reported_from_files_and_from_a_redacted_snapshot(run, name):
     objects, expected = STUCK[name]
     path = cluster_file(objects)
     rows = [
@@ -154,36 +142,36 @@ def test_stuck_workload_is_reported_from_files_and_from_a_redacted_snapshot(cli,
         for shortfall in shortfalls(path)
     ]
     assert rows == expected
-    cli("snapshot", "convert", path, "-o", "s.json", "--redact", "names")
+    run("snapshot", "convert", path, "-o", "s.json", "--redact", "names")
     assert [shortfall.blocked_by.code for shortfall in shortfalls("s.json")] == [code for _, _, code, _ in expected]
-    code, out = cli("explain", "-c", path)
-    assert (code, out[0]) == (1, "✗")
+    done = run("explain", "-c", path)
+    assert (done.code, done.out[0]) == (1, "✗")
 
 
 @pytest.mark.parametrize("name", UNCERTAIN)
-def test_state_that_may_be_intended_is_an_unknown(cli, name):
+def test_state_that_may_be_intended_is_an_unknown(run, name):
     path = cluster_file(UNCERTAIN[name])
     assert [report.verdict for report in explain_stuck(Cluster.load(path))] == ["unknown"]
-    assert cli("explain", "-c", path)[0] == 0
-    assert cli("explain", "-c", path, "--strict-caveats")[0] == 2
-    assert cli("explain", "-c", path, "--strict-caveats", "--allow-caveat", "workload-waiting")[0] == 0
+    assert run("explain", "-c", path).code == 0
+    assert run("explain", "-c", path, "--strict-caveats").code == 2
+    assert run("explain", "-c", path, "--strict-caveats", "--allow-caveat", "workload-waiting").code == 0
 
 
 @pytest.mark.slow(keep=7)
 @pytest.mark.parametrize("name", HEALTHY)
-def test_stale_records_and_transient_states_stay_green(cli, name):
-    code, out = cli("explain", "-c", cluster_file(HEALTHY[name]), "--strict-caveats")
-    assert (code, out[0]) == (0, "✓")
+def test_stale_records_and_transient_states_stay_green(run, name):
+    done = run("explain", "-c", cluster_file(HEALTHY[name]), "--strict-caveats")
+    assert (done.code, done.out[0]) == (0, "✓")
 
 
 @pytest.mark.slow
-def test_work_grows_with_the_number_of_stuck_pods_and_not_with_its_square(cli):
+def test_work_grows_with_the_number_of_stuck_pods_and_not_with_its_square(run):
     deployment, replica_set = s.deployment("web", 600)
     pods = [s.pod(f"web-{i}", replica_set, waiting="ImagePullBackOff" if i % 2 else None) for i in range(600)]
     path = cluster_file([deployment, replica_set, *pods])
-    cli("explain", "deploy/web", "-n", "shop", "-c", path, "-q")
+    run("explain", "deploy/web", "-n", "shop", "-c", path, "-q")
     with max_calls(400_000):
-        assert cli("explain", "deploy/web", "-n", "shop", "-c", path, "-q")[0] == 1
+        assert run("explain", "deploy/web", "-n", "shop", "-c", path, "-q").code == 1
 
 
 def incident():
@@ -204,52 +192,52 @@ def incident():
 
 
 @pytest.mark.slow
-def test_many_workloads_fit_one_screen(cli, golden):
-    code, out = cli("explain", "-c", cluster_file(incident()))
-    assert code == 1
-    golden(Path(__file__).parents[1] / "gallery" / "commands" / "stuck-workloads.txt", out)
+def test_many_workloads_fit_one_screen(run, golden):
+    done = run("explain", "-c", cluster_file(incident()))
+    assert done.code == 1
+    golden(Path(__file__).parents[1] / "gallery" / "commands" / "stuck-workloads.txt", done.out)
 
 
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["wide", "markdown", "html"])
-def test_other_formats_name_every_workload_and_escape_recorded_text(cli, output):
+def test_other_formats_name_every_workload_and_escape_recorded_text(run, output):
     hostile = s.deployment("odd", failure="\x1b[2J<script>alert(1)</script>")
-    _, out = cli("explain", "-c", cluster_file([*incident(), *hostile]), "-o", output)
+    out = run("explain", "-c", cluster_file([*incident(), *hostile]), "-o", output).out
     assert all(f"checkout-{i}" in out for i in range(12))
     assert "\x1b" not in out
     assert output == "wide" or "<script>alert" not in out
 
 
 @pytest.mark.slow
-def test_saved_list_can_be_viewed(cli):
-    Path("r.json").write_text(cli("explain", "-c", cluster_file(incident()), "-o", "json")[1])
-    assert "checkout-11" in cli("view", "r.json", "-o", "markdown")[1]
+def test_saved_list_can_be_viewed(run):
+    Path("r.json").write_text(run("explain", "-c", cluster_file(incident()), "-o", "json").out)
+    assert "checkout-11" in run("view", "r.json", "-o", "markdown").out
 
 
-def test_named_workload_starts_with_the_pods_that_it_lacks(cli):
+def test_named_workload_starts_with_the_pods_that_it_lacks(run):
     deployment, replica_set = s.deployment("web", 3, failure=s.DENIED)
     path = cluster_file([deployment, replica_set, s.pod("web-1", replica_set, on=""), DB, refused(DB)])
-    code, out = cli("explain", "deploy/web", "-n", "shop", "-c", path, "-o", "json")
-    pending, missing, additional = json.loads(out)["items"]
-    assert (code, pending["pod"]["name"], missing["shortfall"]["count"]) == (1, "web-1", 2)
+    done = run("explain", "deploy/web", "-n", "shop", "-c", path, "-o", "json")
+    pending, missing, additional = json.loads(done.out)["items"]
+    assert (done.code, pending["pod"]["name"], missing["shortfall"]["count"]) == (1, "web-1", 2)
     assert (additional["pod"]["workload"]["name"], additional["verdict"]) == ("web", "unknown")
 
 
-def test_overview_of_pods_that_fit_shows_that_the_cluster_does_not_schedule_them(cli):
+def test_overview_of_pods_that_fit_shows_that_the_cluster_does_not_schedule_them(run):
     pods = [s.pod(f"p{i}", on="", spec=m.pod_spec(100 + i)) for i in range(5)]
     attempt = s.event(pods[3], "FailedScheduling", "Binding rejected", component="default-scheduler")
-    code, out = cli("explain", "-c", cluster_file([*pods, attempt]))
-    assert (code, out[0]) == (0, "!")
-    assert "Binding rejected" in " ".join(out.split())
+    done = run("explain", "-c", cluster_file([*pods, attempt]))
+    assert (done.code, done.out[0]) == (0, "!")
+    assert "Binding rejected" in " ".join(done.out.split())
 
 
-def test_node_that_is_down_is_the_cause(cli):
-    _, out = cli("explain", "-c", cluster_file([DOWN, s.pod("p", on="a2", phase="Pending"), s.pod("q", on="a2")]))
+def test_node_that_is_down_is_the_cause(run):
+    out = run("explain", "-c", cluster_file([DOWN, s.pod("p", on="a2", phase="Pending"), s.pod("q", on="a2")])).out
     assert "node a2 is not ready" in out.splitlines()[0]
 
 
-def test_namespace_limits_the_list(cli):
-    assert cli("explain", "-n", "other", "-c", cluster_file([DB, refused(DB)]))[0] == 0
+def test_namespace_limits_the_list(run):
+    assert run("explain", "-n", "other", "-c", cluster_file([DB, refused(DB)])).code == 0
 
 
 @pytest.mark.parametrize(("taint", "codes"), [("unreachable", ["old-pod-terminating"]), ("not-ready", [])])
@@ -258,7 +246,8 @@ def test_pod_cannot_end_on_an_unreachable_node(tmp_path, taint, codes):
     db = s.observed(m.stateful_set("db", 1, s.SPEC), replicas=1)
     node["spec"] = {"taints": [{"key": f"node.kubernetes.io/{taint}", "effect": "NoExecute"}]}
     pod = s.pod("db-0", db, deletionTimestamp=s.ago(1))
-    (path := tmp_path / "c.json").write_text(json.dumps(m.as_list([node, db, pod])))
+    path = tmp_path / "c.json"
+    write_list(path, [node, db, pod])
     assert [report.shortfall.blocked_by.code for report in explain_stuck(Cluster.load(str(path)))] == codes
 
 
@@ -268,6 +257,6 @@ def test_step_for_a_pod_on_a_dead_node_releases_it(tmp_path):
     node["status"]["conditions"][0]["status"] = "Unknown"
     db = s.observed(m.stateful_set("db", 1, s.SPEC), replicas=1)
     path = tmp_path / "c.json"
-    path.write_text(json.dumps(m.as_list([node, db, s.pod("db-0", db, deletionTimestamp=s.ago(1))])))
+    write_list(path, [node, db, s.pod("db-0", db, deletionTimestamp=s.ago(1))])
     (report,) = explain_stuck(Cluster.load(str(path)))
     assert "node.kubernetes.io/out-of-service" in report.shortfall.blocked_by.next_step

@@ -1,8 +1,6 @@
 """Updates that the API server or Kueue refuses, and versions of add-ons, each with a healthy twin."""
 
-import json
 from copy import deepcopy
-from pathlib import Path
 
 import pytest
 
@@ -14,6 +12,7 @@ from kschedctl.products.add_on_versions import KUEUE
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.findings import BASE, SPEC, YES, live_deployment, outcome
+from tests.support.input_files import write_list
 
 REJECTED = 1, {"apply-rejected"}
 CLAIMS = {"resourceClaims": [{"name": "gpu", "resourceClaimName": "gpu"}]}
@@ -52,7 +51,7 @@ def test_bare_pod_may_change_only_its_image(run_on, fields, expected):
 
 
 def test_redaction_drops_the_digests_and_keeps_the_version(in_tmp_path):
-    Path("c.json").write_text(json.dumps(m.as_list([*BASE, stored_pod(), *kueue("0.19.2")])))
+    write_list("c.json", [*BASE, stored_pod(), *kueue("0.19.2")])
     plain, redacted = (cli.run("snapshot", "convert", "c.json", "-o", "-", *flags).stdout for flags in ((), REDACT))
     assert "kschedctlDigests" in plain
     assert "kschedctlDigests" not in redacted

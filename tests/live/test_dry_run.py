@@ -19,6 +19,7 @@ from kschedctl.whatif.changes.changes import Delete, Scale
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.findings import BASE, SPEC, live_deployment
+from tests.support.input_files import write_list
 from tests.support.reference_cluster import policy
 
 SIDECAR = {"name": "proxy", "image": "example.com/proxy:1", "resources": {"requests": {"cpu": "1500m"}}}
@@ -56,8 +57,8 @@ def prepare(tmp_path):
     """Return a cluster that sends its dry runs to a pool, and the path of some manifests."""
 
     def write(pool, *objects):
-        (tmp_path / "c.json").write_text(json.dumps(m.as_list([m.node("a1"), m.node("b1", cpu=2000)])))
-        (tmp_path / "m.json").write_text(json.dumps(m.as_list(objects)))
+        write_list(tmp_path / "c.json", [m.node("a1"), m.node("b1", cpu=2000)])
+        write_list(tmp_path / "m.json", objects)
         return Cluster.load(str(tmp_path / "c.json")).with_server_dry_run(pool.connection()), str(tmp_path / "m.json")
 
     return write
@@ -155,7 +156,7 @@ def test_deleted_object_is_sent_as_a_new_one(prepare, tmp_path, status, is_rejec
     web = m.deployment("web", 1, m.pod_spec(100))
     pool = Pool(lambda obj: (201, obj) if obj["kind"] == "Pod" else (status, {"message": "no"}))
     _, path = prepare(pool, web)
-    (tmp_path / "c.json").write_text(json.dumps(m.as_list([m.node("a1"), web])))
+    write_list(tmp_path / "c.json", [m.node("a1"), web])
     cluster = Cluster.load(str(tmp_path / "c.json")).with_server_dry_run(pool.connection())
     changes = [Delete("shop/deployment/web")]
     simulation = kschedctl.simulate(cluster, SimulationQuestion(manifests=(path,), changes=changes))
@@ -216,7 +217,7 @@ def test_one_pod_of_a_live_workload_is_sent_with_all_its_fields(tmp_path, status
     objects = live_deployment(spec=SPEC | {"dnsPolicy": "Default"})
     pool = Pool(lambda pod: (status, {"kind": "Status", "message": message} if message else pod), objects)
     undecided = policy("p", ["pods"], "authorizer.path('/').check('get').allowed()")
-    (tmp_path / "c.json").write_text(json.dumps(m.as_list([*BASE, *objects, *undecided])))
+    write_list(tmp_path / "c.json", [*BASE, *objects, *undecided])
     cluster = Cluster.load(str(tmp_path / "c.json")).with_server_dry_run(pool.connection())
     report = kschedctl.simulate(cluster, SimulationQuestion(changes=[Scale(f"{m.NAMESPACE}/deployment/web", 4)]))
     weights = {finding.code: finding.weight for finding in report.findings}

@@ -35,7 +35,7 @@ def listed_namespaces(server):
 
 
 @pytest.fixture
-def ask(run, server, kubeconfig, in_tmp_path):
+def run_live(run, server, kubeconfig, in_tmp_path):
     pod = m.pod("tool", m.pod_spec(10, nodeName="a1", serviceAccountName="of-t1"))
     pod["metadata"]["namespace"] = "t1"
     server.always(NODES, items("Node", m.node("a1")))
@@ -57,12 +57,12 @@ def weights(done, code):
 
 
 @pytest.mark.slow
-def test_requests_do_not_grow_with_the_namespaces(ask, server):
+def test_requests_do_not_grow_with_the_namespaces(run_live, server):
     counts = []
     for namespace_count in (3, 1000):
         serve_namespaces(server, namespace_count)
         server.seen.clear()
-        assert ask("explain -n shop").code == 0
+        assert run_live("explain -n shop").code == 0
         counts.append(len(server.seen))
     assert counts[0] == counts[1] <= 120
     assert not server.paths(SCALED_OBJECTS)
@@ -83,14 +83,14 @@ def test_requests_do_not_grow_with_the_namespaces(ask, server):
         ("explain -n shop --cordon a1", {"default", "kube-system", "shop", "t0", "t1", "t2"}),
     ],
 )
-def test_names_are_listed_where_the_question_needs_them(ask, server, arguments, expected):
-    ask(arguments, needing("of-t2", "t2"))
+def test_names_are_listed_where_the_question_needs_them(run_live, server, arguments, expected):
+    run_live(arguments, needing("of-t2", "t2"))
     assert listed_namespaces(server) == expected
 
 
-def test_new_namespace_does_not_get_the_names_of_the_only_listed_one(ask, server):
+def test_new_namespace_does_not_get_the_names_of_the_only_listed_one(run_live, server):
     release = [m.manifest("v1", "Namespace", "new"), needing("of-default", "new")]
-    assert weights(ask("gate -f release.yaml", *release), "config-missing") == ["blocker"]
+    assert weights(run_live("gate -f release.yaml", *release), "config-missing") == ["blocker"]
 
 
 @pytest.mark.slow
@@ -103,15 +103,15 @@ def test_new_namespace_does_not_get_the_names_of_the_only_listed_one(ask, server
         (Reply(200, {"metadata": {"continue": "next"}, "rows": []}), "unknown"),
     ],
 )
-def test_failed_list_of_names_is_not_a_pass(ask, server, reply, weight):
+def test_failed_list_of_names_is_not_a_pass(run_live, server, reply, weight):
     server.always("/api/v1/namespaces/shop/configmaps", reply)
     supplied = m.manifest("v1", "ConfigMap", "lost", "shop")
 
-    assert weights(ask("gate -f release.yaml", needing("lost")), "config-missing") == [weight]
-    assert ask("gate -f release.yaml --strict-caveats", needing("lost"), supplied).code == 0
+    assert weights(run_live("gate -f release.yaml", needing("lost")), "config-missing") == [weight]
+    assert run_live("gate -f release.yaml --strict-caveats", needing("lost"), supplied).code == 0
 
 
-def test_idle_workload_beyond_the_limit_raises_no_alarm(ask, server, monkeypatch):
+def test_idle_workload_beyond_the_limit_raises_no_alarm(run_live, server, monkeypatch):
     monkeypatch.setattr(names, "MAX_NAMESPACES", 0)
     template = needing("of-shop")["spec"]["template"]
     template["spec"]["restartPolicy"] = "Never"
@@ -120,12 +120,12 @@ def test_idle_workload_beyond_the_limit_raises_no_alarm(ask, server, monkeypatch
         "/apis/batch/v1/cronjobs", items("CronJob", m.manifest("batch/v1", "CronJob", "report", "shop", spec=spec))
     )
 
-    assert ask("explain cronjob/report -n shop --strict-caveats").code == 0
+    assert run_live("explain cronjob/report -n shop --strict-caveats").code == 0
 
 
-def test_deadline_during_the_names_is_reported(ask, server, retry_clock):
+def test_deadline_during_the_names_is_reported(run_live, server, retry_clock):
     server.hook = lambda seen: "/leases/kube-scheduler" in seen.path and setattr(retry_clock, "latency", 70.0)
-    done = ask("gate -f release.yaml -n shop", needing("lost"))
+    done = run_live("gate -f release.yaml -n shop", needing("lost"))
 
     assert "continuing without serviceaccounts, configmaps" in done.err
     assert weights(done, "config-missing") == ["unknown"]
@@ -138,11 +138,11 @@ def test_namespaces_beyond_the_limit_are_recorded(admin, monkeypatch):
 
 
 @pytest.mark.parametrize(("name", "timeout", "weight"), [("web", "120s", "unknown"), ("new", "5s", "note")])
-def test_lasting_429_on_an_optional_kind_is_a_gap(ask, server, name, timeout, weight):
+def test_lasting_429_on_an_optional_kind_is_a_gap(run_live, server, name, timeout, weight):
     server.always("/apis", Reply(200, {"groups": [{"name": "keda.sh"}]}))
     server.always("/apis/apps/v1/deployments", items("Deployment", app("web", 0)))
     server.always(SCALED_OBJECTS, status(429, "TooManyRequests", "storage is (re)initializing"))
-    done = ask(f"gate -f release.yaml --timeout {timeout}", app(name))
+    done = run_live(f"gate -f release.yaml --timeout {timeout}", app(name))
 
     assert (done.code, weights(done, "kind-missing")) == (0, [weight])
     assert "continuing without scaledobjects.keda.sh" in done.err
@@ -158,10 +158,10 @@ def test_add_ons_are_tried_if_discovery_fails(admin, server, code):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("error_seconds", [900, -900])
-def test_snapshot_has_the_time_of_the_server(ask, admin, server, monkeypatch, error_seconds):
+def test_snapshot_has_the_time_of_the_server(run_live, admin, server, monkeypatch, error_seconds):
     server.always("/version", Reply(200, {"gitVersion": "v1.36.2"}, {"Date": "Sun, 01 Mar 2026 10:00:00 GMT"}))
     monkeypatch.setattr(retry, "time", SimpleNamespace(time=lambda: NOW.timestamp() + error_seconds))
     taken_at = datetime.fromisoformat(take(admin).header.taken_at)
 
     assert (NOW - taken_at).total_seconds() == error_seconds
-    assert ask("gate -f release.yaml --max-age 5m", app("web")).code == 0
+    assert run_live("gate -f release.yaml --max-age 5m", app("web")).code == 0

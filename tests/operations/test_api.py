@@ -1,6 +1,5 @@
 """The Python API, used as in a notebook."""
 
-import json
 from pathlib import Path
 
 import pytest
@@ -27,6 +26,7 @@ from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBr
 from kschedctl.whatif.changes.changes import Cordon
 from tests.support.builders import node, pod
 from tests.support.fixture_files import TEST_DATA
+from tests.support.input_files import write_list
 
 FIXTURES = Path(__file__).parents[2] / "fixtures"
 TIE = str(TEST_DATA / "explain-tie" / "cluster.yaml")
@@ -117,7 +117,7 @@ def test_running_pod_is_evaluated_as_if_recreated():
 def test_equivalent_pending_pods_share_one_result(pending, tmp_path):
     path = tmp_path / "cluster.json"
     waiting = [pod("a", cpu="1"), pod("b", cpu="1"), pod("c", cpu="9")]
-    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [node("n1"), *waiting]}))
+    write_list(path, [node("n1"), *waiting])
     answers = pending(Cluster.load(str(path)))
     first = next(answers)
     assert (first.outcome, first.pod.name, first.pod.equal_pods) == ("Scheduled", "a", ["b"])

@@ -1,6 +1,5 @@
 """`explain node/NAME`: a node's state, what fills it, and what keeps it."""
 
-import json
 from pathlib import Path
 
 import pytest
@@ -14,6 +13,7 @@ from tests.support import recorded_states as s
 from tests.support.autoscaled_nodes import karpenter
 from tests.support.cases import Case, annotated, patched
 from tests.support.check_clusters import app
+from tests.support.input_files import write_list
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -120,7 +120,7 @@ def test_kubectl_spellings(arguments):
     ],
 )
 def test_usage_errors(arguments, message):
-    Path("cluster.json").write_text(json.dumps(m.as_list([A1])))
+    write_list("cluster.json", [A1])
     assert message in cli.run("explain", *arguments.split(), "-c", "cluster.json", exit_codes=[2]).stderr
 
 
@@ -133,7 +133,7 @@ def test_saved_report_reads_the_same(output):
 
 
 def test_mcp_answer_has_the_state_and_the_workloads():
-    Path("cluster.json").write_text(json.dumps(m.as_list([CORDONED, s.node("b1"), *WEB])))
+    write_list("cluster.json", [CORDONED, s.node("b1"), *WEB])
     cluster = Cluster.load("cluster.json")
     reports = mcp_tools.ask("explain", {"namespace": None, "names": ["node/a1"]}, cluster, SILENT)
     (answer,) = mcp_results.tool_result(reports, cluster, [])["answers"]

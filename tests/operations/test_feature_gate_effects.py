@@ -2,29 +2,19 @@
 
 from __future__ import annotations
 
-import json
-
 import pytest
 
+from tests.support import cli
 from tests.support.builders import node, pod
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 _LEVEL = {"key": "level", "operator": "Gt", "value": "3", "effect": "NoSchedule"}
 _TAINTED = node("n1", taints=["level=5:NoSchedule"])
 
 
-@pytest.fixture
-def told(run, tmp_path):
-    """Return a function that explains a pod and returns the report's `surprises`."""
-
-    def explained(objects, candidate, *options):
-        cluster = tmp_path / "cluster.json"
-        manifest = tmp_path / "pod.json"
-        cluster.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
-        manifest.write_text(json.dumps(candidate))
-        result = run("explain", str(manifest), "-c", str(cluster), "-o", "json", *options)
-        return json.loads(result.out)["surprises"]
-
-    return explained
+def surprises(objects, candidate, *options):
+    return cli.ask_json("explain", objects, candidate, *options, exit_codes=cli.ANY_VERDICT).report["surprises"]
 
 
 def _claim(name):
@@ -74,15 +64,15 @@ def _csi_node(name, *drivers):
 _USES = [{"name": "v", "persistentVolumeClaim": {"claimName": "c"}}]
 
 
-def test_reports_feature_gate_that_would_make_pod_valid(told):
+def test_reports_feature_gate_that_would_make_pod_valid():
     candidate = pod("new", tolerations=[_LEVEL])
-    assert told([_TAINTED], candidate, "--kubernetes-version", "1.36") == [
+    assert surprises([_TAINTED], candidate, "--kubernetes-version", "1.36") == [
         "feature gate TaintTolerationComparisonOperators changes the result: it is off by default in 1.36; "
         "with it on, the pod is scheduled on n1 (--feature-gates TaintTolerationComparisonOperators=true)"
     ]
 
 
-def test_reports_feature_gate_that_changes_selected_node(told):
+def test_reports_feature_gate_that_changes_selected_node():
     objects = [
         node("n1"),
         node("n2"),
@@ -93,7 +83,7 @@ def test_reports_feature_gate_that_changes_selected_node(told):
         _DRIVER,
     ]
     told_in = {
-        version: told(objects, pod("new", volumes=_USES), "--kubernetes-version", version)
+        version: surprises(objects, pod("new", volumes=_USES), "--kubernetes-version", version)
         for version in ("1.36", "1.37")
     }
     assert told_in["1.36"][-1] == (
@@ -111,15 +101,15 @@ def test_reports_feature_gate_that_changes_selected_node(told):
         pytest.param(pod("new", volumes=_USES), id="a pod to which it makes no difference"),
     ],
 )
-def test_feature_gates_without_effect_are_not_reported(told, candidate):
+def test_feature_gates_without_effect_are_not_reported(candidate):
     objects = [node("n1"), _csi_node("n1", "d.example"), _claim("c"), _VOLUME, _DRIVER]
-    assert told(objects, candidate) == []
+    assert surprises(objects, candidate) == []
 
 
-def test_large_cluster_reports_that_feature_gate_may_change_result(told, monkeypatch):
+def test_large_cluster_reports_that_feature_gate_may_change_result(monkeypatch):
     monkeypatch.setattr("kschedctl.operations.feature_gate_effects._MAX_GATES_TIMES_OBJECTS", 0)
     tolerant = pod("p", tolerations=[_LEVEL])
 
-    (note,) = told([_TAINTED], tolerant, "--kubernetes-version", "1.35")
+    (note,) = surprises([_TAINTED], tolerant, "--kubernetes-version", "1.35")
     assert note.startswith("feature gate TaintTolerationComparisonOperators may change the result; the cluster")
-    assert told([_TAINTED], pod("p")) == []
+    assert surprises([_TAINTED], pod("p")) == []

@@ -8,6 +8,7 @@ import pytest
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.findings import BASE
+from tests.support.input_files import write_list
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 WEB = m.deployment("web", 4, m.pod_spec(900))
@@ -19,7 +20,7 @@ def verdict(cluster, release, base=()):
     for option, objects in (("--cluster", [*BASE, *cluster]), ("-f", release), ("--base", base)):
         if objects:
             path = Path(f"{option.strip('-')}.json")
-            path.write_text(json.dumps(m.as_list(objects)))
+            write_list(path, objects)
             arguments += [option, str(path)]
     return cli.run("gate", *arguments, "--no-fixes", "-o", "json").report["verdict"]
 

@@ -1,8 +1,5 @@
 """With one namespace of a cluster, records give the causes, and the unread rest gives neither a yes nor a no."""
 
-import json
-from pathlib import Path
-
 import pytest
 
 from kschedctl.causes.recorded_reason_kinds import REASON_KINDS
@@ -24,10 +21,10 @@ VOLUME = "node(s) didn't match PersistentVolume's node affinity"
 RUNNING = [*(s.aged(obj, 60) for obj in app("web", "a1", "a1")), m.quota({"requests.cpu": "1600m"})]
 
 
-def ask(command, objects, release=(), nodes=()):
-    """Run a command on a snapshot of one namespace. Without `nodes`, all cluster-scoped kinds were forbidden."""
+def namespace_snapshot(objects, nodes=()):
+    """Return a snapshot of one namespace. Without `nodes`, all cluster-scoped kinds were forbidden."""
     forbidden = [kind for kind in KINDS if not (kind.namespaced or kind.is_add_on or nodes)]
-    snapshot = {
+    return {
         "apiVersion": "kschedctl.dev/v1alpha1",
         "kind": "ClusterSnapshot",
         "takenAt": s.ago(0),
@@ -36,10 +33,6 @@ def ask(command, objects, release=(), nodes=()):
         "notes": [{"code": "namespace-only", "text": "the snapshot has only one namespace"}],
         "items": [*nodes, *objects],
     }
-    Path("cluster.json").write_text(json.dumps(snapshot))
-    Path("release.json").write_text(json.dumps(m.as_list(release)))
-    options = ["-c", "cluster.json", "-n", m.NAMESPACE, "-o", "json", *(["-f", "release.json"] if release else [])]
-    return cli.run(*command.split(), *options, exit_codes=(0, 1, 2))
 
 
 def cause_of(reasons):
@@ -71,36 +64,50 @@ def test_every_reason_has_words_and_advice():
 
 @pytest.mark.parametrize("nodes", [[], [s.node("a1")]], ids=["no nodes", "nodes that look empty"])
 def test_recorded_rejection_is_a_firm_no(nodes):
-    result = ask("explain big --strict-caveats", [s.unschedulable("big", None, NO_CPU)], nodes=nodes)
+    result = cli.ask_json(
+        "explain big --strict-caveats -n shop",
+        namespace_snapshot([s.unschedulable("big", None, NO_CPU)], nodes),
+        exit_codes=cli.ANY_VERDICT,
+    )
     report = result.report
     assert (result.exit_code, report["fromRecord"], report["event"]["message"]) == (1, True, NO_CPU)
     assert report["blocked"][0]["cause"]["type"] == "InsufficientResource"
 
 
 def test_redacted_record_is_still_a_no():
-    assert ask("explain big", [s.unschedulable("big", None)]).exit_code == 1
+    result = cli.ask_json(
+        "explain big -n shop", namespace_snapshot([s.unschedulable("big", None)]), exit_codes=cli.ANY_VERDICT
+    )
+    assert result.exit_code == 1
 
 
 @pytest.mark.parametrize(("options", "node_names"), [("--add-node like=a1", ["a1"]), ("", ["a1", "b1"])])
 def test_record_does_not_outlast_a_new_node(options, node_names):
     nodes = [s.node(name) for name in node_names]
-    report = ask(f"explain big {options}", [s.unschedulable("big", None, NO_CPU)], nodes=nodes).report
+    report = cli.ask_json(
+        f"explain big {options} -n shop",
+        namespace_snapshot([s.unschedulable("big", None, NO_CPU)], nodes),
+        exit_codes=cli.ANY_VERDICT,
+    ).report
     assert (report["verdict"], report["fromRecord"]) == ("unknown", False)
 
 
 def test_pod_that_does_not_start_is_a_firm_no():
     deployment, replica_set = s.deployment("web")
     objects = [deployment, replica_set, s.pod("web-1", replica_set, waiting="ImagePullBackOff")]
-    result = ask("explain deploy/web --strict-caveats", objects)
+    result = cli.ask_json(
+        "explain deploy/web --strict-caveats -n shop", namespace_snapshot(objects), exit_codes=cli.ANY_VERDICT
+    )
     assert (result.exit_code, result.report["blocked"][0]["stage"]) == (1, "start")
 
 
 def test_healthy_namespace_passes_in_strict_mode():
-    assert ask("explain --strict-caveats", RUNNING).exit_code == 0
+    result = cli.ask_json("explain --strict-caveats -n shop", namespace_snapshot(RUNNING), exit_codes=cli.ANY_VERDICT)
+    assert result.exit_code == 0
 
 
 def test_healthy_workload_has_its_pods_but_no_verdict_on_another():
-    report = ask("explain deploy/web", RUNNING).report
+    report = cli.ask_json("explain deploy/web -n shop", namespace_snapshot(RUNNING), exit_codes=cli.ANY_VERDICT).report
     assert (report["verdict"], report["running"]["nodes"]) == ("unknown", {"a1": 2})
 
 
@@ -125,16 +132,20 @@ RELEASES = {
 )
 @pytest.mark.parametrize(("manifest", "verdict"), RELEASES.values(), ids=RELEASES)
 def test_only_what_needs_no_node_decides(command, manifest, verdict):
-    assert ask(f"{command} --no-fixes", RUNNING, [manifest]).report["verdict"] == verdict
+    result = cli.ask_json(
+        f"{command} --no-fixes -n shop", namespace_snapshot(RUNNING), [manifest], exit_codes=cli.ANY_VERDICT
+    )
+    assert result.report["verdict"] == verdict
 
 
 def test_healthy_workload_is_not_blocked_beside_a_broken_one():
     release = [RELEASES["quota"][0], m.deployment("fine", 1, m.pod_spec(10))]
-    assert [entry["workload"]["name"] for entry in ask("gate", RUNNING, release).report["blocked"]] == ["new"]
+    report = cli.ask_json("gate -n shop", namespace_snapshot(RUNNING), release, exit_codes=cli.ANY_VERDICT).report
+    assert [entry["workload"]["name"] for entry in report["blocked"]] == ["new"]
 
 
 @pytest.mark.parametrize("command", ["drain a1", "explain node/a1", "simulate --cordon a1", "check", "plan --shrink"])
 def test_question_about_nodes_names_the_permission(command):
-    result = ask(command, RUNNING)
+    result = cli.ask_json(f"{command} -n shop", namespace_snapshot(RUNNING), exit_codes=cli.ANY_VERDICT)
     assert result.exit_code == 2
     assert "permission to list nodes" in result.stderr

@@ -3,9 +3,11 @@
 import json
 
 import pytest
-import yaml
 
 from tests.support.builders import node, pod
+from tests.support.input_files import write_yaml
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 VERBS = ["explain", "preempt"]
 RUNS = pod("runs", "n1", namespace="kube-system")
@@ -35,18 +37,10 @@ def plain(kind, name, version="v1", **more):
     return {"apiVersion": version, "kind": kind, "metadata": {"name": name}, **more}
 
 
-@pytest.fixture
-def asked(run, tmp_path, monkeypatch):
-    """Return a function that writes `pod.yaml` and `cluster.yaml` and runs a command on them."""
-    monkeypatch.chdir(tmp_path)
-
-    def asked_with(verb, candidates, cluster=(), *more):
-        (tmp_path / "pod.yaml").write_text(yaml.safe_dump_all(candidates))
-        (tmp_path / "cluster.yaml").write_text(yaml.safe_dump_all([node("n1"), node("n2"), RUNS, *cluster]))
-        about = ["pod.yaml"] if candidates else []
-        return run(verb, *about, "-c", "cluster.yaml", *more)
-
-    return asked_with
+def inputs(candidates, cluster=()):
+    """Return the arguments for these manifests, in a cluster with two nodes and further objects."""
+    manifests = [write_yaml("pod.yaml", candidates)] if candidates else []
+    return [*manifests, "-c", write_yaml("cluster.yaml", [node("n1"), node("n2"), RUNS, *cluster])]
 
 
 def text_of(done):
@@ -73,8 +67,8 @@ def caveats_of(done):
         ),
     ],
 )
-def test_report_says_how_many_replicas_were_evaluated(asked, verb, candidate, pods):
-    result = asked(verb, [candidate])
+def test_report_says_how_many_replicas_were_evaluated(run, verb, candidate, pods):
+    result = run(verb, *inputs([candidate]))
     if verb == "explain":
         headline = "Both pods of shop/api fit" if pods == 2 else f"All {pods} pods of shop/api fit"
     else:
@@ -82,8 +76,8 @@ def test_report_says_how_many_replicas_were_evaluated(asked, verb, candidate, po
         assert f"Only one of its {pods} pods was evaluated" in text_of(result)
         assert "kschedctl simulate -f pod.yaml -c cluster.yaml" in text_of(result)
     assert f"✓ {headline} " in text_of(result)
-    assert headline in asked(verb, [candidate], (), "-q").out
-    report = json.loads(asked(verb, [candidate], (), "-o", "json").out)
+    assert headline in run(verb, *inputs([candidate]), "-q").out
+    report = json.loads(run(verb, *inputs([candidate]), "-o", "json").out)
     assert report["pod"]["workload"] == {
         "kind": candidate["kind"],
         "namespace": "shop",
@@ -96,17 +90,17 @@ def test_report_says_how_many_replicas_were_evaluated(asked, verb, candidate, po
 
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("replicas", [0, 1])
-def test_single_replica_workload_gets_no_simulate_hint(asked, verb, replicas):
-    output = text_of(asked(verb, [workload(replicas=replicas)]))
+def test_single_replica_workload_gets_no_simulate_hint(run, verb, replicas):
+    output = text_of(run(verb, *inputs([workload(replicas=replicas)])))
     assert "A pod of shop/api" in output
     assert "simulate" not in output
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_cronjob_is_reported_without_replica_count(asked, verb):
+def test_cronjob_is_reported_without_replica_count(run, verb):
     job = workload("Job", version="batch/v1")["spec"]
     cron = plain("CronJob", "nightly", "batch/v1", spec={"schedule": "@daily", "jobTemplate": {"spec": job}})
-    output = text_of(asked(verb, [cron], (), "-o", "wide"))
+    output = text_of(run(verb, *inputs([cron]), "-o", "wide"))
     assert "A pod of default/nightly " in output
     assert "simulate -f pod.yaml" in output
 
@@ -116,18 +110,18 @@ def test_cronjob_is_reported_without_replica_count(asked, verb):
 @pytest.mark.parametrize(
     "reference", ["deployment/api", "deploy/api", "deployments/api", "deployment.apps/api", "Deployment/api"]
 )
-def test_existing_workload_is_evaluated_as_one_more_replica(asked, verb, reference):
-    output = text_of(asked(verb, [], [workload(replicas=5)], reference, "-n", "shop", "-o", "wide"))
+def test_existing_workload_is_evaluated_as_one_more_replica(run, verb, reference):
+    output = text_of(run(verb, *inputs([], [workload(replicas=5)]), reference, "-n", "shop", "-o", "wide"))
     assert output.startswith("✓ ")
     assert {"explain": "One more would go to n1", "preempt": "One more pod of shop/api "}[verb] in output
     assert "To see how many fit: kschedctl capacity deployment/api -n shop -c cluster.yaml" in output
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_bare_pod_is_reported_by_name_without_workload(asked, verb):
-    result = asked(verb, [pod("web")], (), "-o", "json")
+def test_bare_pod_is_reported_by_name_without_workload(run, verb):
+    result = run(verb, *inputs([pod("web")]), "-o", "json")
     assert json.loads(result.out)["pod"]["workload"] is None
-    assert "default/web" in asked(verb, [pod("web")], (), "-q").out
+    assert "default/web" in run(verb, *inputs([pod("web")]), "-q").out
 
 
 @pytest.mark.slow(keep=3)
@@ -161,26 +155,26 @@ def test_bare_pod_is_reported_by_name_without_workload(asked, verb):
         pytest.param([workload(replicas=2)], [], None, id="a workload"),
     ],
 )
-def test_caveat_lists_cluster_objects_added_or_replaced_by_manifest(asked, verb, beside, cluster, told):
-    result = asked(verb, [*beside, pod("web")], cluster, "-o", "wide")
+def test_caveat_lists_cluster_objects_added_or_replaced_by_manifest(run, verb, beside, cluster, told):
+    result = run(verb, *inputs([*beside, pod("web")], cluster), "-o", "wide")
     assert (f"pod.yaml also {told}" in text_of(result)) == (told is not None)
     assert ("pod.yaml also" in result.out) == (told is not None)
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_node_added_by_manifest_does_not_fail_strict_caveats(asked, verb):
-    assert asked(verb, [node("n9"), pod("web")], (), "--strict-caveats").code == 0
+def test_node_added_by_manifest_does_not_fail_strict_caveats(run, verb):
+    assert run(verb, *inputs([node("n9"), pod("web")]), "--strict-caveats").code == 0
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_pod_with_node_name_gets_scheduler_bypass_caveat(asked, verb):
-    result = asked(verb, [pod("web", "n1")])
+def test_pod_with_node_name_gets_scheduler_bypass_caveat(run, verb):
+    result = run(verb, *inputs([pod("web", "n1")]))
     reported = "spec.nodeName is set to n1, so kube-scheduler never sees this pod"
     assert "The kubelet of n1 admits or rejects it" in text_of(result)
     assert reported in text_of(result)
     assert result.code == 0
-    assert asked(verb, [pod("web", "n1")], (), "--strict-caveats").code == 2
-    assert caveats_of(asked(verb, [pod("web", "n1")], (), "-o", "json")) == ["node-name-set"]
+    assert run(verb, *inputs([pod("web", "n1")]), "--strict-caveats").code == 2
+    assert caveats_of(run(verb, *inputs([pod("web", "n1")]), "-o", "json")) == ["node-name-set"]
 
 
 MEMBER = {"schedulingGroup": {"podGroupName": "train-w"}}
@@ -212,16 +206,16 @@ BOTH_GATES = "--feature-gates GenericWorkload=true,GangScheduling=true"
         ),
     ],
 )
-def test_caveat_says_pod_group_is_ignored_without_feature_gate(asked, verb, version, membership, code, told):
+def test_caveat_says_pod_group_is_ignored_without_feature_gate(run, verb, version, membership, code, told):
     candidates = [pod("w-0", **membership)]
     options = ("--kubernetes-version", version)
-    output = text_of(asked(verb, candidates, (), *options))
+    output = text_of(run(verb, *inputs(candidates), *options))
     for fact in told:
         assert fact in output
-    strict = asked(verb, candidates, (), "--strict-caveats", *options).code
+    strict = run(verb, *inputs(candidates), "--strict-caveats", *options).code
     assert strict == (2 if code == "pod-groups-dropped" else 0)
-    assert code in caveats_of(asked(verb, candidates, (), "-o", "json", *options))
-    assert code not in caveats_of(asked(verb, [pod("w-0")], (), "-o", "json", *options))
+    assert code in caveats_of(run(verb, *inputs(candidates), "-o", "json", *options))
+    assert code not in caveats_of(run(verb, *inputs([pod("w-0")]), "-o", "json", *options))
 
 
 @pytest.mark.parametrize(
@@ -234,18 +228,18 @@ def test_caveat_says_pod_group_is_ignored_without_feature_gate(asked, verb, vers
         pytest.param(("--kubernetes-version", "1.34"), [], id="1.34 has no groups"),
     ],
 )
-def test_existing_pod_with_scheduling_group_implies_feature_gate(asked, options, codes):
-    result = asked("explain", [pod("web")], [pod("w-0", "n1", **MEMBER)], "-o", "json", *options)
+def test_existing_pod_with_scheduling_group_implies_feature_gate(run, options, codes):
+    result = run("explain", *inputs([pod("web")], [pod("w-0", "n1", **MEMBER)]), "-o", "json", *options)
     assert [code for code in caveats_of(result) if code.startswith("gate-")] == codes
     if codes:
-        text = text_of(asked("explain", [pod("web")], [pod("w-0", "n1", **MEMBER)], *options, "-o", "wide"))
+        text = text_of(run("explain", *inputs([pod("web")], [pod("w-0", "n1", **MEMBER)]), *options, "-o", "wide"))
         assert (
             "feature gate GenericWorkload is assumed to be enabled: Pod default/w-0 has spec.schedulingGroup, "
             "which the API server drops without it" in text
         )
 
 
-def test_pod_group_members_are_evaluated_together_when_gate_is_on(asked):
+def test_pod_group_members_are_evaluated_together_when_gate_is_on(run):
     member = {"schedulingGroup": {"podGroupName": "train"}}
     group = {
         "apiVersion": "scheduling.k8s.io/v1beta1",
@@ -254,16 +248,16 @@ def test_pod_group_members_are_evaluated_together_when_gate_is_on(asked):
         "spec": {"schedulingPolicy": {"gang": {"minCount": 2}}},
     }
     options = ("--kubernetes-version", "1.37", "--feature-gates", "GenericWorkload=true")
-    result = asked("explain", [pod("t-0", **member), pod("t-1", **member)], [group], *options)
+    result = run("explain", *inputs([pod("t-0", **member), pod("t-1", **member)], [group]), *options)
     assert result.code == 0
     assert "PodGroup default/train: 2 of 2 pods scheduled (minCount 2)" in text_of(result)
-    alone = asked("explain", [pod("t-0", **member)], [group], *options)
+    alone = run("explain", *inputs([pod("t-0", **member)], [group]), *options)
     assert alone.code == 1
     assert "PodGroup default/train needs 2 pods at once, but only 1 exists" in text_of(alone)
 
 
 @pytest.mark.parametrize("verb", [*VERBS, "simulate", "capacity"])
-def test_deployment_with_mismatched_selector_is_rejected(asked, verb):
+def test_deployment_with_mismatched_selector_is_rejected(run, verb):
     template = {"metadata": {"labels": {"app": "wbe"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     web = {
         "apiVersion": "apps/v1",
@@ -271,7 +265,7 @@ def test_deployment_with_mismatched_selector_is_rejected(asked, verb):
         "metadata": {"name": "web", "namespace": "shop"},
         "spec": {"selector": {"matchLabels": {"app": "web"}}, "template": template},
     }
-    result = asked(verb, [web])
+    result = run(verb, *inputs([web]))
     assert (result.code, result.out) == (2, "")
     assert (
         "pod.yaml, line 1: spec.template.metadata.labels: the API server would reject Deployment shop/web: "
@@ -280,14 +274,14 @@ def test_deployment_with_mismatched_selector_is_rejected(asked, verb):
 
 
 @pytest.mark.parametrize("verb", [*VERBS, "simulate", "capacity"])
-def test_pod_group_with_negative_min_count_is_rejected(asked, verb):
+def test_pod_group_with_negative_min_count_is_rejected(run, verb):
     group = {
         "apiVersion": "scheduling.k8s.io/v1beta1",
         "kind": "PodGroup",
         "metadata": {"name": "train-w", "namespace": "default"},
         "spec": {"schedulingPolicy": {"gang": {"minCount": -1}}},
     }
-    result = asked(verb, [group, pod("w-0", **MEMBER)], (), "--feature-gates", "GenericWorkload=true")
+    result = run(verb, *inputs([group, pod("w-0", **MEMBER)]), "--feature-gates", "GenericWorkload=true")
     assert result.code == 2
     assert (
         "pod.yaml, document 1, line 1: spec.schedulingPolicy.gang.minCount: the API server would reject PodGroup "
@@ -295,8 +289,8 @@ def test_pod_group_with_negative_min_count_is_rejected(asked, verb):
     )
 
 
-def test_pending_pod_waits_for_missing_pod_group(asked):
-    result = asked("explain", [], [pod("w-0", **MEMBER)], "pod/w-0", "-o", "wide")
+def test_pending_pod_waits_for_missing_pod_group(run):
+    result = run("explain", *inputs([], [pod("w-0", **MEMBER)]), "pod/w-0", "-o", "wide")
     assert result.code == 1
     assert 'waiting for pods\'s pod group "train-w" to appear in scheduling queue' in text_of(result)
 
@@ -309,8 +303,8 @@ def test_pending_pod_waits_for_missing_pod_group(asked):
     ],
     ids=VERBS,
 )
-def test_bound_pod_is_evaluated_as_if_recreated(asked, verb, expected):
-    output = text_of(asked(verb, [], [pod("web", "n1")], "pod/web"))
+def test_bound_pod_is_evaluated_as_if_recreated(run, verb, expected):
+    output = text_of(run(verb, *inputs([], [pod("web", "n1")]), "pod/web"))
     assert expected in output
     assert "spec.nodeName" not in output
 
@@ -342,10 +336,10 @@ NAMESPACE = plain("Namespace", "prod")
         ),
     ],
 )
-def test_missing_namespace_is_reported_as_caveat(asked, verb, candidates, cluster, missing):
-    result = asked(verb, candidates, cluster)
+def test_missing_namespace_is_reported_as_caveat(run, verb, candidates, cluster, missing):
+    result = run(verb, *inputs(candidates, cluster))
     assert ('namespaces "shop" not found' in text_of(result)) == missing
-    assert asked(verb, candidates, cluster, "--strict-caveats").code == (2 if missing else 0)
+    assert run(verb, *inputs(candidates, cluster), "--strict-caveats").code == (2 if missing else 0)
 
 
 @pytest.mark.parametrize("verb", VERBS)
@@ -358,35 +352,35 @@ def test_missing_namespace_is_reported_as_caveat(asked, verb, candidates, cluste
         ("batch/v1beta1", "CronJob", "batch/v1"),
     ],
 )
-def test_wrong_api_version_error_suggests_the_correct_one(asked, verb, version, kind, right):
+def test_wrong_api_version_error_suggests_the_correct_one(run, verb, version, kind, right):
     """The object must not be silently ignored, even if the file also contains a valid pod."""
     for beside in ([], [pod("web")]):
-        result = asked(verb, [plain(kind, "api", version, spec={}), *beside])
+        result = run(verb, *inputs([plain(kind, "api", version, spec={}), *beside]))
         assert (result.code, result.out) == (2, "")
         assert f'no matches for kind "{kind}" in version "{version}"' in result.err
         assert f"Write apiVersion: {right}." in result.err
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_object_in_unsupported_api_version_is_ignored_with_caveat(asked, verb):
+def test_object_in_unsupported_api_version_is_ignored_with_caveat(run, verb):
     claim = plain("ResourceClaim", "c", "resource.k8s.io/v1alpha3", spec={})
-    result = asked(verb, [claim, pod("web")])
+    result = run(verb, *inputs([claim, pod("web")]))
     assert "ignores 1 ResourceClaim in version resource.k8s.io/v1alpha3" in text_of(result)
-    assert asked(verb, [claim, pod("web")], "--strict-caveats").code == 2
+    assert run(verb, *inputs([claim, pod("web")]), "--strict-caveats").code == 2
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_object_in_removed_api_version_is_rejected(asked, verb):
+def test_object_in_removed_api_version_is_rejected(run, verb):
     budget = plain("PodDisruptionBudget", "b", "policy/v1beta1", spec={})
-    result = asked(verb, [budget, pod("web")])
+    result = run(verb, *inputs([budget, pod("web")]))
     assert (result.code, result.out) == (2, "")
     assert "Write apiVersion: policy/v1. Kubernetes 1.25 removed policy/v1beta1." in result.err
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_custom_resource_with_built_in_kind_name_is_accepted(asked, verb):
+def test_custom_resource_with_built_in_kind_name_is_accepted(run, verb):
     foreign = plain("Job", "train", "batch.volcano.sh/v1alpha1", spec={})
-    assert asked(verb, [foreign, pod("web")]).code == 0
+    assert run(verb, *inputs([foreign, pod("web")])).code == 0
 
 
 SERVICE = plain("Service", "web", spec={"selector": {"app": "web"}})
@@ -442,17 +436,17 @@ OWNED["metadata"]["ownerReferences"] = [
         ),
     ],
 )
-def test_unresolvable_pod_reference_fails_with_hint(asked, verb, reference, cluster, message, hint):
-    result = asked(verb, [], cluster, reference)
+def test_unresolvable_pod_reference_fails_with_hint(run, verb, reference, cluster, message, hint):
+    result = run(verb, *inputs([], cluster), reference)
     assert (result.code, result.out) == (2, "")
     output = " ".join(result.err.split())
     assert message in output
     assert hint in output
 
 
-def test_only_explain_accepts_a_node(asked):
-    assert json.loads(asked("explain", [], [], "node/n1", "-o", "json").out)["kind"] == "NodeExplanation"
-    result = asked("preempt", [], [], "node/n1")
+def test_only_explain_accepts_a_node(run):
+    assert json.loads(run("explain", *inputs([]), "node/n1", "-o", "json").out)["kind"] == "NodeExplanation"
+    result = run("preempt", *inputs([]), "node/n1")
     assert (result.code, result.out) == (2, "")
     assert "node/n1: a Node has no pods of its own" in result.err
     assert "pod/NAME" in result.err

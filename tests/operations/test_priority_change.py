@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import json
-
 import pytest
 
 from tests.support.builders import node, pod
+from tests.support.input_files import input_options
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 _URGENT = {
     "apiVersion": "scheduling.k8s.io/v1",
@@ -38,19 +39,6 @@ _CLUSTER = [
     pod("batch-1", "n1", labels={"app": "b"}, cpu="1", owner=_OWNER),
     pod("waits", cpu="1"),
 ]
-
-
-@pytest.fixture
-def asked(run, tmp_path):
-    def ask(verb, *arguments, manifests=()):
-        cluster = tmp_path / "cluster.json"
-        release = tmp_path / "release.json"
-        cluster.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": _CLUSTER}))
-        release.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": list(manifests)}))
-        files = ["-f", str(release)] if manifests else []
-        return run(verb, *arguments, *files, "-c", str(cluster))
-
-    return ask
 
 
 @pytest.mark.slow(keep=2)
@@ -101,8 +89,8 @@ def asked(run, tmp_path):
         ),
     ],
 )
-def test_priority_flag_overrides_pod_priority_for_preemption(asked, verb, arguments, manifests, told):
-    result = asked(verb, *arguments, manifests=manifests)
+def test_priority_flag_overrides_pod_priority_for_preemption(run, verb, arguments, manifests, told):
+    result = run(verb, *arguments, *input_options(_CLUSTER, manifests))
     assert result.err == ""
     text = " ".join(result.out.split())
     assert told in text
@@ -121,7 +109,7 @@ def test_priority_flag_overrides_pod_priority_for_preemption(asked, verb, argume
     ],
 )
 @pytest.mark.parametrize("verb", ["explain", "preempt", "simulate"])
-def test_invalid_priority_flag_exits_2(asked, verb, change, manifests, problem):
-    result = asked(verb, "--priority", change, manifests=manifests)
+def test_invalid_priority_flag_exits_2(run, verb, change, manifests, problem):
+    result = run(verb, "--priority", change, *input_options(_CLUSTER, manifests))
     assert (result.code, result.out) == (2, "")
     assert problem in result.err

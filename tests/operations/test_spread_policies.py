@@ -7,6 +7,7 @@ import json
 import pytest
 
 from tests.support.builders import ZONE, node, pod
+from tests.support.input_files import write_list
 
 _WEB = {"app": "web"}
 _CLUSTER = [
@@ -37,7 +38,7 @@ def test_node_taints_policy_is_reported_only_if_pod_needs_it_to_fit(run, tmp_pat
     cluster = tmp_path / "cluster.json"
     manifest = tmp_path / "pod.json"
     objects = _CLUSTER[: 3 + pods]
-    cluster.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    write_list(cluster, objects)
     constraint = {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule"}
     constraint |= {"labelSelector": {"matchLabels": _WEB}} | policies
     candidate = pod("new", labels=_WEB, topologySpreadConstraints=[constraint])

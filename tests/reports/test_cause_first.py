@@ -8,6 +8,7 @@ import pytest
 
 from tests.support import cli
 from tests.support.builders import node, pod
+from tests.support.input_files import write_files
 from tests.support.own_formats import catalogue, scenario
 
 GOLDEN = Path(__file__).parents[1] / "gallery" / "commands"
@@ -66,8 +67,7 @@ def report(in_tmp_path, monkeypatch):
             "gate": gate,
             "sweep": {**gate, "kind": "Sweep", "axes": [{"loseNodes": "*"}]},
         }
-        for name, data in files.items():
-            Path(f"{name}.json").write_text(json.dumps(data))
+        write_files(**files)
         return cli.run(*COMMANDS[command].split(), "-c", "cluster.json", *flags)
 
     return run

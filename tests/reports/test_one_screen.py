@@ -1,13 +1,12 @@
 """At 80 columns, an answer takes at most 24 lines."""
 
-import json
 import re
-from pathlib import Path
 
 import pytest
 
 from tests.support import cli
 from tests.support.builders import ZONE, node, pod
+from tests.support.input_files import write_files
 from tests.support.own_formats import catalogue, scenario
 
 NODES = [f"ip-10-0-{number}-17.eu-west-1.compute.internal" for number in range(32)]
@@ -73,8 +72,7 @@ def run(in_tmp_path, monkeypatch):
         files |= {"catalogue": catalogue(NODES[0]), "api": deployment("api", cpu="3")}
         files |= {"gate": scenario(expectations), "survives": scenario({"survives": {"nodes": 1}})}
         files["sweep"] = scenario({"schedulable": "all"}, kind="Sweep", axes=[{"loseNodes": "pool=gpu"}])
-        for name, data in files.items():
-            Path(f"{name}.json").write_text(json.dumps(data))
+        write_files(**files)
         return cli.run(*command.split(), "-c", "cluster.json")
 
     return run_command

@@ -8,6 +8,7 @@ import pytest
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.check_clusters import app, nodes, write
+from tests.support.input_files import write_files
 
 VERSION = {"apiVersion": "kschedctl.dev/v1alpha1", "metadata": {"name": "test"}}
 NAMESPACE = m.manifest("v1", "Namespace", m.NAMESPACE)
@@ -18,8 +19,7 @@ FOREIGN = {"schedulerName": "other"}
 @pytest.fixture
 def run(in_tmp_path):
     def run(command, cluster=(), **files):
-        for name, data in files.items():
-            Path(f"{name}.json").write_text(json.dumps(data))
+        write_files(**files)
         output = [] if " -o " in command else ["-o", "json"]
         return cli.run(
             *command.split(), "-c", write(Path("c.json"), *nodes(), NAMESPACE, *cluster), *output, exit_codes=(0, 1, 2)

@@ -39,7 +39,7 @@ def exported(obj):
     return obj | {"metadata": obj["metadata"] | {"uid": obj["metadata"]["name"]}}
 
 
-def ask(command, cluster, *manifests):
+def report_from_yaml(command, cluster, *manifests):
     options = ["-f", write("new.yaml", manifests)] if manifests else []
     options += ["-c", write("cluster.yaml", [*cluster, DNS]), "--kubernetes-version=1.37", "-ojson"]
     return cli.run(*command.split(), *options).report
@@ -72,18 +72,18 @@ def assumed_paths(report):
     ],
 )
 def test_omitted_field_is_supplied_and_reported(command, cluster, spec, verdict, path):
-    report = ask(f"{command} --strict-caveats --no-fixes", cluster, new_pod(**spec))
+    report = report_from_yaml(f"{command} --strict-caveats --no-fixes", cluster, new_pod(**spec))
     assert (report["verdict"], path in assumed_paths(report)) == (verdict, True)
 
 
 def test_complete_node_gets_no_note():
-    assert assumed_paths(ask("explain", [m.node("a")], new_pod())) == set()
+    assert assumed_paths(report_from_yaml("explain", [m.node("a")], new_pod())) == set()
 
 
 @pytest.mark.parametrize(("phase", "is_blocked"), [("", False), ("Pending", True)])
 def test_pvc_is_provisioned_unless_it_is_stated_to_be_pending(phase, is_blocked):
     cluster = [node(), CLASS, claim(phase, storageClassName="fast")]
-    assert bool(ask("explain --no-fixes", cluster, new_pod(**USES_CLAIM))["blocked"]) == is_blocked
+    assert bool(report_from_yaml("explain --no-fixes", cluster, new_pod(**USES_CLAIM))["blocked"]) == is_blocked
 
 
 @pytest.mark.parametrize(
@@ -95,7 +95,10 @@ def test_pvc_is_provisioned_unless_it_is_stated_to_be_pending(phase, is_blocked)
     ],
 )
 def test_anti_affinity_never_passes_for_lack_of_a_hostname_label(nodes, replicas, verdict):
-    assert ask("simulate --no-fixes", nodes, app("web", replicas, **m.one_per_node("web")))["verdict"] == verdict
+    assert (
+        report_from_yaml("simulate --no-fixes", nodes, app("web", replicas, **m.one_per_node("web")))["verdict"]
+        == verdict
+    )
 
 
 @pytest.mark.slow(keep=3)
@@ -115,7 +118,7 @@ def test_anti_affinity_never_passes_for_lack_of_a_hostname_label(nodes, replicas
     ],
 )
 def test_field_that_cannot_be_supplied_is_the_cause_and_gets_no_fix(command, nodes, spec, path):
-    report = ask(command, nodes, new_pod(**spec))
+    report = report_from_yaml(command, nodes, new_pod(**spec))
     cause = report["blocked"][0]["cause"]
     setting = cause["settings"][0]
     assert (cause["code"], setting["object"]["name"], setting["path"]) == ("MissingNodeField", "a", path)
@@ -123,7 +126,7 @@ def test_field_that_cannot_be_supplied_is_the_cause_and_gets_no_fix(command, nod
 
 
 def test_omission_is_not_the_cause_if_the_node_is_too_small_anyway():
-    report = ask("explain --no-fixes", [node(allocatable={"cpu": "4"})], new_pod(5000))
+    report = report_from_yaml("explain --no-fixes", [node(allocatable={"cpu": "4"})], new_pod(5000))
     assert report["blocked"][0]["cause"]["code"] == "InsufficientResource"
 
 
@@ -138,7 +141,7 @@ def test_export_without_node_resources_gets_no_answer(running):
 @pytest.mark.parametrize("command", [*HEADLINE_COMMANDS, "check"])
 @pytest.mark.parametrize(("replicas", "verdict"), [(2, "yes"), (10, "no")])
 def test_workload_in_the_cluster_gets_its_pods(command, replicas, verdict):
-    report = ask(f"{command} --no-fixes", [*map(node, "abc"), app("web", replicas, 3000)])
+    report = report_from_yaml(f"{command} --no-fixes", [*map(node, "abc"), app("web", replicas, 3000)])
     assert (report["verdict"], "pods-assumed" in codes(report)) == (verdict, True)
 
 
@@ -155,14 +158,16 @@ def test_workload_in_the_cluster_gets_its_pods(command, replicas, verdict):
     ],
 )
 def test_supplied_pods_take_capacity(workloads):
-    verdicts = [ask("explain --no-fixes", [node(), *workloads], new_pod(cpu))["verdict"] for cpu in (1000, 1001)]
+    verdicts = [
+        report_from_yaml("explain --no-fixes", [node(), *workloads], new_pod(cpu))["verdict"] for cpu in (1000, 1001)
+    ]
     assert verdicts == ["yes", "no"]
 
 
 @pytest.mark.parametrize("command", HEADLINE_COMMANDS)
 @pytest.mark.parametrize("objects", [[app("web", MAX_SUPPLIED_PODS + 1)], [exported(app("web"))]])
 def test_pods_that_cannot_be_supplied_make_the_answer_unknown(command, objects):
-    report = ask(command, [node(), *objects])
+    report = report_from_yaml(command, [node(), *objects])
     assert (report["verdict"], "workload-pods-missing" in codes(report)) == ("unknown", True)
 
 
@@ -176,14 +181,14 @@ def test_pods_that_cannot_be_supplied_make_the_answer_unknown(command, objects):
     ],
 )
 def test_workload_whose_pods_are_refused_never_passes(command, objects):
-    assert ask(command, [node(), *objects])["verdict"] != "yes"
+    assert report_from_yaml(command, [node(), *objects])["verdict"] != "yes"
 
 
 @pytest.mark.parametrize(("min_available", "victim"), [(0, "low"), (1, "middle")])
 def test_preemption_uses_the_computed_status_of_a_pdb(min_available, victim):
     pods = [m.pod(name, m.pod_spec(2000, nodeName="a", priority=i)) for i, name in enumerate(("low", "middle"))]
     cluster = [node(), *pods, m.pdb("low", minAvailable=min_available), m.priority_class("high", 9)]
-    report = ask("preempt", cluster, new_pod(priorityClassName="high"))
+    report = report_from_yaml("preempt", cluster, new_pod(priorityClassName="high"))
     assert report["candidates"][0]["victims"] == [f"{m.NAMESPACE}/{victim}"]
     assert "pdb-status-missing" in codes(report)
 
@@ -204,7 +209,7 @@ def test_misspelled_field_makes_the_answer_unknown(form, fields):
         write("node", [obj])
         if form != "yaml":
             Path("node").write_text(json.dumps(m.as_list([obj]) if form == "list" else obj))
-        report = ask("simulate -c node", [])
+        report = report_from_yaml("simulate -c node", [])
         return report["verdict"], "cluster-field-unknown" in codes(report)
 
     assert result(node() | fields) == ("unknown", True)
@@ -216,15 +221,15 @@ def test_namespace_that_an_affinity_selects_is_named_if_it_is_missing(command):
     by_name = {"matchLabels": {"kubernetes.io/metadata.name": "kube-system"}}
     term = {"labelSelector": m.selector("dns"), "namespaceSelector": by_name, "topologyKey": m.HOSTNAME}
     pod = new_pod(affinity={"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}})
-    report = ask(command, [node()], pod)
+    report = report_from_yaml(command, [node()], pod)
     assert (report["blocked"][0]["cause"]["code"], report["fixes"]) == ("MissingNamespaceObject", [])
     namespaces = [m.manifest("v1", "Namespace", name) for name in ("kube-system", m.NAMESPACE)]
-    assert ask(command, [node(), *namespaces], pod)["verdict"] == "yes"
+    assert report_from_yaml(command, [node(), *namespaces], pod)["verdict"] == "yes"
 
 
 def test_mistyped_node_name_makes_the_answer_unknown():
     lost = m.pod("lost", m.pod_spec(4000, nodeName="aa"))
-    assert [ask("explain", [node(), pod], new_pod())["verdict"] for pod in (lost, exported(lost))] == [
+    assert [report_from_yaml("explain", [node(), pod], new_pod())["verdict"] for pod in (lost, exported(lost))] == [
         "unknown",
         "yes",
     ]
@@ -234,7 +239,7 @@ def test_mistyped_node_name_makes_the_answer_unknown():
 def test_victim_needs_a_known_priority(classes, verdict):
     victim = m.pod("victim", m.pod_spec(4000, nodeName="a", priorityClassName="own"))
     cluster = [node(), victim, m.priority_class("high", 9), *classes]
-    assert ask("preempt", cluster, new_pod(priorityClassName="high"))["verdict"] == verdict
+    assert report_from_yaml("preempt", cluster, new_pod(priorityClassName="high"))["verdict"] == verdict
 
 
 @pytest.mark.parametrize("command", ["capacity --target 9 --shape type.yaml", "plan --catalogue types.yaml"])
@@ -249,7 +254,7 @@ def test_node_type_without_a_pod_limit_is_named(command, template, is_named):
 @pytest.mark.parametrize("command", HEADLINE_COMMANDS)
 def test_applied_node_keeps_what_was_supplied_for_it(command):
     pod = new_pod(nodeSelector={m.HOSTNAME: "a", "kubernetes.io/os": "linux"})
-    assert ask(command, [node()], node(), pod)["verdict"] == "yes"
+    assert report_from_yaml(command, [node()], node(), pod)["verdict"] == "yes"
 
 
 @pytest.mark.parametrize(
@@ -264,4 +269,4 @@ def test_applied_node_keeps_what_was_supplied_for_it(command):
 def test_pvc_does_not_bind_to_a_named_pv_that_contradicts_it(fields, verdict):
     volume = VOLUME | {"spec": {"hostPath": {"path": "/data"}} | fields}
     cluster = [node(), volume, claim(volumeName="disk")]
-    assert ask("explain --no-fixes", cluster, new_pod(**USES_CLAIM))["verdict"] == verdict
+    assert report_from_yaml("explain --no-fixes", cluster, new_pod(**USES_CLAIM))["verdict"] == verdict

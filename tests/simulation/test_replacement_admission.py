@@ -1,6 +1,5 @@
 """A deleted pod is replaced from its controller's template, through the admission that applies after a change."""
 
-import json
 from pathlib import Path
 
 import pytest
@@ -10,6 +9,7 @@ from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.causes import run_with_fix
+from tests.support.input_files import write_list
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -156,7 +156,7 @@ ELSEWHERE = limit_range("1", "default") | {"metadata": {"name": "defaults", "nam
     ],
 )
 def test_replacement_loses_a_default_that_was_removed(template, limit_ranges, expected, conversion):
-    Path("c.json").write_text(json.dumps(m.as_list(defaulted_cluster(template, limit_ranges))))
+    write_list("c.json", defaulted_cluster(template, limit_ranges))
     if conversion is not None:
         cli.run("snapshot", "convert", "c.json", "--to", "snapshot", "-o", "s.json", *conversion)
         assert ("container main" in Path("s.json").read_text()) == (not template and not conversion)

@@ -1,7 +1,5 @@
 """Admission policies survive a snapshot, and redaction keeps only their structure."""
 
-import json
-
 import pytest
 
 from kschedctl.admission.policies import may_change_scheduling
@@ -11,6 +9,7 @@ from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.snapshot_conversion import to_snapshot
 from kschedctl.sources.snapshot_writer import save_snapshot
 from tests.support.builders import made
+from tests.support.input_files import write_list
 from tests.support.manifests import manifest
 
 EXPRESSION = {"expression": "object.metadata.name != 'acme'"}
@@ -37,7 +36,7 @@ def test_policy_and_binding_stay_linked(kind, field, entry, in_tmp_path):
         {"apiVersion": "admissionregistration.k8s.io/v1", "kind": name, "metadata": {"name": "acme"}, "spec": spec}
         for name, spec in specs.items()
     ]
-    (in_tmp_path / "in.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    write_list(in_tmp_path / "in.json", items)
     snapshot = to_snapshot(loaded := load(["in.json"]), [])
     save_snapshot(snapshot, "plain.json")
     save_snapshot(redact_names(snapshot).snapshot, "redacted.json")

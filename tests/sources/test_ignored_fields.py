@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.builders import node, pod
+from tests.support.input_files import write_list
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -126,7 +127,7 @@ def add_to_pod_spec(spec, rng):
 
 def results(run, files):
     for name, objects in files.items():
-        Path(name).write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+        write_list(name, objects)
     for kind, fields in OWN_FILES.items():
         document = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": kind} | fields
         Path(f"{kind.lower()}.json").write_text(json.dumps(document))

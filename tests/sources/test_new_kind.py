@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.input_files import write_list
+
 ROOT = Path(__file__).parents[2]
 GROUP = "queues.example.com"
 
@@ -81,7 +83,7 @@ def folder(tmp_path_factory):
             text = f"{text[:at]}\n{entry}{text[at:]}"
         anchor = "\nfrom kschedctl.objects"
         (package / name).write_text(text.replace(anchor, f"{anchor} import toy{anchor}", 1))
-    (folder / "cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": OBJECTS}))
+    write_list(folder / "cluster.json", OBJECTS)
     return folder
 
 

@@ -11,6 +11,7 @@ from kschedctl.sources import object_collector, shared_parts
 from kschedctl.sources.content import release_pages
 from kschedctl.sources.load import load
 from kschedctl.sources.shared_parts import SharedParts
+from tests.support.input_files import write_list
 
 
 def replica(name, **more):
@@ -30,7 +31,7 @@ def replica(name, **more):
 
 def loaded(tmp_path, *pods):
     path = tmp_path / "list.json"
-    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": pods}))
+    write_list(path, pods)
     return load([str(path)]).objects
 
 
@@ -105,7 +106,7 @@ def test_manifests_that_share_specs_equal_those_read_separately(tmp_path, monkey
         pod[typo_in]["typo"] = 1
     del pods[-1]["spec"], pods[-2]["spec"]
     path = tmp_path / "list.json"
-    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": pods}))
+    write_list(path, pods)
     shared = load([str(path)], check_fields=True)
     monkeypatch.setattr(shared_parts.SharedSpecs, "share", lambda *_: False)
     separate = load([str(path)], check_fields=True)

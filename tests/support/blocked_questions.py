@@ -1,12 +1,10 @@
 """Every command's way to ask about one workload, which runs on the nodes a1 and a2."""
 
-import json
-from pathlib import Path
-
 from kschedctl.whatif.risks.effects import RiskEffect
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.check_clusters import app
+from tests.support.input_files import write_files
 
 NEW_POD_QUESTIONS = {
     "explain": "explain -f release.json",
@@ -36,8 +34,7 @@ def ask(question, objects=(), pod=None, *flags):
     }
     for name, value in {"survives": {"nodes": 1}, "drainable": "*", "upgradable": "*"}.items():
         files[name] = m.manifest("kschedctl.dev/v1alpha1", "Scenario", name, expectations={name: value})
-    for name, content in files.items():
-        Path(f"{name}.json").write_text(json.dumps(content))
+    write_files(**files)
     arguments = QUESTIONS[question].format(namespace=m.NAMESPACE, mildest=list(RiskEffect)[-1]).split()
     return cli.run(*arguments, "-c", "cluster.json", *flags)
 

@@ -5,11 +5,11 @@ import io
 import json
 import shlex
 from contextlib import nullcontext
-from pathlib import Path
 
 from kschedctl.sources.load import load
 from tests.support import cli
 from tests.support import manifests as m
+from tests.support.input_files import write_files
 from tests.support.own_formats import scenario
 
 
@@ -27,8 +27,7 @@ class Case:
     def run(self, *options):
         """Run it in the current directory."""
         with self.environment():
-            for name, data in self.files.items():
-                Path(f"{name}.json").write_text(json.dumps(m.as_list(data) if isinstance(data, list) else data))
+            write_files(**self.files)
             result = cli.run(*self.arguments, *options, "-o", "json", exit_codes=(0, 1, 2))
         assert "verdict" in result.stdout, result.stderr or result.stdout
         return result

@@ -1,8 +1,5 @@
 """Builders of blocked workloads, and helpers that read the cause and the first fix from a report."""
 
-import json
-from pathlib import Path
-
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
@@ -24,9 +21,7 @@ def first_paths(report):
 
 
 def run(command, cluster, *manifests, flags=()):
-    Path("cluster.json").write_text(json.dumps(m.as_list(cluster)))
-    Path("new.json").write_text(json.dumps(m.as_list(manifests)))
-    return cli.run(command, *["-f", "new.json"] * bool(manifests), "-c", "cluster.json", *flags)
+    return cli.ask(command, cluster, manifests, *flags)
 
 
 def result(command, cluster, *manifests):
@@ -58,6 +53,4 @@ def gpu_spec(count, **fields):
 
 
 def run_with_fix(command, cluster, fix=None):
-    Path("c.json").write_text(json.dumps(m.as_list([m.node("a1"), *cluster])))
-    Path("f.json").write_text(json.dumps(m.as_list(fix or [])))
-    return cli.run(*command.split(), "-c", "c.json", *(["-f", "f.json"] if fix else []))
+    return cli.ask(command, [m.node("a1"), *cluster], fix or ())

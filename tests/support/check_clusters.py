@@ -1,7 +1,6 @@
 """Small clusters with running workloads, for the tests of `check`."""
 
 import copy
-import json
 import random
 
 from msgspec.structs import replace
@@ -9,6 +8,7 @@ from msgspec.structs import replace
 from kschedctl import CheckQuestion, Cluster, check
 from tests.support import manifests as m
 from tests.support.cases import labeled
+from tests.support.input_files import write_list
 
 NODES = {"a1": "a", "a2": "a", "b1": "b", "b2": "b"}
 
@@ -62,7 +62,7 @@ def app(name, *node_names, cpu=500, pod=None, **fields):
 def write(path, *objects):
     """Write a cluster with the kinds whose absence would make a result uncertain."""
     others = [m.pdb("nothing", maxUnavailable=1), m.manifest("v1", "Namespace", "default"), m.storage_class()]
-    path.write_text(json.dumps(m.as_list([*others, *objects])))
+    write_list(path, [*others, *objects])
     return str(path)
 
 

@@ -12,6 +12,10 @@ import pytest
 from commands import main
 from commands.errors import run_guarded
 from commands.program import root_command
+from tests.support.input_files import input_options
+
+ANY_VERDICT = (0, 1, 2)
+"""The exit codes for yes, no and no answer."""
 
 
 class NoAnswerError(Exception):
@@ -30,6 +34,11 @@ class Result:
     def report(self) -> dict:
         return json.loads(self.stdout)
 
+    @property
+    def text(self) -> str:
+        """The output on one line, so that a test does not depend on where lines wrap."""
+        return " ".join(self.stdout.split())
+
 
 def run(*arguments: str, exit_codes=(0, 1)) -> Result:
     command = shlex.join(["kschedctl", *arguments])
@@ -45,6 +54,16 @@ def run(*arguments: str, exit_codes=(0, 1)) -> Result:
     if code not in exit_codes:
         raise NoAnswerError(f"{command}\nexit code {code}: {stderr.strip() or stdout[:20_000]}")
     return Result(command, code == 0, stdout, code, stderr)
+
+
+def ask(command: str, cluster, release=(), *flags: str, exit_codes=(0, 1), **files) -> Result:
+    """Run a command line on a cluster and a release, which `input_options` writes to the current directory."""
+    return run(*command.split(), *input_options(cluster, release, **files), *flags, exit_codes=exit_codes)
+
+
+def ask_json(command: str, cluster, release=(), *flags: str, exit_codes=(0, 1), **files) -> Result:
+    """Run `ask` with `-o json`, so that the result has a `report`."""
+    return ask(command, cluster, release, *flags, "-o", "json", exit_codes=exit_codes, **files)
 
 
 def exit_code(*arguments):

@@ -13,6 +13,7 @@ import yaml
 
 from kschedctl.products.sync_errors import RENDERED, SYNC_ERROR
 from tests.support import cli
+from tests.support.input_files import write_list
 from tests.support.pull_requests import NAMESPACE, NODES, SYSTEM
 
 URL = "https://git.example.com/acme/shop.git"
@@ -141,7 +142,7 @@ class RenderedChange:
         namespaces = [NAMESPACE | {"metadata": {"name": name}} for name in ("flux-system", "argocd")]
         pod = resource("v1", "Pod", "system", "kube-system", nodeName="a1", **pod_spec("0"))
         items = [*NODES, *SYSTEM, NAMESPACE, *namespaces, pod | {"status": {"phase": "Running"}}]
-        Path("cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+        write_list("cluster.json", items)
         line = "gate -f out/head --base out/base -c cluster.json --strict-caveats --no-fixes -o json"
         return cli.run(*line.split(), exit_codes=(0, 1, 2)).report
 

@@ -13,6 +13,7 @@ from tests.support import manifests as m
 from tests.support.cases import Case, annotated, container, cron_job, job, patched, web
 from tests.support.check_cases.common import CLAIM, NODES, POD, core, enforcing
 from tests.support.check_clusters import app
+from tests.support.input_files import write_list
 from tests.support.own_formats import VERSION, catalogue, scenario
 from tests.support.reference_cluster import policy
 
@@ -242,7 +243,7 @@ def test_sweep_reports_a_refused_change():
 
 
 def test_transaction_returns_the_objections():
-    Path("cluster.json").write_text(json.dumps(m.as_list([*NODES, *LIVE, *AT_MOST_ONE])))
+    write_list("cluster.json", [*NODES, *LIVE, *AT_MOST_ONE])
     with Cluster.load("cluster.json").transaction() as trial:
         (objection,) = trial.apply(StrategicPatch(WEB, {"spec": {"replicas": 2}}))
         assert (objection.code, objection.is_certain) == ("admission-policy", True)

@@ -10,6 +10,7 @@ from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import Case, patched
 from tests.support.check_clusters import app, nodes, running
+from tests.support.input_files import write_list
 from tests.support.recommendations import open_findings, vpa
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -80,7 +81,7 @@ def test_only_the_new_revision_is_scaled_up(build, utilization, replicas, verdic
 
 def test_another_load_is_no_difference_between_snapshots():
     for utilization in (40, 60):
-        Path(f"{utilization}.json").write_text(json.dumps(m.as_list([*nodes(), hpa(utilization)])))
+        write_list(f"{utilization}.json", [*nodes(), hpa(utilization)])
 
     assert cli.run("snapshot", "diff", "40.json", "60.json", "-o", "json").report["same"]
 

@@ -35,7 +35,7 @@ HOST = "kubernetes.io/hostname"
 OPTIONS = SchedulingOptions()
 
 
-def ask(data: Data, share: int = 1) -> ReplicaSource:
+def replica_source(data: Data, share: int = 1) -> ReplicaSource:
     (source,) = objects(data)
     assert isinstance(source, Pod | Workload)
     return ReplicaSource(source, share)
@@ -137,7 +137,7 @@ def test_capacity_matches_scheduling_pods_one_by_one(seed):
     cluster = random_cluster(choose)
     asked = random_pod(choose)
 
-    result = capacity(cluster, ask(asked))
+    result = capacity(cluster, replica_source(asked))
     expected = brute_force(cluster, asked)
     assert {name: count for name, (count,) in result.fill_result.by_node.items()} == dict(expected)
     assert result.fill_result.sets == expected.total()
@@ -154,7 +154,10 @@ def test_bulk_filling_matches_filling_one_set_at_a_time(seed, monkeypatch):
     huge = [huge_node(choose, name) for name in choose.choice([["big"], ["big"], ["big", "bigger"]])]
     cluster = [*random_cluster(choose), *huge]
     cluster += [pod(f"q{i}", "big", labels={"app": "web"}, **repelling(choose)) for i in range(2)]
-    kinds = [ask(random_pod(choose, f"kind{i}"), choose.choice([1, 1, 2, 3])) for i in range(choose.choice([1, 2, 3]))]
+    kinds = [
+        replica_source(random_pod(choose, f"kind{i}"), choose.choice([1, 1, 2, 3]))
+        for i in range(choose.choice([1, 2, 3]))
+    ]
     limit = choose.choice([40, 200, 1_000])
     options = SchedulingOptions(
         tie_break=choose.choice([TieBreak.UPSTREAM, *TieBreak]),
@@ -236,7 +239,7 @@ def test_huge_nodes_are_filled_without_a_decision_per_pod(kinds, cluster, most, 
         return decide(scheduler, pod, state, **options)
 
     monkeypatch.setattr(Scheduler, "decide", counted)
-    result = capacity(cluster, *(ask(pod(f"kind{i}")) for i in range(kinds)), max_sets=100_000)
+    result = capacity(cluster, *(replica_source(pod(f"kind{i}")) for i in range(kinds)), max_sets=100_000)
     assert result.fill_result.sets == 100_000
     if kinds == 1:
         assert counts(result) == {name: [count] for name, count in most.items()}
@@ -251,7 +254,7 @@ def test_capacity_per_node_is_limited_by_cpu_memory_or_pod_count():
         pod("x", "n3"),
         pod("p", "n1", cpu="1500m"),
     ]
-    result = capacity(cluster, ask(pod("more", cpu="1", memory="1Gi")))
+    result = capacity(cluster, replica_source(pod("more", cpu="1", memory="1Gi")))
 
     assert counts(result) == {"n1": [2], "n2": [3], "n3": [1]}
     assert result.fill_result.outcome is Outcome.UNSCHEDULABLE
@@ -261,7 +264,7 @@ def test_capacity_per_node_is_limited_by_cpu_memory_or_pod_count():
 
 
 def test_counting_stops_at_the_limit():
-    result = capacity([node("n1", cpu="100")], ask(pod("more", cpu="1")), max_sets=7)
+    result = capacity([node("n1", cpu="100")], replica_source(pod("more", cpu="1")), max_sets=7)
 
     assert result.fill_result.sets == 7
     assert result.fill_result.blocking_supply is None
@@ -279,7 +282,7 @@ def test_counting_stops_at_node_pod_limits_if_the_fit_filter_is_off(past_room, s
     config = profile(plugins={"filter": {"disabled": [{"name": "NodeResourcesFit"}]}})
     result = capacity(
         [node("n1", pods="4"), node("n2", pods="2"), node("n3", pods="-1")],
-        ask(pod("more"), share),
+        replica_source(pod("more"), share),
         configuration=load_configuration(config, DEFAULT, feature_gates(DEFAULT), IN_TREE),
         past_room=past_room,
         max_sets=50,
@@ -292,7 +295,7 @@ def test_counting_stops_at_node_pod_limits_if_the_fit_filter_is_off(past_room, s
 def test_pod_limit_cutoff_does_not_change_the_count_with_the_fit_filter(pods):
     cluster = [node("n1", cpu="3", pods=pods), node("n2", cpu="2", pods=pods)]
     (first, second) = (
-        capacity(cluster, ask(pod("more", cpu="1")), past_room=past_room) for past_room in (False, True)
+        capacity(cluster, replica_source(pod("more", cpu="1")), past_room=past_room) for past_room in (False, True)
     )
     assert first.fill_result.sets == second.fill_result.sets
     assert first.fill_result.blocking_supply == second.fill_result.blocking_supply == 0
@@ -300,7 +303,7 @@ def test_pod_limit_cutoff_does_not_change_the_count_with_the_fit_filter(pods):
 
 def test_only_complete_sets_of_pods_are_counted():
     cluster = [node("n1", cpu="10")]
-    result = capacity(cluster, ask(pod("a", cpu="1"), 3), ask(pod("b", cpu="2")))
+    result = capacity(cluster, replica_source(pod("a", cpu="1"), 3), replica_source(pod("b", cpu="2")))
 
     assert result.fill_result.sets == 2
     assert counts(result) == {"n1": [6, 2]}
@@ -310,7 +313,9 @@ def test_only_complete_sets_of_pods_are_counted():
 
 def test_pod_that_blocks_the_next_set_is_identified():
     cluster = [node("n1", cpu="4"), node("n2", cpu="4", labels={"disk": "ssd"})]
-    result = capacity(cluster, ask(pod("a", cpu="1")), ask(pod("b", cpu="3", nodeSelector={"disk": "ssd"})))
+    result = capacity(
+        cluster, replica_source(pod("a", cpu="1")), replica_source(pod("b", cpu="3", nodeSelector={"disk": "ssd"}))
+    )
 
     assert result.fill_result.sets == 1
     assert result.fill_result.blocking_supply == 1
@@ -328,7 +333,7 @@ def test_pod_that_blocks_the_next_set_is_identified():
     ],
 )
 def test_headroom_reduces_the_pod_count(headroom, fits):
-    result = capacity([node("n1", cpu="10")], ask(pod("m", cpu="1")), headroom=[parse_headroom(headroom)])
+    result = capacity([node("n1", cpu="10")], replica_source(pod("m", cpu="1")), headroom=[parse_headroom(headroom)])
 
     assert result.fill_result.sets == fits
 
@@ -342,16 +347,16 @@ def test_invalid_headroom_is_a_usage_error(text):
 def test_pending_pods_use_capacity_only_with_place_pending():
     cluster = [node("n1", cpu="4"), pod("waits", cpu="3")]
 
-    assert capacity(cluster, ask(pod("m", cpu="1"))).fill_result.sets == 4
-    assert capacity(cluster, ask(pod("m", cpu="1"))).pending == 1
-    assert capacity(cluster, ask(pod("m", cpu="1")), place_pending=True).fill_result.sets == 1
+    assert capacity(cluster, replica_source(pod("m", cpu="1"))).fill_result.sets == 4
+    assert capacity(cluster, replica_source(pod("m", cpu="1"))).pending == 1
+    assert capacity(cluster, replica_source(pod("m", cpu="1")), place_pending=True).fill_result.sets == 1
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "ReplicaSet", "StatefulSet", "Job"])
 def test_capacity_counts_additional_replicas_of_each_workload_kind(kind):
     cluster = [node("n1", cpu="5"), workload(kind, "w", 1), pod("w-0", "n1", cpu="1")]
 
-    assert capacity(cluster, ask(workload(kind, "w", 1))).fill_result.sets == 4
+    assert capacity(cluster, replica_source(workload(kind, "w", 1))).fill_result.sets == 4
 
 
 @pytest.mark.parametrize(
@@ -364,7 +369,7 @@ def test_capacity_counts_additional_replicas_of_each_workload_kind(kind):
 def test_new_daemon_set_is_placed_before_counting(changes, sets, daemons):
     agent = objects(workload("DaemonSet", "agent", cpu="1"))
     cluster = [node("n1", cpu="4"), node("n2", cpu="4")]
-    result = capacity(cluster, ask(workload("Deployment", "w", 1)), other_objects=agent, changes=changes)
+    result = capacity(cluster, replica_source(workload("Deployment", "w", 1)), other_objects=agent, changes=changes)
 
     assert result.fill_result.sets == sets
     assert list(result.daemon_set_pod_counts.values()) == [daemons]
@@ -375,12 +380,17 @@ def test_existing_daemon_set_pods_are_not_counted_twice():
     running = pod("agent-x", "n1", cpu="1", owner=controlled("DaemonSet", "agent"))
     cluster = [node("n1", cpu="4"), agent, running]
 
-    assert capacity(cluster, ask(workload("Deployment", "w", 1)), other_objects=objects(agent)).fill_result.sets == 3
+    assert (
+        capacity(
+            cluster, replica_source(workload("Deployment", "w", 1)), other_objects=objects(agent)
+        ).fill_result.sets
+        == 3
+    )
 
 
 def test_capacity_of_a_daemon_set_is_a_usage_error():
     with pytest.raises(UsageError, match="runs one pod per node"):
-        capacity([node("n1")], ask(workload("DaemonSet", "agent")))
+        capacity([node("n1")], replica_source(workload("DaemonSet", "agent")))
 
 
 def test_stateful_set_capacity_is_limited_by_available_pvs():
@@ -415,7 +425,7 @@ def test_stateful_set_capacity_is_limited_by_available_pvs():
             "resources": {"requests": {"storage": "1Gi"}},
         },
     }
-    asked = ask(workload("StatefulSet", "db", 1, cpu="100m", volumeClaimTemplates=[claim]))
+    asked = replica_source(workload("StatefulSet", "db", 1, cpu="100m", volumeClaimTemplates=[claim]))
     result = capacity([node("n1", "a"), node("n2", "b"), storage_class, *volumes], asked)
 
     assert counts(result) == {"n1": [3]}
@@ -434,7 +444,7 @@ def test_capacity_counts_150_replicas_that_each_need_a_pvc():
         "metadata": {"name": "data"},
         "spec": {"accessModes": ["ReadWriteOnce"], "storageClassName": "fast"},
     }
-    asked = ask(workload("StatefulSet", "db", 1, cpu="1m", volumeClaimTemplates=[claim]))
+    asked = replica_source(workload("StatefulSet", "db", 1, cpu="1m", volumeClaimTemplates=[claim]))
     result = capacity([node("n1", pods="150"), storage_class], asked)
 
     assert result.fill_result.sets == 150
@@ -447,7 +457,7 @@ def test_nodes_needed_for_a_target_account_for_daemon_set_pods():
         pod("agent", "n1", cpu="1", owner=controlled("DaemonSet", "agent")),
     ]
     estate = CapacityCounter(Session(objects(cluster), CONFIGURATION), OPTIONS)
-    question = FillRequest([ask(pod("m", cpu="1"))])
+    question = FillRequest([replica_source(pod("m", cpu="1"))])
 
     assert estate.count_capacity(question).fill_result.sets == 1
     # A copy of n1 fits 3 pods: it gets the DaemonSet pod, but not the other pods of n1.
@@ -469,7 +479,7 @@ def test_nodes_needed_alternate_between_node_types_for_zone_spread():
             "labelSelector": {"matchLabels": {"app": "w"}},
         }
     ]
-    asked = ask(pod("m", cpu="1", labels={"app": "w"}, topologySpreadConstraints=spread))
+    asked = replica_source(pod("m", cpu="1", labels={"app": "w"}, topologySpreadConstraints=spread))
     estate = CapacityCounter(Session([], CONFIGURATION), OPTIONS)
 
     assert estate.find_missing_nodes(FillRequest([asked]), 6, shapes).nodes == 6
@@ -477,7 +487,7 @@ def test_nodes_needed_alternate_between_node_types_for_zone_spread():
 
 def test_nodes_needed_is_none_if_the_pod_exceeds_the_node_type():
     estate = CapacityCounter(Session(objects([node("n1", cpu="1")]), CONFIGURATION), OPTIONS)
-    result = estate.find_missing_nodes(FillRequest([ask(pod("m", cpu="2"))]), 1, [AddNode(like="n1")])
+    result = estate.find_missing_nodes(FillRequest([replica_source(pod("m", cpu="2"))]), 1, [AddNode(like="n1")])
 
     assert result.nodes is None
     assert result.result_at_max is not None
@@ -487,7 +497,9 @@ def test_nodes_needed_is_none_if_the_pod_exceeds_the_node_type():
 def test_huge_nodes_reach_the_limit_quickly(names):
     """If one node fits everything, there is no choice to make, so pods need not be scheduled one by one."""
     with max_calls(150_000):
-        result = capacity([node(name, cpu="8Ei", pods="8Ei") for name in names], ask(pod("more")), max_sets=3_000)
+        result = capacity(
+            [node(name, cpu="8Ei", pods="8Ei") for name in names], replica_source(pod("more")), max_sets=3_000
+        )
     assert result.fill_result.sets == 3_000
     assert sum(taken for (taken,) in result.fill_result.by_node.values()) == 3_000
     assert set(result.fill_result.by_node) == set(names)
@@ -501,4 +513,4 @@ def test_pods_that_a_change_displaces_preempt_before_the_count(change):
         replica("important", "n1", cpu="2", priority=1000),
         pod("batch", "n2", cpu="3", priority=0),
     ]
-    assert counts(capacity(cluster, ask(pod("probe", cpu="1")), changes=[change])) == {"n2": [1]}
+    assert counts(capacity(cluster, replica_source(pod("probe", cpu="1")), changes=[change])) == {"n2": [1]}

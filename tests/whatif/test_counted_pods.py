@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import random
 from collections import Counter
 
@@ -21,6 +20,7 @@ from kschedctl.whatif.changes.changes import AddNode, Cordon, Scale
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from kschedctl.workloads import limits
 from tests.support.builders import node, profile
+from tests.support.input_files import write_list
 from tests.support.random_clusters import SHAPES, random_objects
 from tests.support.whatif import CONFIGURATION, objects, workload
 
@@ -120,7 +120,7 @@ def test_compare_report_is_the_same_with_counted_or_created_pods(monkeypatch, tm
     rng = random.Random(f"sides {seed}")
     cluster, release = _release(seed)
     for name, items in (("cluster", cluster), ("release", release)):
-        (tmp_path / f"{name}.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+        write_list(tmp_path / f"{name}.json", items)
     huge = next(obj for obj in release if obj["metadata"]["name"] == "huge")
     changes = rng.choice(
         [

@@ -1,8 +1,5 @@
 """The overview and `check` tell load from what is not: single replicas, fixed stores and placeholders."""
 
-import json
-from pathlib import Path
-
 import pytest
 
 from tests.support import cli
@@ -11,6 +8,7 @@ from tests.support.autoscaled_nodes import karpenter, node_group_name
 from tests.support.cases import Case, gate, labeled, patched
 from tests.support.check_clusters import app, hpa, nodes, running
 from tests.support.cluster_autoscaler import group, status
+from tests.support.input_files import write_list
 
 pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
 
@@ -206,7 +204,7 @@ def test_headline_names_the_pool_of_the_workload_that_cannot_grow():
 
 
 def test_since_leads_with_the_pool_that_has_changed():
-    Path("earlier.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": two_pools(400)}))
+    write_list("earlier.json", two_pools(400))
     case = Case("capacity --since earlier.json", two_pools(1000))
 
     assert [len(pool["workloads"]) for pool in case.report()["since"]["pools"]] == [0, 1]

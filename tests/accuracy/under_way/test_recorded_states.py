@@ -22,10 +22,9 @@ BOUND_REPLACEMENTS = ("d-image", "d-shared")
 """Nothing proves that the drain has moved these pods, so its answer is unknown."""
 
 
-def ask(record, command):
-    Path("c.json").write_text(json.dumps(record["snapshot"]))
-    Path("r.json").write_text(json.dumps(record.get("release")))
-    return cli.run(*f"{command} -c c.json --strict-caveats --no-fixes -o json".split(), exit_codes=(0, 1, 2))
+def replay(record, command):
+    command += " --strict-caveats --no-fixes"
+    return cli.ask_json(command, record["snapshot"], r=record.get("release"), exit_codes=cli.ANY_VERDICT)
 
 
 def same_change(record):
@@ -36,7 +35,7 @@ def same_change(record):
 @pytest.mark.parametrize("name", STUCK)
 def test_repeating_a_change_repairs_nothing(name):
     record = RECORDS[name]
-    verdict = ask(record, same_change(record)).report["verdict"]
+    verdict = replay(record, same_change(record)).report["verdict"]
     assert verdict == ("unknown" if record["kind"] in BOUND_REPLACEMENTS else "no")
 
 
@@ -47,7 +46,7 @@ def test_commands_name_the_same_cause(name):
     commands = [f"explain node/{record['drain']}"] if record["kind"] == BLOCKED_EVICTION else ["explain", "simulate"]
     if record["kind"] not in BOUND_REPLACEMENTS:
         commands.append(same_change(record))
-    results = [ask(record, command) for command in commands]
+    results = [replay(record, command) for command in commands]
     assert {result.exit_code for result in results} == {1}
     assert len({result.report["blocked"][0]["cause"]["type"] for result in results}) == 1
 
@@ -56,7 +55,7 @@ def test_commands_name_the_same_cause(name):
 @pytest.mark.parametrize("name", HEALTHY)
 def test_change_that_goes_on_to_finish_passes(name):
     record = RECORDS[name]
-    assert [ask(record, command).exit_code for command in ("explain", "simulate", same_change(record))] == [0, 0, 0]
+    assert [replay(record, command).exit_code for command in ("explain", "simulate", same_change(record))] == [0, 0, 0]
 
 
 @pytest.mark.parametrize(
@@ -65,9 +64,9 @@ def test_change_that_goes_on_to_finish_passes(name):
 def test_stuck_rollout_ends_once_its_reason_is_gone(name, fields):
     release = RECORDS[name]["release"]
     repaired = RECORDS[name] | {"release": release | {"spec": release["spec"] | fields}}
-    assert ask(repaired, "gate -f r.json").passed
+    assert replay(repaired, "gate -f r.json").passed
 
 
 @pytest.mark.parametrize(("replicas", "passes"), [(3, True), (4, False)])
 def test_scaling_lets_a_rollout_go_on(replicas, passes):
-    assert ask(RECORDS["too-few-19"], f"simulate --scale shop/deploy/web={replicas}").passed == passes
+    assert replay(RECORDS["too-few-19"], f"simulate --scale shop/deploy/web={replicas}").passed == passes

@@ -1,8 +1,6 @@
 """Inputs and results of upstream's unit tests. Each docstring names the test."""
 
-import json
 from collections import Counter
-from pathlib import Path
 
 import pytest
 
@@ -29,6 +27,7 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from tests.support.builders import HOST, ZONE, enter, made, node, pod
 from tests.support.cluster_autoscaler import annotated, deployment, group, priorities, spread, status
+from tests.support.input_files import write_list
 from tests.support.whatif import controlled, replica
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -36,7 +35,7 @@ GPU = "nvidia.com/gpu"
 
 
 def world_of(*items):
-    Path("cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    write_list("cluster.json", items)
     return Simulator.attach(Cluster.load("cluster.json").session).api_state
 
 

@@ -17,6 +17,7 @@ from kschedctl.autoscaling.instance_types.model import InstanceType, InstanceTyp
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_scale_down
 from kschedctl.whatif.simulate import SimulationSpec
 from tests.support import manifests as m
+from tests.support.input_files import write_list
 
 CODES_BY_EVENT = {
     "keep: budget": "node-pool-budget",
@@ -45,7 +46,7 @@ class RecordedTypes(InstanceTypeFile, frozen=True):
 
 def results(scenario, nodes, folder):
     path = folder / "cluster.json"
-    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [*scenario["objects"], RECORDER]}))
+    write_list(path, [*scenario["objects"], RECORDER])
     types = RecordedTypes("", types=msgspec.convert(scenario["instanceTypes"], tuple[InstanceType, ...]))
     cluster = Cluster.load(str(path)).with_autoscaling(False, instance_types=types)
     return check_scale_down(cluster.session, cluster.options, SimulationSpec(), nodes)

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.builders import node, pod
+from tests.support.input_files import write_list
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -21,7 +22,7 @@ def stuck(name="web", phase="Pending", **status):
 
 def cluster(*pods):
     items = [node("n1", cordoned=True), *pods]
-    Path("cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    write_list("cluster.json", items)
     return "cluster.json"
 
 

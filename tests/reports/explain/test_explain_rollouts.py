@@ -1,11 +1,11 @@
 """`explain` recognizes a pod that is blocked by its own predecessor, and says when pods were evaluated alone."""
 
 import json
-from pathlib import Path
 
 import pytest
 
 from tests.support.builders import HOST, node, pod
+from tests.support.input_files import write_list
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -52,13 +52,8 @@ def deployment(spec, **more):
     }
 
 
-def write(name, *objects):
-    Path(name).write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
-    return name
-
-
 def predecessors(run, target, *pods):
-    result = run("explain", target, "-c", write("cluster.json", *BASE, *pods), "-o", "json")
+    result = run("explain", target, "-c", write_list("cluster.json", [*BASE, *pods]), "-o", "json")
     assert result.code == 1
     return json.loads(result.out)["predecessors"]
 
@@ -69,7 +64,7 @@ def test_surge_pod_is_blocked_by_its_predecessor(run, spec):
     old = replica("old", 1, "n1", **spec)
 
     pending = predecessors(run, "pod/new", old, replica("new", 2, **spec))
-    updated = predecessors(run, write("web.json", deployment(spec)), old)
+    updated = predecessors(run, write_list("web.json", [deployment(spec)]), old)
 
     assert (pending["pods"], pending["node"]) == (["old"], "n1")
     assert (updated["pods"], updated["maxSurge"], updated["maxUnavailable"]) == (["old"], 1, 0)
@@ -104,16 +99,16 @@ def test_only_old_pods_that_block_the_new_pod_are_listed(run):
     ],
 )
 def test_suggested_fix_depends_on_deployment_strategy(run, strategy, terminating, advice):
-    cluster = write("cluster.json", *BASE, replica("old", 1, "n1", cpu="3", terminating=terminating))
-    manifest = write("web.json", deployment({"cpu": "3"}, strategy={"type": strategy}))
+    cluster = write_list("cluster.json", [*BASE, replica("old", 1, "n1", cpu="3", terminating=terminating)])
+    manifest = write_list("web.json", [deployment({"cpu": "3"}, strategy={"type": strategy})])
 
     assert advice in " ".join(run("explain", manifest, "-c", cluster, "-o", "wide").out.split())
 
 
 def test_several_pods_get_a_runnable_simulate_command_hint(run):
-    pods = write("pods.json", pod("a", cpu="3"), pod("b", cpu="3"))
+    pods = write_list("pods.json", [pod("a", cpu="3"), pod("b", cpu="3")])
 
-    result = run("explain", pods, "-c", write("cluster.json", *BASE))
+    result = run("explain", pods, "-c", write_list("cluster.json", BASE))
     *_, note, command, _, _footer = result.out.splitlines()
 
     assert "evaluated alone" in note

@@ -9,14 +9,10 @@ from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.explain.pod_states import present_state
 from kschedctl.reports.model import WorkloadProgress
 from tests.support.builders import node, pod
+from tests.support.input_files import write_list
 
 FIXTURES = Path(__file__).parents[3] / "fixtures"
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
-
-
-def write(name, *objects):
-    Path(name).write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
-    return name
 
 
 @pytest.mark.parametrize(
@@ -45,8 +41,8 @@ def test_state_of_an_existing_workload(kind, ready, desired, stage, state):
     ],
 )
 def test_only_what_exists_gets_the_present_tense(run, target, state):
-    write("new.json", pod("new"))
-    cluster = write("cluster.json", node("n1", cordoned=True), pod("runs", "n1"), pod("waits"))
+    write_list("new.json", [pod("new")])
+    cluster = write_list("cluster.json", [node("n1", cordoned=True), pod("runs", "n1"), pod("waits")])
 
     assert run("explain", target, "-c", cluster, "--no-fixes").out.startswith(f"✗ {state}")
 
@@ -64,7 +60,7 @@ def test_quickstart_has_its_tables_on_one_screen(run, command, manifest, titles)
 
 def test_pods_with_one_cause_share_a_screen_with_the_filter_reasons(run):
     pending = (pod(f"p{index}", cpu=f"{index + 1}00m") for index in range(5))
-    cluster = write("cluster.json", node("n1", cordoned=True), *pending)
+    cluster = write_list("cluster.json", [node("n1", cordoned=True), *pending])
 
     screen = run("explain", "-c", cluster, "--no-fixes").out
 

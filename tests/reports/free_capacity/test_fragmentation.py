@@ -1,7 +1,5 @@
 """Fragmentation of free capacity, checked against precomputed numbers."""
 
-import json
-
 import pytest
 
 from kschedctl import Cluster, SimulationQuestion, simulate
@@ -9,6 +7,7 @@ from kschedctl.reports.document import blocks_for_medium
 from kschedctl.reports.free_capacity.fragmentation_tables import fragmentation_blocks
 from kschedctl.reports.output_media import FULL_MEDIA, OutputMedium
 from tests.support.builders import node, pod
+from tests.support.input_files import write_list
 
 GPU = "nvidia.com/gpu"
 TYPE = "node.kubernetes.io/instance-type"
@@ -21,7 +20,7 @@ def replica(name, on="", **more):
 
 def simulate_cluster(tmp_path, *data, **question):
     path = tmp_path / "cluster.json"
-    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": list(data)}))
+    write_list(path, list(data))
     return simulate(Cluster.load(str(path)), SimulationQuestion(**question))
 
 

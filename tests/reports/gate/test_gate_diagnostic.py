@@ -12,6 +12,7 @@ from kschedctl.writers.ci_annotations import finding_text
 from tests.support import manifests as m
 from tests.support.cases import patched, web
 from tests.support.check_clusters import app
+from tests.support.input_files import write_list
 
 ZONE = "topology.kubernetes.io/zone"
 CLUSTER = [m.manifest("v1", "Namespace", "shop"), m.node("a1", "a"), m.node("b1", "b"), *app("web", "a1", "b1")]
@@ -35,7 +36,7 @@ def report_of(tmp_path):
         scenario |= {"cluster": ["cluster.json"], "manifests": ["release.json"], "expectations": expectations}
         (tmp_path / "scenario.json").write_text(json.dumps(scenario))
         for name, items in (("cluster", CLUSTER), ("release", release)):
-            (tmp_path / f"{name}.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+            write_list(tmp_path / f"{name}.json", items)
         return gate([str(tmp_path / "scenario.json")], lambda paths: Cluster.load(*paths))
 
     return run

@@ -1,17 +1,11 @@
 """Why pods stay pending, group by group."""
 
-import json
-
 import pytest
 
 from kschedctl import SimulationQuestion, simulate
 from kschedctl.operations.cluster import Cluster
 from tests.support.builders import node, pod
-
-
-def write_list(path, *data):
-    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": list(data)}))
-    return str(path)
+from tests.support.input_files import write_list
 
 
 def workload_requesting(kind, replicas=None, **requests):
@@ -53,8 +47,8 @@ NODES = [
     ids=["daemons are judged by their own nodes", "others by all"],
 )
 def test_daemonset_pod_reasons_cover_only_their_target_nodes(workload, groups, tmp_path):
-    cluster = Cluster.load(write_list(tmp_path / "cluster.json", *NODES))
-    result = simulate(cluster, SimulationQuestion(manifests=[write_list(tmp_path / "workload.json", workload)]))
+    cluster = Cluster.load(write_list(tmp_path / "cluster.json", NODES))
+    result = simulate(cluster, SimulationQuestion(manifests=[write_list(tmp_path / "workload.json", [workload])]))
 
     assert [(len(g.pods), {r.text: r.nodes for r in g.reasons}) for g in result.pending] == groups
 
@@ -90,7 +84,7 @@ def bare_pod(name, cpu, **more):
     ],
 )
 def test_pods_pending_for_the_same_reason_are_grouped(pods, told, tmp_path):
-    cluster = Cluster.load(write_list(tmp_path / "cluster.json", *NODES, *pods))
+    cluster = Cluster.load(write_list(tmp_path / "cluster.json", [*NODES, *pods]))
     result = simulate(cluster)
 
     assert [(g.workload, g.workloads, len(g.pods)) for g in result.pending] == told

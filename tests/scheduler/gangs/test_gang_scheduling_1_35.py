@@ -33,7 +33,7 @@ GANG = "gang: {minCount: 2}"
 
 
 @pytest.fixture
-def ask(run, tmp_path):
+def schedule_gang(run, tmp_path):
     def answers(*names, cpu, verb="explain", policy=GANG, running=()):
         cluster = tmp_path / "cluster.yaml"
         gang = tmp_path / "gang.yaml"
@@ -49,16 +49,16 @@ def ask(run, tmp_path):
     return answers
 
 
-def test_gang_is_scheduled_when_all_members_fit(ask):
-    code, result = ask("p", "q", cpu=4)
+def test_gang_is_scheduled_when_all_members_fit(schedule_gang):
+    code, result = schedule_gang("p", "q", cpu=4)
     assert code == 0
     group = result["p"]["group"]
     assert (group["kind"], group["name"], group["minimum"]) == ("Workload", "default/w/g", 2)
     assert [member["placed"] for member in group["members"]] == [True, True]
 
 
-def test_member_times_out_and_releases_node_if_gang_does_not_fit(ask):
-    code, result = ask("p", "q", cpu=3)
+def test_member_times_out_and_releases_node_if_gang_does_not_fit(schedule_gang):
+    code, result = schedule_gang("p", "q", cpu=3)
     assert code == 1
     assert (result["p"]["outcome"], result["p"]["selectedNode"]) == ("Unschedulable", None)
     assert result["p"]["event"]["message"] == "rejected due to timeout after waiting 5m0s at plugin GangScheduling"
@@ -66,13 +66,13 @@ def test_member_times_out_and_releases_node_if_gang_does_not_fit(ask):
     assert "Insufficient cpu" in result["q"]["event"]["message"]
 
 
-def test_running_members_count_toward_min_count(ask):
-    code, result = ask("q", cpu=4, running=["p"])
+def test_running_members_count_toward_min_count(schedule_gang):
+    code, result = schedule_gang("q", cpu=4, running=["p"])
     assert (code, result["q"]["selectedNode"], result["q"]["group"]["running"]) == (0, "a", 1)
 
 
-def test_basic_policy_schedules_pods_individually(ask):
-    code, result = ask("p", "q", cpu=3, policy="basic: {}")
+def test_basic_policy_schedules_pods_individually(schedule_gang):
+    code, result = schedule_gang("p", "q", cpu=3, policy="basic: {}")
     assert (code, result["p"]["group"], result["p"]["selectedNode"]) == (0, None, "a")
 
 
@@ -89,13 +89,13 @@ def test_workload_ref_is_ignored_with_caveat_in_1_37(run, tmp_path):
     assert "scheduling.k8s.io/v1alpha1 is not served" in reported["api-not-served"]
 
 
-def test_gang_with_fewer_pods_than_min_count_is_gated(ask):
-    code, result = ask("p", cpu=4)
+def test_gang_with_fewer_pods_than_min_count_is_gated(schedule_gang):
+    code, result = schedule_gang("p", cpu=4)
     assert (code, result["p"]["outcome"]) == (1, "Gated")
 
 
-def test_preempt_evaluates_gang_members_together(ask):
-    code, result = ask("p", "q", cpu=3, verb="preempt")
+def test_preempt_evaluates_gang_members_together(schedule_gang):
+    code, result = schedule_gang("p", "q", cpu=3, verb="preempt")
     assert code == 1
     assert {item["outcome"] for item in result.values()} == {"Unschedulable"}
     assert result["p"]["group"]["outcome"] == "Unschedulable"

@@ -23,6 +23,9 @@ from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.writer_loading import writer_loaders
 from tests.support.builders import node, pod, profile
+from tests.support.input_files import write_files
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
 class QuietHoursArgs(PluginArgs, frozen=True):
@@ -64,30 +67,19 @@ class QuietHours(Plugin):
 WITH_IT = IN_TREE.with_plugins(QuietHours)
 
 
-@pytest.fixture
-def ask(tmp_path):
-    """Return a function that explains a pod on the nodes a, bb and ccc with a given configuration."""
-
-    def write(name, data):
-        path = tmp_path / name
-        path.write_text(json.dumps(data))
-        return str(path)
-
-    def answer(config, registry=WITH_IT):
-        nodes = {"apiVersion": "v1", "kind": "List", "items": [node(n) for n in ("a", "bb", "ccc")]}
-        scheduler = scheduler_of(write("scheduler.json", config), registry=registry)
-        cluster = Cluster.load(write("cluster.json", nodes), scheduler=scheduler)
-        (result,) = explain(cluster, write("pod.json", pod("p")))
-        return result
-
-    return answer
+def explain_with(config, registry=WITH_IT):
+    """Explain a pod on the nodes a, bb and ccc with a given configuration."""
+    write_files(scheduler=config, cluster=[node(name) for name in ("a", "bb", "ccc")], pod=pod("p"))
+    cluster = Cluster.load("cluster.json", scheduler=scheduler_of("scheduler.json", registry=registry))
+    (result,) = explain(cluster, "pod.json")
+    return result
 
 
 ENABLED = {"multiPoint": {"enabled": [{"name": "QuietHours", "weight": 3}]}}
 
 
-def test_explain_shows_custom_plugin_rejections_and_scores(ask):
-    report = ask(profile("QuietHours", {"nodes": ["ccc"]}, plugins=ENABLED))
+def test_explain_shows_custom_plugin_rejections_and_scores():
+    report = explain_with(profile("QuietHours", {"nodes": ["ccc"]}, plugins=ENABLED))
     assert (report.outcome, report.selected_node) == ("Scheduled", "bb")
     (rejected,) = [n for n in report.nodes if not n.feasible]
     assert (rejected.name, rejected.status.plugin) == ("ccc", "QuietHours")
@@ -101,28 +93,28 @@ def test_explain_shows_custom_plugin_rejections_and_scores(ask):
     assert "bb is the longer name" in text
 
 
-def test_score_column_title_defaults_to_the_plugin_name(ask):
-    report = ask(profile(plugins=ENABLED))
+def test_score_column_title_defaults_to_the_plugin_name():
+    report = explain_with(profile(plugins=ENABLED))
     write = writer_loaders("kschedctl.reports.explain.document")[Format.TABLE]()
     assert "QUIETHOURS x3" in "".join(write([report], DisplayOptions()))
 
 
-def test_custom_filter_without_its_pre_filter_reports_its_own_error(ask):
-    report = ask(profile(plugins=ENABLED | {"preFilter": {"disabled": [{"name": "QuietHours"}]}}))
+def test_custom_filter_without_its_pre_filter_reports_its_own_error():
+    report = explain_with(profile(plugins=ENABLED | {"preFilter": {"disabled": [{"name": "QuietHours"}]}}))
     assert (report.outcome, report.message) == (
         "Error",
         'running "QuietHours" filter plugin: nobody knows the hours',
     )
 
 
-def test_enabling_an_unregistered_plugin_is_a_configuration_error(ask):
+def test_enabling_an_unregistered_plugin_is_a_configuration_error():
     with pytest.raises(ConfigurationError, match="QuietHours"):
-        ask(profile(plugins={"score": {"enabled": [{"name": "QuietHours"}]}}), IN_TREE)
+        explain_with(profile(plugins={"score": {"enabled": [{"name": "QuietHours"}]}}), IN_TREE)
 
 
-def test_unknown_field_in_custom_plugin_args_is_rejected(ask):
+def test_unknown_field_in_custom_plugin_args_is_rejected():
     with pytest.raises(ConfigurationError, match='unknown field "node"'):
-        ask(profile("QuietHours", {"node": ["ccc"]}, plugins=ENABLED))
+        explain_with(profile("QuietHours", {"node": ["ccc"]}, plugins=ENABLED))
 
 
 def test_registry_rejects_duplicate_plugin_names():

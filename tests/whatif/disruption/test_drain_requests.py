@@ -1,8 +1,5 @@
 """A drain meets admission and volume attachment in the same way, whichever command tries it."""
 
-import json
-from pathlib import Path
-
 import pytest
 
 from tests.support import cli
@@ -38,13 +35,18 @@ def policy(expression, operation, resource):
     return [m.manifest("admissionregistration.k8s.io/v1", kind, "freeze", spec=spec) for kind, spec in specs.items()]
 
 
-def ask(command, *objects, nodes=NODES):
-    Path("cluster.json").write_text(json.dumps(m.as_list([*nodes, *objects])))
-    for name, value in {"drainable": "n0", "upgradable": "n0", "survives": {"nodes": 1}}.items():
-        scenario = m.manifest("kschedctl.dev/v1alpha1", "Scenario", name, failMode="gone", expectations={name: value})
-        Path(f"{name}.json").write_text(json.dumps(scenario))
-    accepted = (f"--allow-caveat={code}" for code in ("kind-absent", "upgrade-assumed", "all-replicas-lost"))
-    return cli.run(*command.split(), *accepted, "-c", "cluster.json", "--kubernetes-version=1.34", "-o", "json").report
+SCENARIOS = {
+    name: m.manifest("kschedctl.dev/v1alpha1", "Scenario", name, failMode="gone", expectations={name: value})
+    for name, value in {"drainable": "n0", "upgradable": "n0", "survives": {"nodes": 1}}.items()
+}
+OPTIONS = (
+    "--kubernetes-version=1.34",
+    *(f"--allow-caveat={code}" for code in ("kind-absent", "upgrade-assumed", "all-replicas-lost")),
+)
+
+
+def report_of(command, *objects, nodes=NODES):
+    return cli.ask_json(command, [*nodes, *objects], (), *OPTIONS, **SCENARIOS).report
 
 
 def causes(report):
@@ -56,7 +58,7 @@ def causes(report):
 @pytest.mark.parametrize("rule", [EVICTION, ("UPDATE", "nodes")], ids=["eviction", "cordon"])
 @pytest.mark.parametrize(("expression", "verdict"), VERDICTS)
 def test_policy_decides_a_drain(command, rule, expression, verdict):
-    report = ask(command, *WEB, *policy(expression, *rule))
+    report = report_of(command, *WEB, *policy(expression, *rule))
 
     assert report["verdict"] == verdict
     assert ("'freeze'" in causes(report)) == (verdict != "yes")
@@ -64,11 +66,13 @@ def test_policy_decides_a_drain(command, rule, expression, verdict):
 
 @pytest.mark.parametrize("command", DRAINS)
 def test_accepted_rule_refuses_nothing(command):
-    assert ask(f"{command} --allow-caveat admission-policy", *WEB, *policy("false", *EVICTION))["verdict"] == "yes"
+    assert (
+        report_of(f"{command} --allow-caveat admission-policy", *WEB, *policy("false", *EVICTION))["verdict"] == "yes"
+    )
 
 
 def test_refused_pod_stays_while_the_others_leave():
-    report = ask("drain n0", *WEB, *app("api", "n0"), *policy("request.name.startsWith('api')", *EVICTION))
+    report = report_of("drain n0", *WEB, *app("api", "n0"), *policy("request.name.startsWith('api')", *EVICTION))
 
     assert [(pod["workload"], pod["wave"]) for pod in report["pods"]] == [
         ("shop/Deployment/api", 1),
@@ -81,12 +85,12 @@ def test_refused_pod_stays_while_the_others_leave():
 def test_cordoned_node_needs_no_update():
     nodes = [NODES[0] | {"spec": {"unschedulable": True}}, *NODES[1:]]
 
-    assert ask("drain n0", *WEB, *policy("false", "UPDATE", "nodes"), nodes=nodes)["verdict"] == "yes"
+    assert report_of("drain n0", *WEB, *policy("false", "UPDATE", "nodes"), nodes=nodes)["verdict"] == "yes"
 
 
 @pytest.mark.parametrize(("expression", "verdict", "removed"), [("false", "yes", 1), (UNDECIDED, "unknown", 2)])
 def test_shrink_keeps_only_the_nodes_with_a_refused_eviction(expression, verdict, removed):
-    report = ask("plan --shrink", *WEB, *policy(expression, *EVICTION), nodes=NODES[:3])
+    report = report_of("plan --shrink", *WEB, *policy(expression, *EVICTION), nodes=NODES[:3])
 
     assert (report["verdict"], len(report["nodes"])) == (verdict, removed)
 
@@ -102,14 +106,14 @@ def test_shrink_counts_what_replacement_pods_request(overhead, removed):
         item | {"spec": item["spec"] | {"overhead": {"cpu": "2"}}} if item["kind"] == "Pod" else item for item in web
     ]
 
-    assert len(ask("plan --shrink", *web, runtime_class, nodes=NODES[:2])["nodes"]) == removed
+    assert len(report_of("plan --shrink", *web, runtime_class, nodes=NODES[:2])["nodes"]) == removed
 
 
 @pytest.mark.parametrize(
     ("expression", "verdict"), [*VERDICTS, ("object.spec.replicas == oldObject.spec.replicas", "yes")]
 )
 def test_policy_decides_a_restart(expression, verdict):
-    report = ask("check --fail-on degraded", *WEB, *policy(expression, "UPDATE", "deployments"))
+    report = report_of("check --fail-on degraded", *WEB, *policy(expression, "UPDATE", "deployments"))
 
     assert report["verdict"] == verdict
     assert ("'freeze'" in causes(report)) == (verdict != "yes")
@@ -127,7 +131,7 @@ def sharing_a_volume(mode):
 @pytest.mark.parametrize("command", [*DRAINS[:-1], "gate survives.json"])
 @pytest.mark.parametrize("mode", ["ReadWriteOnce", "ReadWriteMany"])
 def test_pods_that_share_a_volume_cannot_be_separated(command, mode):
-    report = ask(command, *sharing_a_volume(mode))
+    report = report_of(command, *sharing_a_volume(mode))
 
     assert report["verdict"] == ("no" if mode == "ReadWriteOnce" else "yes")
     assert ("Multi-Attach" in causes(report)) == (mode == "ReadWriteOnce")
@@ -136,7 +140,7 @@ def test_pods_that_share_a_volume_cannot_be_separated(command, mode):
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("mode", "removed"), [("ReadWriteOnce", 0), ("ReadWriteMany", 1)])
 def test_shrink_keeps_the_node_of_a_shared_volume(mode, removed):
-    report = ask("plan --shrink --keep n1 --keep n2", *sharing_a_volume(mode), nodes=NODES[:3])
+    report = report_of("plan --shrink --keep n1 --keep n2", *sharing_a_volume(mode), nodes=NODES[:3])
 
     assert len(report["nodes"]) == removed
 
@@ -145,6 +149,6 @@ def test_shrink_keeps_the_node_of_a_shared_volume(mode, removed):
     ("mode", "effects"), [("ReadWriteOnce", {"degraded", "blocks-maintenance"}), ("ReadWriteMany", set())]
 )
 def test_one_of_the_separated_pods_gets_the_volume(mode, effects):
-    risks = ask("check", *sharing_a_volume(mode))["risks"]
+    risks = report_of("check", *sharing_a_volume(mode))["risks"]
 
     assert {risk["effect"] for risk in risks if risk["cause"]["code"] == "multi-attach"} == effects

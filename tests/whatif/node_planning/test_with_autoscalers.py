@@ -1,7 +1,5 @@
 """With `--autoscale`, a plan buys only what the autoscaler cannot add."""
 
-import json
-
 import pytest
 
 from tests.support import cli
@@ -10,7 +8,7 @@ from tests.support.autoscaled_nodes import AUTOSCALERS
 
 
 @pytest.fixture(params=AUTOSCALERS)
-def plan(request, in_tmp_path, tmp_path):
+def plan(request, in_tmp_path):
     """Plan with nodes of 4 cpu. The cluster has one, and its autoscaler may add `spare` more."""
 
     def run(release, spare, **offer):
@@ -19,14 +17,8 @@ def plan(request, in_tmp_path, tmp_path):
         template["metadata"]["labels"]["pool"] = "bought"
         shape = {"name": "std", "node": template, "pricePerHour": 1, **offer}
         cluster = [*nodes, *AUTOSCALERS[request.param](nodes, spare)]
-        for name, content in {
-            "cluster": {"apiVersion": "v1", "kind": "List", "items": cluster},
-            "release": {"apiVersion": "v1", "kind": "List", "items": release},
-            "types": {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": [shape]},
-        }.items():
-            (tmp_path / f"{name}.json").write_text(json.dumps(content))
-        command = "plan release.json -c cluster.json --catalogue types.json --autoscale -o json"
-        report = cli.run(*command.split()).report
+        types = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": [shape]}
+        report = cli.ask_json("plan --catalogue types.json --autoscale", cluster, release, types=types).report
         return report["possible"], report["cost"]
 
     return run

@@ -1,0 +1,35 @@
+"""Write the files that a command reads."""
+
+import json
+from pathlib import Path
+
+import yaml
+
+from tests.support.fixture_files import ROOT
+from tests.support.manifests import as_list
+
+
+def write_list(path, objects) -> str:
+    """Write objects as `kubectl get -o json` prints them, and return the path as a command-line argument."""
+    Path(path).write_text(json.dumps(as_list(objects)))
+    return str(path)
+
+
+def write_yaml(path, objects) -> str:
+    """Write objects as YAML documents, and return the path as a command-line argument."""
+    Path(path).write_text(yaml.dump_all(objects, Dumper=yaml.CSafeDumper))
+    return str(path)
+
+
+def write_files(**files) -> None:
+    """Write each keyword as `NAME.json` in the current directory. A list or tuple becomes a Kubernetes `List`."""
+    assert Path.cwd() != ROOT, "use the in_tmp_path fixture, or the files end up in the repository"
+    for name, content in files.items():
+        document = as_list(content) if isinstance(content, list | tuple) else content
+        Path(f"{name}.json").write_text(json.dumps(document))
+
+
+def input_options(cluster, release=(), **files) -> list[str]:
+    """Write `cluster.json`, `release.json` and further files. Return `-c`, and `-f` unless the release is empty."""
+    write_files(cluster=cluster, release=release, **files)
+    return ["-c", "cluster.json", *(["-f", "release.json"] if release else [])]
