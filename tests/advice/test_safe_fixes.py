@@ -24,7 +24,7 @@ def fixes(in_tmp_path):
     """Run a command on a cluster and optional manifests, and return all fixes in its report."""
 
     def run(command, cluster, *manifests):
-        report = cli.ask_json(f"{command} new.json" if manifests else command, cluster, new=manifests).report
+        report = cli.ask_json(f"{command} new.json" if manifests else command, cluster, new=list(manifests)).report
         return [fix for part in (report, *report.get("pending", ())) for fix in part.get("suggestions", ())]
 
     return run

@@ -22,14 +22,19 @@ def write_yaml(path, objects) -> str:
 
 
 def write_files(**files) -> None:
-    """Write each keyword as `NAME.json` in the current directory. A list or tuple becomes a Kubernetes `List`."""
+    """Write each keyword as `NAME.json` in the current directory.
+
+    A list becomes a Kubernetes `List`. For a plain JSON array, such as a file of changes, pass a tuple.
+    """
     assert Path.cwd() != ROOT, "use the in_tmp_path fixture, or the files end up in the repository"
     for name, content in files.items():
-        document = as_list(content) if isinstance(content, list | tuple) else content
+        document = as_list(content) if isinstance(content, list) else content
         Path(f"{name}.json").write_text(json.dumps(document))
 
 
 def input_options(cluster, release=(), **files) -> list[str]:
     """Write `cluster.json`, `release.json` and further files. Return `-c`, and `-f` unless the release is empty."""
-    write_files(cluster=cluster, release=release, **files)
+    for name, objects in {"cluster": cluster, "release": release}.items():
+        files[name] = objects if isinstance(objects, dict) else list(objects)
+    write_files(**files)
     return ["-c", "cluster.json", *(["-f", "release.json"] if release else [])]
