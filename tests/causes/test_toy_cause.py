@@ -1,44 +1,28 @@
-"""A new cause with its fix is one class, one detector and one registration."""
+"""The example of a new cause in the developer guide works as written: one source file and one registration."""
+
+import re
+from pathlib import Path
 
 import pytest
 
 from kschedctl.causes import registry
-from kschedctl.causes.base import BlockCause, Remark, named
-from kschedctl.causes.steps.candidate import patch_candidate
-from kschedctl.causes.steps.kinds import FixKind
+from tests.gallery import causes as gallery
+from tests.gallery.terminal import COLUMNS, screen_of
 from tests.support import manifests as m
-from tests.support.causes import run
+from tests.support.causes import first_paths, run
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 PATH = "/spec/template/spec/nodeSelector/tier"
-
-
-class RetiredTier(BlockCause, frozen=True, kw_only=True):
-    code: str = "RetiredTier"
-    field: str = "spec.template.spec.nodeSelector.tier"
-    is_decisive: bool = True
-    tier: str
-
-    def text(self):
-        return f"tier {self.tier} was retired"
-
-    def details(self):
-        yield Remark("Successor", "its successor is gold")
-
-    def candidates(self):
-        yield patch_candidate(
-            FixKind.SETTING, "Select tier gold", self.owner, {"op": "replace", "path": PATH, "value": "gold"}
-        )
-
-
-def retired_tier(facts):
-    tier = (facts.pod.pod.spec.node_selector or {}).get("tier")
-    return RetiredTier(owner=named(facts.workload), tier=tier) if tier == "tin" else None
+GUIDE = (Path(__file__).parents[2] / "docs/development/extending.md").read_text(encoding="utf-8")
+SECTION = GUIDE.partition("\n## Cause\n")[2].partition("\n## ")[0]
+SOURCE_FILE, GALLERY_CASE, SCREEN = re.findall(r"^```\w+\n(.*?)^```$", SECTION, re.MULTILINE | re.DOTALL)
 
 
 @pytest.fixture(autouse=True)
 def _registered(monkeypatch):
-    monkeypatch.setattr(registry, "DETECTORS", [retired_tier, *registry.DETECTORS])
+    module = {"__name__": __name__}
+    exec(SOURCE_FILE, module)
+    monkeypatch.setattr(registry, "DETECTORS", [*registry.DETECTORS, module["retired_tier"]])
 
 
 def inputs(tier):
@@ -70,3 +54,27 @@ def test_detector_leaves_other_failures_alone():
     report = run("simulate", *inputs("lead"), flags=("-o", "json")).report
 
     assert report["blocked"][0]["cause"]["code"] == "NodeSelector"
+
+
+def test_fix_of_a_bare_pod_has_the_path_in_the_pod():
+    nodes, _ = inputs("tin")
+    pod = m.pod("solo", m.pod_spec(100, nodeSelector={"tier": "tin"}))
+
+    assert first_paths(run("explain", nodes, pod, flags=("-o", "json")).report) == ["/spec/nodeSelector/tier"]
+
+
+def test_hint_replaces_a_candidate_that_fails_its_test():
+    _, deployment = inputs("tin")
+
+    screen = run("explain", [m.node("n1")], deployment).stdout.lower()
+
+    assert "ask for capacity in tier gold" in screen
+    assert "select tier gold" not in screen
+
+
+def test_gallery_case_gives_the_screen_in_the_guide(monkeypatch):
+    monkeypatch.setenv("COLUMNS", str(COLUMNS))
+    module = dict(vars(gallery))
+    exec(GALLERY_CASE, module)
+
+    assert screen_of(module["_CLASSES"]["RetiredTier"]).text == SCREEN
