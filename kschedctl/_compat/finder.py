@@ -19,7 +19,7 @@ from typing import Any, Final, cast
 
 from kschedctl._compat.moved import MOVED, MOVED_PACKAGES
 from kschedctl._compat.patches import patch_module
-from kschedctl._compat.signatures import OLD_CALLS, OLD_MEMBERS, OLD_SUBCLASS_FIELDS
+from kschedctl._compat.signatures import OLD_CALLS, OLD_MEMBERS, OLD_SUBCLASSES
 
 _ROOT: Final = "kschedctl"
 _SHADOWED: Final = ("explain", "preempt")
@@ -31,7 +31,7 @@ def _parents(module: str) -> Iterator[str]:
         yield module
 
 
-_MODULES: Final = {old.partition(":")[0] for old in (*MOVED, *OLD_MEMBERS, *OLD_CALLS, *OLD_SUBCLASS_FIELDS)}
+_MODULES: Final = {old.partition(":")[0] for old in (*MOVED, *OLD_MEMBERS, *OLD_CALLS, *OLD_SUBCLASSES)}
 _PACKAGES: Final = {parent for module in _MODULES for parent in _parents(module)}
 
 

@@ -10,11 +10,11 @@ from operator import attrgetter
 from types import ModuleType
 from typing import Any
 
-from kschedctl._compat.signatures import OLD_CALLS, OLD_MEMBERS, OLD_SUBCLASS_FIELDS, IsOldCall
+from kschedctl._compat.signatures import OLD_CALLS, OLD_MEMBERS, OLD_SUBCLASSES, IsOldCall
 
 
 def patch_module(module: ModuleType) -> None:
-    """Apply the module's entries in `OLD_MEMBERS`, `OLD_CALLS` and `OLD_SUBCLASS_FIELDS`."""
+    """Apply the module's entries in `OLD_MEMBERS`, `OLD_CALLS` and `OLD_SUBCLASSES`."""
     key = module.__name__.partition(".")[2]
     for old, new in OLD_MEMBERS.get(key, {}).items():
         setattr(*_owner_and_name(module, old), _OldMember(f"{module.__name__}.{old}", new))
@@ -26,15 +26,15 @@ def patch_module(module: ModuleType) -> None:
             continue
         wrapper = _accepting_old_calls(getattr(current, "__func__", current), is_old, target)
         setattr(owner, name, classmethod(wrapper) if isinstance(current, classmethod) else wrapper)
-    for name, (old_fields, target) in OLD_SUBCLASS_FIELDS.get(key, {}).items():
-        _adapt_old_subclasses(getattr(module, name), old_fields, target)
+    for name, target in OLD_SUBCLASSES.get(key, {}).items():
+        _adapt_old_subclasses(getattr(module, name), target)
 
 
-def _adapt_old_subclasses(base: Any, old_fields: tuple[str, ...], target: str) -> None:
-    """Pass each future subclass that declares one of the old fields to an adapter."""
+def _adapt_old_subclasses(base: Any, target: str) -> None:
+    """Pass each future subclass from outside kschedctl to an adapter."""
 
     def on_subclass(subclass: type) -> None:
-        if any(field in vars(subclass) for field in old_fields):
+        if not subclass.__module__.startswith("kschedctl."):
             _adapter(target)(subclass)
 
     base.__init_subclass__ = classmethod(on_subclass)

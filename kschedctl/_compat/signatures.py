@@ -132,6 +132,12 @@ def _has_old_plugins(args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
     )
 
 
+def _passes_edits(args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
+    """Match a call of `ChangeStep` with edits, whose position now belongs to the changes."""
+    changes_or_edits = args[2] if len(args) > 2 else ()
+    return "edits" in kwargs or any(type(item).__module__.endswith(".steps.edits") for item in changes_or_edits)
+
+
 def _validators(*names: str) -> dict[str, tuple[IsOldCall, str]]:
     return {f"validate_{name}": (_passes("path", 0, (str,)), f"validation:validate_{name}") for name in names}
 
@@ -180,6 +186,7 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
         )
     },
     "scheduler.framework.runtime": {"Framework.__init__": (_has_old_plugins, "framework:init_framework")},
+    "causes.steps.step": {"ChangeStep": (_passes_edits, "causes:step_with_edits")},
     "live.errors": {"tls_trouble": _renamed("error", "reason")},
     "objects.pod_requests": {
         name: (_passes("in_place_pod_level"), f"framework:{name}")
@@ -200,9 +207,5 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
 }
 """Module -> function, method or struct -> the test for an old call, and `module:adapter` or `old=new` keywords."""
 
-OLD_SUBCLASS_FIELDS: Final = {
-    "causes.base": {
-        "BlockCause": (("hint_first", "has_all_fixes", "needs_pod_deletion"), "causes:translate_old_fields")
-    },
-}
-"""Module -> base class -> its former fields, and the `module:adapter` for a subclass that still declares one."""
+OLD_SUBCLASSES: Final = {"causes.base": {"BlockCause": "causes:adapt_subclass"}}
+"""Module -> base class -> the `module:adapter` that receives each subclass from outside kschedctl."""
