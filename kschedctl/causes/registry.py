@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.causes import cluster_changes, rollouts
+from kschedctl.causes import lost_zones, rollouts, workload_growth
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
 from kschedctl.causes.nodes import cordons, missing_nodes, node_agents, node_selection
@@ -59,7 +59,7 @@ REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
 """Each function gets the cause so far, and returns it unchanged, extended or replaced. All run, in this order."""
 
 ATTEMPT_DETECTORS: Final[list[Callable[[FailedAttempt], BlockCause | None]]] = [
-    cluster_changes.lost_zone,
+    lost_zones.lost_zone,
     node_selection.wrong_effect,
     shared_claims.shared_claim,
     node_agents.unready_nodes,
@@ -98,8 +98,8 @@ REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
     shortages.daemon_overhead,
     node_selection.shared_fault,
     other_pods.emptiest_domains,
-    cluster_changes.zone_share,
-    cluster_changes.growth,
+    lost_zones.zone_share,
+    workload_growth.growth,
     shortages.largest_consumer,
     daemon_sets.low_priority,
     other_pods.too_few_nodes,
