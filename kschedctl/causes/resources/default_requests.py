@@ -1,4 +1,8 @@
-"""Candidates for a pod that is too large only because a LimitRange has chosen its request."""
+"""Propose an explicit request for a pod that is too large only because of a LimitRange's default.
+
+Suppose that a container sets no cpu request and gets the default of 4 cpu, while the nodes have 1500m free. The
+candidate sets the largest round request that fits, which is 1 cpu.
+"""
 
 from __future__ import annotations
 
@@ -27,49 +31,59 @@ _ROUND_REQUESTS: Final = {
 
 
 def explicit_request(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Offer a request in the template. Lowering the default would affect every workload of the namespace."""
+    """Yield a remark without text, whose candidate sets a request on the containers that got the default.
+
+    Lowering the default itself would affect every workload of the namespace.
+    """
     origin = attempt.origin
     pod = attempt.decision.pod.pod.source
-    is_corrected = bool(origin.commands)  # the LimitRange has a lower default now, so a new pod is enough
-    if pod is None or origin.owner is None or origin.owner.kind != "LimitRange" or is_corrected:
+    # The origin has a command only if the default has been lowered since. Deleting the pod is then enough.
+    is_default_lowered = bool(origin.commands)
+    if pod is None or origin.owner is None or origin.owner.kind != "LimitRange" or is_default_lowered:
         return
     resource = attempt.main.cause.key
-    names = [
+    defaulted_names = [
         container.name
         for container in written_spec(pod, attempt.cluster.objects).containers
         if resource not in container.resources.requests | container.resources.limits
     ]
-    if not names or (amount := _fitting_request(attempt, names)) is None:
+    if not defaulted_names:
+        return
+    amount = _fitting_request(attempt, defaulted_names)
+    if amount is None:
         return
     value = format_resource_amount(resource, amount)
     document = to_document(pod)
     operations = tuple(
         add_with_parents(document, value, "spec", "containers", index, "resources", "requests", resource)
         for index, container in enumerate(pod.spec.containers)
-        if container.name in names
+        if container.name in defaulted_names
     )
-    text = (
-        f"Set resources.requests.{resource} to {value} on {'containers' if names[1:] else 'container'} {listed(names)}"
+    noun = "containers" if len(defaulted_names) > 1 else "container"
+    text = f"Set resources.requests.{resource} to {value} on {noun} {listed(defaulted_names)}"
+    limit_range_field = SuspectField(WorkloadKey("LimitRange", pod.namespace, origin.owner.name), "/spec/limits")
+    # No one chose the default for these pods, so a low cost ranks the candidate before adding capacity.
+    step = CandidateStep(
+        FixKind.REQUEST, text, (PodPatch(operations),), evidence=(limit_range_field,), cost_factor=0.4
     )
-    default = SuspectField(WorkloadKey("LimitRange", pod.namespace, origin.owner.name), "/spec/limits")
-    # No one chose the default for these pods, so this comes before adding capacity.
-    step = CandidateStep(FixKind.REQUEST, text, (PodPatch(operations),), evidence=(default,), cost_factor=0.4)
     yield Remark("DefaultRequest", "", candidates=(step,))
 
 
-def _fitting_request(attempt: FailedAttempt, names: list[str]) -> int | None:
-    """Return the largest round request for some containers with which all replicas fit beside the running pods."""
+def _fitting_request(attempt: FailedAttempt, container_names: list[str]) -> int | None:
+    """Return the largest round request per named container with which all replicas fit, or None if none fits."""
     cluster = attempt.cluster
     resource = attempt.main.cause.key
     if (column := cluster.resources.column(resource)) is None:
         return None
-    containers = [container for container in attempt.spec.containers if container.name in names]
-    rest = (attempt.main.needs or 0) - to_resource_units(resource, sum_requests(resource, containers))
+    containers = [container for container in attempt.spec.containers if container.name in container_names]
+    rest_of_pod_request = (attempt.main.needs or 0) - to_resource_units(resource, sum_requests(resource, containers))
     rows = [cluster.nodes.row_of[node] for node in attempt.nodes]
-    free = (cluster.nodes.allocatable[rows, column] - cluster.usage.requested[rows, column]).clip(0).tolist()
+    free_per_node = (cluster.nodes.allocatable[rows, column] - cluster.usage.requested[rows, column]).clip(0).tolist()
     workload = cluster.objects.ownership.workload(attempt.workload)
     replicas = (replica_count(workload) if workload else None) or 1
     for amount in _ROUND_REQUESTS.get(resource, ()):
-        if sum(on_node // (max(rest, 0) + amount * len(names)) for on_node in free) >= replicas:
+        pod_request = max(rest_of_pod_request, 0) + amount * len(container_names)
+        fitting_replicas = sum(node_free // pod_request for node_free in free_per_node)
+        if fitting_replicas >= replicas:
             return amount
     return None

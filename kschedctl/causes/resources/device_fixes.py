@@ -1,4 +1,8 @@
-"""Fixes for ResourceClaims that cannot be allocated."""
+"""Propose asking for less in a ResourceClaim that cannot be allocated.
+
+For a claim of four GPUs with a selector, the candidates ask for three, two or one GPU, or drop the selector. If the
+claim was generated from a ResourceClaimTemplate, the candidates edit the template.
+"""
 
 from __future__ import annotations
 
@@ -14,22 +18,23 @@ from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.dra.requests import MAX_DEVICES
 
-_MAX_COUNTS: Final = 6
+_MAX_CONSECUTIVE_COUNTS: Final = 6
 
 
 def device_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateStep]:
-    """Request fewer devices, or remove a condition."""
-    claim_name_by_entry = {
+    """Yield candidates for each unallocated ResourceClaim of the pod. The candidates are the same for all nodes."""
+    generated_claim_names = {
         status.name: status.resource_claim_name for status in context.record.pod.status.resource_claim_statuses
     }
     for pod_claim in context.spec.resource_claims:
-        claim_name = pod_claim.resource_claim_name or claim_name_by_entry.get(pod_claim.name)
+        claim_name = pod_claim.resource_claim_name or generated_claim_names.get(pod_claim.name)
         claim = context.cluster.objects.find(ResourceClaim, claim_name or "", context.record.namespace)
         if claim is not None and claim.status.allocation is None:
             yield from _relax_claim(claim, resource_claim_source(context, pod_claim, claim))
 
 
 def _relax_claim(claim: ResourceClaim, claim_source: ClaimSource) -> Iterator[CandidateStep]:
+    """Yield candidates that each lower one device count, or remove selectors, a capacity request or constraints."""
     for request_index, request in enumerate(claim.spec.devices.requests):
         request_path = ("spec", "devices", "requests", request_index, "exactly")
         exact_request = request.exactly
@@ -60,10 +65,10 @@ def _relax_claim(claim: ResourceClaim, claim_source: ClaimSource) -> Iterator[Ca
 
 
 def _smaller_counts(device_count: int) -> list[int]:
-    """Return the smaller device counts to try, largest first."""
+    """Return the smaller device counts to try, the largest first: the next few counts, half the count, and 1."""
     upper_bound = min(device_count, MAX_DEVICES + 1)
     return [
         count
         for count in range(upper_bound - 1, 0, -1)
-        if count >= upper_bound - _MAX_COUNTS or count in (upper_bound // 2, 1)
+        if count >= upper_bound - _MAX_CONSECUTIVE_COUNTS or count in (upper_bound // 2, 1)
     ]

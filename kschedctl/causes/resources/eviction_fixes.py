@@ -1,4 +1,11 @@
-"""Fixes that remove other pods from a node."""
+"""Propose removing other pods, so that a pending pod fits.
+
+If a pod lacks 1 cpu on node n1, the candidates may be "Wait for shop/old to terminate on n1", "Evict shop/cache from
+n1", or scaling another Deployment down. To find them, this module removes pods from scratch copies of the nodes and
+runs the scheduler's filters again. The cluster itself does not change.
+
+A node is identified by its row in the scheduler's node table, and a pod by its ID in the pod table.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +35,10 @@ from kschedctl.workloads.replica_bounds import bounds_by_target
 from kschedctl.workloads.stateful_set import pod_ordinal
 from kschedctl.workloads.workload import WorkloadKey
 
+_NO_POD: Final = -1
+"""The pod ID that leaves a node unchanged while pods are removed from other nodes."""
+_REMOVE: Final = -1
+"""The sign that makes `add_or_remove_pods` remove the pods."""
 _MAX_NODES: Final = 48
 _MAX_EVICTIONS: Final = 5
 _SYSTEM_CRITICAL_PRIORITY: Final = 2_000_000_000
@@ -45,7 +56,7 @@ def eviction_fixes(
     yield from removal_trial.wait_for_terminating()
     if not allow_evictions:
         return
-    # Replicas of one workload are one choice.
+    # Replicas of one workload are interchangeable, so only one replica is proposed.
     single_eviction_steps = removal_trial.single_evictions(lambda pod: (pod.pod_class.template, pod.namespace))
     yield from list(islice(single_eviction_steps, 5)) or removal_trial.multiple_evictions()
     yield from islice(removal_trial.evictions_on_other_nodes(), 3)
@@ -62,44 +73,62 @@ def single_evictions_per_node(
 
 
 class _RemovalTrial:
-    """Tests pod removals on each node independently."""
+    """Finds the pods whose removal lets the pending pod pass some filter plugins.
+
+    The trial covers the nodes that come closest to fitting the pod. One run of the filters tests all of these nodes,
+    each as if no other node had lost pods.
+    """
 
     def __init__(self, context: FixContext, node_rows: Ints, plugins: Collection[str]) -> None:
         self._context = context
         self._node_rows = context.closest_rows(node_rows, _MAX_NODES)
         self._cluster = context.cluster
-        skipped_plugins = {pod_id.name for pod_id in context.framework.plugins if pod_id.name not in plugins}
+        skipped_plugins = {plugin.name for plugin in context.framework.plugins if plugin.name not in plugins}
         pre_filter_phase = context.pre_filter_phase
         self._pre_filter_phase = PreFilterPhase(
             dict(pre_filter_phase.states), skipped_plugins | pre_filter_phase.skipped
         )
-        self._pods_by_row = [list(self._cluster.usage.pods[row]) for row in self._node_rows.tolist()]
+        self._pod_ids_per_node = [list(self._cluster.usage.pods[row]) for row in self._node_rows.tolist()]
         self._pod_records = self._cluster.pods.records
 
-    def _remove_stepwise(self, node_rows: Ints, pods: Sequence[Sequence[int]]) -> Iterator[HypotheticalRows]:
-        """Remove the next of each row's pods in every step, and yield the rows. A pod ID of -1 skips a step."""
-        trial_rows = self._context.framework.hypothetical_rows(self._pre_filter_phase, self._cluster, node_rows)
-        for pod_id_per_row in zip_longest(*pods, fillvalue=-1):
-            self._context.framework.add_or_remove_pods(
-                self._pre_filter_phase, trial_rows, np.array(pod_id_per_row, np.int64), -1
-            )
+    def _remove_in_rounds(
+        self, node_rows: Ints, pod_ids_per_node: Sequence[Sequence[int]]
+    ) -> Iterator[HypotheticalRows]:
+        """Remove one more pod from each node in every round, and yield the scratch nodes after each round.
+
+        `pod_ids_per_node[i]` lists the pods to remove from `node_rows[i]`, in order. Every round changes and yields
+        the same object.
+        """
+        framework = self._context.framework
+        trial_rows = framework.hypothetical_rows(self._pre_filter_phase, self._cluster, node_rows)
+        for one_pod_per_node in zip_longest(*pod_ids_per_node, fillvalue=_NO_POD):
+            pod_ids = np.array(one_pod_per_node, np.int64)
+            framework.add_or_remove_pods(self._pre_filter_phase, trial_rows, pod_ids, _REMOVE)
             yield trial_rows
 
+    def _fits_without(self, node_rows: Ints, pod_ids_per_node: Sequence[Sequence[int]]) -> Mask:
+        """Return, for each node, whether the pending pod fits once all the listed pods are gone. List at least one."""
+        *_, after_last_round = self._remove_in_rounds(node_rows, pod_ids_per_node)
+        return self._pod_fits_rows(after_last_round)
+
     def _pod_fits_rows(self, trial_rows: HypotheticalRows, row_mask: Mask | None = None) -> Mask:
+        """Return, for each scratch node, whether the pending pod fits. `row_mask` selects the nodes to test."""
         framework = self._context.framework
         pod_record = self._context.record
         return framework.run_filter_plugins(pod_record, self._pre_filter_phase, trial_rows, row_mask=row_mask).feasible
 
     def wait_for_terminating(self) -> Iterator[CandidateStep]:
-        """Wait for terminating pods."""
-        terminating_by_row = [
-            [pod_id for pod_id in pods if self._pod_records[pod_id].pod.is_terminating] for pods in self._pods_by_row
+        """Propose waiting, for up to two nodes on which the pod fits once their terminating pods are gone."""
+        terminating_per_node = [
+            [pod_id for pod_id in pod_ids if self._pod_records[pod_id].pod.is_terminating]
+            for pod_ids in self._pod_ids_per_node
         ]
-        if not any(terminating_by_row):
+        if not any(terminating_per_node):
             return
-        *_, trial_rows = self._remove_stepwise(self._node_rows, terminating_by_row)
-        for index in np.flatnonzero(self._pod_fits_rows(trial_rows))[:2].tolist():
-            if pod_records := [self._pod_records[pod_id] for pod_id in terminating_by_row[index]]:
+        fits_afterward = self._fits_without(self._node_rows, terminating_per_node)
+        for index in np.flatnonzero(fits_afterward)[:2].tolist():
+            pod_records = [self._pod_records[pod_id] for pod_id in terminating_per_node[index]]
+            if pod_records:
                 row = int(self._node_rows[index])
                 pod_names_text = format_names([pod_record.full_name for pod_record in pod_records], 2)
                 yield CandidateStep(
@@ -110,63 +139,86 @@ class _RemovalTrial:
                 )
 
     def single_evictions(self, group_key_of: Callable[[PodRecord], object]) -> Iterator[CandidateStep]:
-        """Evict a single pod, least important first, and only the first pod for each `group_key_of`."""
+        """Propose each pod whose eviction alone lets the pending pod fit, the least important pod first.
+
+        Of the pods for which `group_key_of` returns the same key, only the least important is proposed.
+        """
         framework = self._context.framework
-        sufficient_pods = list[int]()
+        sufficient_ids = list[int]()
         base_rows = framework.hypothetical_rows(self._pre_filter_phase, self._cluster, self._node_rows)
-        for pod_id_per_row in zip_longest(*self._pods_by_row, fillvalue=-1):
-            trial_rows = base_rows.take(np.arange(len(pod_id_per_row)))
-            pods = np.array(pod_id_per_row, np.int64)
-            framework.add_or_remove_pods(self._pre_filter_phase, trial_rows, pods, -1)
-            sufficient_pods += pods[self._pod_fits_rows(trial_rows, pods >= 0)].tolist()
-        first_by_key: dict[object, int] = {}
-        for pod in sorted(filter(self._is_evictable, sufficient_pods), key=self._eviction_order):
-            first_by_key.setdefault(group_key_of(self._pod_records[pod]), pod)
-        return (self._eviction_step([pod]) for pod in first_by_key.values())
+        for one_pod_per_node in zip_longest(*self._pod_ids_per_node, fillvalue=_NO_POD):
+            # Each round starts from a fresh copy, so that a node lacks only one pod at a time.
+            trial_rows = base_rows.take(np.arange(len(one_pod_per_node)))
+            removed_ids = np.array(one_pod_per_node, np.int64)
+            framework.add_or_remove_pods(self._pre_filter_phase, trial_rows, removed_ids, _REMOVE)
+            fits = self._pod_fits_rows(trial_rows, removed_ids != _NO_POD)
+            sufficient_ids += removed_ids[fits].tolist()
+        victim_by_group: dict[object, int] = {}
+        for pod_id in sorted(filter(self._is_evictable, sufficient_ids), key=self._eviction_order):
+            victim_by_group.setdefault(group_key_of(self._pod_records[pod_id]), pod_id)
+        return (self._eviction_step([pod_id]) for pod_id in victim_by_group.values())
 
     def multiple_evictions(self) -> Iterator[CandidateStep]:
-        """Evict several pods from the nodes that need the fewest evictions."""
-        evictable_by_row = [
-            sorted(filter(self._is_evictable, pods), key=self._eviction_order) for pods in self._pods_by_row
+        """Propose evicting several pods from one node.
+
+        Every node loses its least important pods one by one. The first two nodes that fit the pending pod each give
+        a candidate.
+        """
+        evictable_per_node = [
+            sorted(filter(self._is_evictable, pod_ids), key=self._eviction_order) for pod_ids in self._pod_ids_per_node
         ]
-        victims_by_row: dict[int, list[int]] = {}
-        for removed_count, trial_rows in enumerate(
-            islice(self._remove_stepwise(self._node_rows, evictable_by_row), _MAX_EVICTIONS), 1
-        ):
-            for index in np.flatnonzero(self._pod_fits_rows(trial_rows)).tolist():
-                victims_by_row.setdefault(index, evictable_by_row[index][:removed_count])
-        for index, pods in islice(victims_by_row.items(), 2):
-            for spared_pod in pods[::-1]:  # drop unnecessary evictions, the most important pod first
-                if fewer_victims := [pod for pod in pods if pod != spared_pod]:
-                    *_, trial_rows = self._remove_stepwise(self._node_rows[[index]], [fewer_victims])
-                    pods = fewer_victims if self._pod_fits_rows(trial_rows)[0] else pods
-            if pods:
-                yield self._eviction_step(pods)
+        victims_by_node_index: dict[int, list[int]] = {}
+        rounds = islice(self._remove_in_rounds(self._node_rows, evictable_per_node), _MAX_EVICTIONS)
+        for removed_count, trial_rows in enumerate(rounds, 1):
+            for node_index in np.flatnonzero(self._pod_fits_rows(trial_rows)).tolist():
+                victims_by_node_index.setdefault(node_index, evictable_per_node[node_index][:removed_count])
+        for node_index, victim_ids in islice(victims_by_node_index.items(), 2):
+            if victim_ids:
+                yield self._eviction_step(self._necessary_victims(node_index, victim_ids))
+
+    def _necessary_victims(self, node_index: int, victim_ids: list[int]) -> list[int]:
+        """Return the victims that must really leave a node. Try to spare each one, the most important first."""
+        necessary_ids = victim_ids
+        for spared_id in reversed(victim_ids):
+            other_ids = [pod_id for pod_id in necessary_ids if pod_id != spared_id]
+            if other_ids and self._fits_without(self._node_rows[[node_index]], [other_ids])[0]:
+                necessary_ids = other_ids
+        return necessary_ids
 
     def evictions_on_other_nodes(self) -> Iterator[CandidateStep]:
-        """Evict pods on other nodes that block through anti-affinity, spread or shared devices."""
-        if not any(self._sees_other_nodes(plugin_name) for plugin_name in self._context.rejected_by_plugin):
+        """Propose evicting single pods from nodes outside the trial. The filters are not run for these guesses."""
+        if not any(self._reads_pods_on_other_nodes(plugin_name) for plugin_name in self._context.rejected_by_plugin):
             return
-        pod_record = self._context.record
         node_row_by_pod = self._cluster.pods.node
-        pods_elsewhere = np.flatnonzero((node_row_by_pod >= 0) & ~np.isin(node_row_by_pod, self._node_rows)).tolist()
-        namespace = pod_record.namespace
-        labels = pod_record.pod.labels
-        has_claims = bool(pod_record.pod.spec.resource_claims)
-        for other_pod in map(self._pod_records.__getitem__, pods_elsewhere):
-            if (
-                other_pod.pod_class.terms.required_anti
-                or (other_pod.pod.metadata.labels == labels and other_pod.namespace == namespace)
-                or (has_claims and other_pod.pod.spec.resource_claims)
-            ) and self._is_evictable(other_pod.id):
-                yield replace(self._eviction_step([other_pod.id]), node_row=None)
+        is_bound_elsewhere = (node_row_by_pod >= 0) & ~np.isin(node_row_by_pod, self._node_rows)
+        for pod_id in np.flatnonzero(is_bound_elsewhere).tolist():
+            if self._may_block_from_other_node(self._pod_records[pod_id]) and self._is_evictable(pod_id):
+                # The eviction helps other nodes than the victim's own.
+                yield replace(self._eviction_step([pod_id]), node_row=None)
 
-    def _sees_other_nodes(self, plugin: str) -> bool:
+    def _may_block_from_other_node(self, other: PodRecord) -> bool:
+        """Guess whether a pod blocks the pending pod through anti-affinity, topology spread or a shared device."""
+        pending = self._context.record
+        if other.pod_class.terms.required_anti:
+            return True
+        if other.pod.metadata.labels == pending.pod.labels and other.namespace == pending.namespace:
+            return True  # Spread constraints and anti-affinity usually select the pod's own labels.
+        return bool(pending.pod.spec.resource_claims and other.pod.spec.resource_claims)
+
+    def _reads_pods_on_other_nodes(self, plugin: str) -> bool:
+        """Return whether a plugin can reject a node because of pods elsewhere, as InterPodAffinity can."""
         spec = self._context.framework.plugin(plugin).spec
         return spec.refuses_for_pods and spec.reads in (Reads.PODS, Reads.ANYTHING)
 
     def scale_down_fixes(self) -> Iterator[CandidateStep]:
-        """Scale down another workload, but never to zero."""
+        """Propose the smallest scale-down that helps, for each of the few workloads with the lowest priority."""
+        priorities = self._priorities_of_scalable_workloads()
+        lowest_first = sorted(priorities, key=lambda workload_key: (priorities[workload_key], workload_key))
+        for workload_key in lowest_first[:_MAX_SCALED_WORKLOADS]:
+            yield from islice(self._scale_down_steps(workload_key), 1)
+
+    def _priorities_of_scalable_workloads(self) -> dict[WorkloadKey, int]:
+        """Map each other workload that a user can scale down to the highest priority of its pods on these nodes."""
         ownership = self._context.ownership
         priority_by_workload = dict[WorkloadKey, int]()
         own_workload = ownership.root_owner(self._context.pod)
@@ -175,26 +227,26 @@ class _RemovalTrial:
         autoscaled_workloads = bounds_by_target(
             [*store.all(HorizontalPodAutoscaler).values(), *store.all(ScaledObject).values()]
         )
-        for pod in chain.from_iterable(self._pods_by_row):
-            source_pod = self._pod_records[pod].pod.source
-            if source_pod is None or source_pod.metadata.controller is None or not self._is_evictable(pod):
+        for pod_id in chain.from_iterable(self._pod_ids_per_node):
+            source_pod = self._pod_records[pod_id].pod.source
+            if source_pod is None or source_pod.metadata.controller is None or not self._is_evictable(pod_id):
                 continue
-            workload_key = ownership.top_owner(source_pod)  # so would an operator
+            # An operator would undo it too. The top owner of an operator's pod is not of a scalable kind.
+            workload_key = ownership.top_owner(source_pod)
             if (
                 workload_key.kind in _SCALABLE_KINDS
                 and workload_key != own_workload
                 and workload_key not in autoscaled_workloads
             ):
-                priority_by_workload[workload_key] = max(
-                    priority_by_workload.get(workload_key, -_SYSTEM_CRITICAL_PRIORITY), self._pod_records[pod].priority
-                )
-        for workload_key in sorted(
-            priority_by_workload, key=lambda workload_key: (priority_by_workload[workload_key], workload_key)
-        )[:_MAX_SCALED_WORKLOADS]:
-            yield from islice(self._scale_down_steps(workload_key), 1)
+                highest_so_far = priority_by_workload.get(workload_key, -_SYSTEM_CRITICAL_PRIORITY)
+                priority_by_workload[workload_key] = max(highest_so_far, self._pod_records[pod_id].priority)
+        return priority_by_workload
 
     def _scale_down_steps(self, workload_key: WorkloadKey) -> Iterator[CandidateStep]:
-        """Remove a workload's replicas in its controller's order, and yield each count that frees a node."""
+        """Yield the scale-downs of a workload after which the pending pod fits, the smallest first.
+
+        The controller chooses which replicas to delete, so the trial removes them in the controller's order.
+        """
         bound_pods = self._bound_pods_of_workload(workload_key)
         replicas = [(pod_id, pod) for pod_id, pod in bound_pods if not pod.is_terminating]
         if len(replicas) > _MAX_REPLICAS:
@@ -205,11 +257,13 @@ class _RemovalTrial:
             pods.sort(key=lambda pod: -pod_ordinal(pod.name))
         else:
             pods = replica_deletion_order(pods)
-        deleted_ids = [pod_id_by_name[pod.name] for pod in pods[:-1][:_MAX_EVICTIONS]]
-        on_row = self._node_rows[:, None] == self._cluster.pods.node[deleted_ids]
-        trials = self._remove_stepwise(self._node_rows, np.where(on_row, deleted_ids, -1).tolist())
-        for removed_count, trial_rows in enumerate(trials, 1):
-            affected_rows = on_row[:, removed_count - 1]
+        deletable_pods = pods[:-1]  # The last replica stays.
+        deleted_ids = [pod_id_by_name[pod.name] for pod in deletable_pods[:_MAX_EVICTIONS]]
+        # hosts_pod[i, j] is whether node i runs the pod that is deleted in round j.
+        hosts_pod = self._node_rows[:, None] == self._cluster.pods.node[deleted_ids]
+        rounds = self._remove_in_rounds(self._node_rows, np.where(hosts_pod, deleted_ids, _NO_POD).tolist())
+        for removed_count, trial_rows in enumerate(rounds, 1):
+            affected_rows = hosts_pod[:, removed_count - 1]
             if affected_rows.any() and self._pod_fits_rows(trial_rows)[affected_rows].any():
                 removed = [self._pod_records[pod_id] for pod_id in deleted_ids[:removed_count]]
                 yield CandidateStep(
@@ -221,44 +275,57 @@ class _RemovalTrial:
                 )
 
     def _bound_pods_of_workload(self, workload_key: WorkloadKey) -> list[tuple[int, Pod]]:
-        """Return a workload's bound pods. Look them up by pod class, because replacements can reuse names."""
-        pod_table = self._cluster.pods
-        ownership = self._context.ownership
-        class_in_workload = np.array(
-            [
-                (pod := pod_class.pod.source) is not None
-                and pod_class.namespace == workload_key.namespace
-                and pod_class.controller is not None
-                and ownership.root_owner(pod) == workload_key
-                for pod_class in map(pod_table.classes.__getitem__, range(len(pod_table.classes)))
-            ]
-        )
-        bound_ids = np.flatnonzero(class_in_workload[pod_table.pod_class] & (pod_table.node >= 0)).tolist()
-        return [(pod_id, pod) for pod_id in bound_ids if (pod := self._pod_records[pod_id].pod.source) is not None]
+        """Return the ID and the object of each pod of a workload that is on a node.
 
-    def _is_evictable(self, pod: int) -> bool:
-        """Exclude DaemonSet, static, system-critical, terminating and spared pods."""
-        pod_record = self._pod_records[pod]
+        The lookup goes by pod class, which is a group of equivalent pods, because replacement pods can reuse names.
+        """
+        pod_table = self._cluster.pods
+
+        def belongs_to_workload(class_index: int) -> bool:
+            pod_class = pod_table.classes[class_index]
+            sample_pod = pod_class.pod.source
+            if sample_pod is None or pod_class.namespace != workload_key.namespace or pod_class.controller is None:
+                return False
+            return self._context.ownership.root_owner(sample_pod) == workload_key
+
+        is_class_in_workload = np.array([belongs_to_workload(index) for index in range(len(pod_table.classes))])
+        is_bound_replica = is_class_in_workload[pod_table.pod_class] & (pod_table.node >= 0)
+        replicas = []
+        for pod_id in np.flatnonzero(is_bound_replica).tolist():
+            pod = self._pod_records[pod_id].pod.source
+            if pod is not None:
+                replicas.append((pod_id, pod))
+        return replicas
+
+    def _is_evictable(self, pod_id: int) -> bool:
+        """Return whether a fix may evict a pod."""
+        pod_record = self._pod_records[pod_id]
         return not (
             is_daemon_set_pod(pod_record.pod)
             or is_static_pod(pod_record.pod)
             or pod_record.priority >= _SYSTEM_CRITICAL_PRIORITY
             or pod_record.pod.is_terminating
-            or pod in self._context.protected_pods
+            or pod_id in self._context.protected_pods
         )
 
-    def _eviction_order(self, pod: int) -> tuple[object, ...]:
-        """Order pods for eviction by priority, whether they are recreated, and size."""
-        pod_record = self._pod_records[pod]
-        request_share = sum(
+    def _eviction_order(self, pod_id: int) -> tuple[object, ...]:
+        """Return a sort key that prefers low priority, then pods that a controller recreates, then small pods."""
+        pod_record = self._pod_records[pod_id]
+        size_relative_to_pending_pod = sum(
             pod_record.pod_class.requests.get(resource_name, 0) / requested_amount
             for resource_name, requested_amount in self._context.requests.items()
         )
-        return pod_record.priority, not is_recreated(pod_record.pod), request_share, pod_record.full_name
+        return (
+            pod_record.priority,
+            not is_recreated(pod_record.pod),
+            size_relative_to_pending_pod,
+            pod_record.full_name,
+        )
 
-    def _eviction_step(self, pods: list[int]) -> CandidateStep:
-        row = int(self._cluster.pods.node[pods[0]])
-        pod_records = [self._pod_records[pod_id] for pod_id in pods]
+    def _eviction_step(self, pod_ids: list[int]) -> CandidateStep:
+        """Return the candidate that evicts pods of one node. It counts as a move if all of them are recreated."""
+        row = int(self._cluster.pods.node[pod_ids[0]])
+        pod_records = [self._pod_records[pod_id] for pod_id in pod_ids]
         pod_names_text = format_names([pod_record.full_name for pod_record in pod_records], 3)
         are_all_recreated = all(is_recreated(pod_record.pod) for pod_record in pod_records)
         return CandidateStep(
@@ -267,7 +334,7 @@ class _RemovalTrial:
             tuple(
                 _pod_eviction(pod_record, will_be_recreated=is_recreated(pod_record.pod)) for pod_record in pod_records
             ),
-            cost_factor=len(pods),
+            cost_factor=len(pod_ids),
             node_row=row,
         )
 

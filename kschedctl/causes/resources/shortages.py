@@ -1,4 +1,13 @@
-"""Shortages of a resource: where the request comes from, and the workloads that hold the resource."""
+"""Add the facts that the scheduler's "Insufficient cpu" leaves out.
+
+`request_origin` says why the pod requests so much, for example because a LimitRange gave it a default. The other
+public functions each yield a remark on why the nodes offer so little, such as "3 pods of Deployment shop/batch request
+all the cpu on n1", or yield nothing if their remark does not apply.
+
+In a `FailedAttempt`, `eligible_nodes` are the nodes that the pod is meant for, `main` is the chief reason why they
+reject it, and `nodes` are the eligible nodes with that reason. `main.too_large` means that the pod would not fit even
+if these nodes were empty.
+"""
 
 from __future__ import annotations
 
@@ -31,35 +40,54 @@ from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.pod_template import template_path
 
+# A workload is named as the largest consumer only if it requests more than this share of the allocatable amount.
 _MIN_SHARE_OF_ONE_NODE: Final = 0.25
+_MIN_SHARE_OF_SEVERAL_NODES: Final = 0.5
 _MIN_FRAGMENTED_SHARE: Final = 0.25
 """Every full pool has leftovers. They are the cause only if this much of the pool is free."""
 
 
 def request_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
-    """Yield the default or the containers that set a request."""
+    """Yield what sets the pod's request for the insufficient resource, the best explanation first.
+
+    A default comes first, because the manifest does not show it. The last origin lists the containers, and blames the
+    RuntimeClass if its overhead is more than half of the request.
+    """
     resource = cause.key
     spec = pod.spec
-    yield from _default_request(resource, pod, objects)
-    unit = " cpu" if resource == "cpu" else ""
-    parts = [f"{quantity_text(resource, amount)}{unit} for {label}" for label, amount in request_parts(resource, spec)]
+    yield from _defaulted_request_origins(resource, pod, objects)
+    overhead = to_resource_units(resource, parse_quantities(spec.overhead).get(resource, ZERO))
     origin = Origin(
-        remarks=(Remark("RequestParts", f"the {resource} request consists of {listed(parts, len(parts))}"),)
-        if request_parts_text(resource, spec)
-        else (),
-        setters=request_setters(resource, spec),
-        overhead=to_resource_units(resource, parse_quantities(spec.overhead).get(resource, ZERO)),
+        remarks=_breakdown_remarks(resource, spec), setters=request_setters(resource, spec), overhead=overhead
     )
-    if spec.runtime_class_name and 2 * origin.overhead > to_resource_units(
-        resource, pod_requests(spec).get(resource, ZERO)
-    ):
+    if spec.runtime_class_name and _is_most_of_request(overhead, resource, spec):
         demand = f"the overhead of RuntimeClass {spec.runtime_class_name} raises its request to"
         origin = replace(origin, demand=demand).set_by(overhead_source(spec.runtime_class_name, resource))
     yield origin
 
 
-def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
-    """Yield the limit or LimitRange that supplies the largest request. A pod of the cluster already has it."""
+def _is_most_of_request(amount: int, resource: str, spec: PodSpec) -> bool:
+    total_request = to_resource_units(resource, pod_requests(spec).get(resource, ZERO))
+    return 2 * amount > total_request
+
+
+def _breakdown_remarks(resource: str, spec: PodSpec) -> tuple[Remark, ...]:
+    """Return a remark that lists what adds up to a request, or none if only regular containers contribute."""
+    if not request_parts_text(resource, spec):
+        return ()
+    unit = " cpu" if resource == "cpu" else ""
+    amounts = [
+        f"{quantity_text(resource, amount)}{unit} for {label}" for label, amount in request_parts(resource, spec)
+    ]
+    return (Remark("RequestParts", f"the {resource} request consists of {listed(amounts, len(amounts))}"),)
+
+
+def _defaulted_request_origins(resource: str, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
+    """Yield where the pod's largest container request comes from, if the user did not write that request.
+
+    Kubernetes fills a missing request from the container's limit, or else from a LimitRange. An admitted pod already
+    has the result, so this function compares the pod with its spec as written.
+    """
     if pod.source is None or pod.spec.resources or "/" in resource:
         return
     written = written_spec(pod, objects)
@@ -68,59 +96,70 @@ def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> I
     if container is None or resource in container.resources.requests:
         return
     if resource in container.resources.limits:
-        if resource.startswith("hugepages-"):  # its request must equal its limit
+        if resource.startswith("hugepages-"):  # A request for huge pages cannot be lower than the limit.
             return
         yield Origin(
             remarks=(Remark("DefaultRequest", f"container {name} sets resources.limits.{resource}, but no request"),),
             hint=f"Set resources.requests.{resource} on container {name} to what it needs",
             demand="its request defaults to its limit of" if amount == pod_requests(pod.spec).get(resource) else "",
         )
-    unset = (
-        container
-        for container in written.containers
-        if resource not in (*container.resources.requests, *container.resources.limits)
-    )
-    names = list(dict.fromkeys([name, *(container.name for container in unset)]))
-    path = next(path for path, other in containers_by_path(written).items() if other.name == name)
-    if inherited := inherited_field(
-        path + pointer("resources", "requests", resource), written, pod.namespace, objects
-    ):
-        yield from _limit_range_default(inherited, amount, names, pod)
+    defaulted_names = [name]
+    for other in written.containers:
+        sets_resource = resource in other.resources.requests or resource in other.resources.limits
+        if not sets_resource and other.name not in defaulted_names:
+            defaulted_names.append(other.name)
+    container_path = next(path for path, other in containers_by_path(written).items() if other.name == name)
+    request_path = container_path + pointer("resources", "requests", resource)
+    inherited = inherited_field(request_path, written, pod.namespace, objects)
+    if inherited:
+        yield from _limit_range_origin(inherited, amount, defaulted_names, pod)
 
 
-def _largest_request(resource: str, spec: PodSpec, written: PodSpec) -> tuple[str, Quantity]:
-    """Return the container with the largest request. Defaulted requests count together, as sidecars add up."""
+def _largest_request(resource: str, admitted: PodSpec, written: PodSpec) -> tuple[str, Quantity]:
+    """Return the name and the request of the container that is most to blame for the pod's size.
+
+    That is normally the largest container. But many small defaults add up: if the defaulted requests together exceed
+    the largest request, return the largest defaulted container.
+    """
     amounts = {
         container.name: amount
-        for container in spec.all_containers
+        for container in admitted.all_containers
         if (amount := parse_quantities(container.resources.requests).get(resource)) is not None
     }
-    unset = (container.name for container in written.containers if resource not in container.resources.requests)
-    defaulted = {name: amounts[name] for name in unset if name in amounts}
+    names_without_request = (
+        container.name for container in written.containers if resource not in container.resources.requests
+    )
+    defaulted = {name: amounts[name] for name in names_without_request if name in amounts}
     if defaulted and sum(defaulted.values(), ZERO) > max(amounts.values()):
         amounts = defaulted
     return max(amounts.items(), key=lambda pair: pair[1], default=("", ZERO))
 
 
-def _limit_range_default(
-    inherited: InheritedField, amount: Quantity, names: Sequence[str], pod: AdmittedPod
+def _limit_range_origin(
+    inherited: InheritedField, request: Quantity, container_names: Sequence[str], pod: AdmittedPod
 ) -> Iterator[Origin]:
-    """Word a LimitRange's default for the containers with these `names`, if it explains the `amount`."""
+    """Yield an origin that blames a LimitRange for a container's `request`, if the LimitRange explains it.
+
+    Either the default equals the request, or the default has been lowered since the pod was created.
+    """
     limit_range = inherited.source.object
     assert limit_range is not None
-    *_, key, resource = split_pointer(inherited.source.path)
+    *_, default_field, resource = split_pointer(inherited.source.path)
     default = parse_quantity(inherited.value)
-    subject, verb, need = ("containers", "set", "they need") if names[1:] else ("container", "sets", "it needs")
-    subject = f"{subject} {format_names(names)}"
-    exists = bool(pod.metadata.creation_timestamp)
-    setting = f"{key}.{resource} of {title(limit_range)}"
+    is_plural = len(container_names) > 1
+    subject = f"{'containers' if is_plural else 'container'} {format_names(container_names)}"
+    verb = "set" if is_plural else "sets"
+    need = "they need" if is_plural else "it needs"
+    pod_exists = bool(pod.metadata.creation_timestamp)
+    setting = f"{default_field}.{resource} of {title(limit_range)}"
     commands: tuple[str, ...] = ()
-    if default == amount:
+    if default == request:
         demand = f"LimitRange {limit_range.name} sets its request to"
-        remark = f"{subject} {verb} no request, so the LimitRange's {key}.{resource} of {default} applies"
+        remark = f"{subject} {verb} no request, so the LimitRange's {default_field}.{resource} of {default} applies"
         hint = f"Set resources.requests.{resource} on {subject} to what {need}, or lower {setting}"
-        hint += " and delete the pending pods" * exists
-    elif default < amount and exists and LIMIT_RANGER_ANNOTATION in pod.metadata.annotations:
+        if pod_exists:
+            hint += " and delete the pending pods"
+    elif default < request and pod_exists and LIMIT_RANGER_ANNOTATION in pod.metadata.annotations:
         demand = "an earlier LimitRange default set its request to"
         remark = f"the pod keeps that request, although {setting} is now {default}"
         commands = (kubectl_command("delete", "pod", pod.name, namespace=pod.namespace),)
@@ -132,7 +171,7 @@ def _limit_range_default(
 
 
 def daemon_overhead(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Name the DaemonSet pods if they alone keep the pod off the largest node, and so off a copy of it."""
+    """Yield a remark if DaemonSet pods alone keep the pod off the largest node, so that a copy would not help."""
     from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_allocatable
     from kschedctl.autoscaling.daemon_overhead import overhead_shortage
 
@@ -142,7 +181,7 @@ def daemon_overhead(attempt: FailedAttempt) -> Iterator[Remark]:
     resource = attempt.main.cause.key
     largest = max(map(attempt.node, attempt.nodes), key=lambda node: node_allocatable(node).get(resource, 0))
     if NODE_POOL in largest.metadata.labels and cluster.objects.has_any(NodePool):
-        return  # the NodePool's own reason names them
+        return  # The explanation for the Karpenter NodePool already names the DaemonSets.
     request = attempt.decision.pod.pod_class.requests.get(resource, 0)
     if text := overhead_shortage(cluster, largest.name, {resource: request}):
         yield Remark(
@@ -154,7 +193,7 @@ def daemon_overhead(attempt: FailedAttempt) -> Iterator[Remark]:
 
 
 def decimal_node_size(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Point out a node that only looks as large as the request, because its size has a decimal suffix."""
+    """Yield a remark if the node only looks as large as the request, as with a node of 16G and a request of 16Gi."""
     main = attempt.main
     if main.cause.code != CauseCode.INSUFFICIENT_RESOURCE or not (main.too_large and main.needs):
         return
@@ -165,50 +204,68 @@ def decimal_node_size(attempt: FailedAttempt) -> Iterator[Remark]:
 
 
 def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Yield the workload that fragments the resource or requests most of it, or much of it on the only node."""
+    """Yield remarks that name the workload which requests the most of the insufficient resource.
+
+    The workload is named if it holds a large share, or if the free capacity would suffice but is fragmented. Nothing
+    is yielded if an earlier remark already explains the shortage.
+    """
     main = attempt.main
     nodes = attempt.nodes
     cluster = attempt.cluster
-    is_sole_shortage = main.cause.code == CauseCode.INSUFFICIENT_RESOURCE and len(nodes) == len(attempt.eligible_nodes)
-    if not is_sole_shortage or main.too_large or attempt.remarks:
+    all_nodes_are_short = main.cause.code == CauseCode.INSUFFICIENT_RESOURCE and len(nodes) == len(
+        attempt.eligible_nodes
+    )
+    if not all_nodes_are_short or main.too_large or attempt.remarks:
         return
     resource = main.cause.key
-    amounts = _amounts_by_owner(attempt, resource)
-    movable = [_movable_amounts(attempt, node, resource) for node in nodes]
-    if not amounts:
+    requests_by_workload = _movable_requests_by_workload(attempt, resource)
+    if not requests_by_workload:
         return
-    owner, own_amounts = max(amounts.items(), key=lambda pair: sum(pair[1]))
+    consumer = max(requests_by_workload, key=lambda workload: sum(requests_by_workload[workload]))
+    pod_count = len(requests_by_workload[consumer])
+    held = sum(requests_by_workload[consumer])
+    consumer_text = _consumer_text(consumer, pod_count, is_own=consumer == attempt.workload)
+
     rows = [cluster.nodes.row_of[node] for node in nodes]
     column = cluster.resources.names.index(resource)
-    total = sum(cluster.nodes.allocatable[rows, column].tolist())
-    free = (cluster.nodes.allocatable[rows, column] - cluster.usage.requested[rows, column]).clip(0).tolist()
-    consumer = _consumer_text(owner, len(own_amounts), is_own=owner == attempt.workload)
-    if nodes[1:] and own_amounts[1:] and _is_fragmented(main.needs or 0, total, free, movable):
+    allocatable_per_node = cluster.nodes.allocatable[rows, column]
+    total = sum(allocatable_per_node.tolist())
+    free_per_node = (allocatable_per_node - cluster.usage.requested[rows, column]).clip(0).tolist()
+    movable_per_node = [_movable_requests_on_node(attempt, node, resource) for node in nodes]
+    has_several_nodes = len(nodes) > 1
+    min_share = _MIN_SHARE_OF_SEVERAL_NODES if has_several_nodes else _MIN_SHARE_OF_ONE_NODE
+
+    if has_several_nodes and pod_count > 1 and _is_fragmented(main.needs or 0, total, free_per_node, movable_per_node):
+        fragment_count = sum(free > 0 for free in free_per_node)
         yield Remark(
             "Fragmented",
-            f"the {amount_phrase(resource, sum(free))} free in total is fragmented over "
-            f"{plural(sum(map(bool, free)), 'node')}, and a pod must fit on one",
+            f"the {amount_phrase(resource, sum(free_per_node))} free in total is fragmented over "
+            f"{plural(fragment_count, 'node')}, and a pod must fit on one",
         )
-        yield Remark("LargestConsumer", f"{consumer} {amount_phrase(resource, sum(own_amounts))} in total")
-    elif sum(own_amounts) > total * (0.5 if nodes[1:] else _MIN_SHARE_OF_ONE_NODE):
-        is_scalable = own_amounts[1:] and owner.kind in ("Deployment", "StatefulSet")
-        spec = next(record for record in attempt.pods_on(nodes) if attempt.owner_of(record) == owner).pod.spec
-        paths = ["/spec/replicas"] if is_scalable else []
-        paths.append(pointer(*template_path(owner.kind)) + resource_setting(spec, "requests", resource).path)
-        held = sum(own_amounts)
-        share_text = (
-            f"all the {resource}"
-            if held >= total
-            else f"{amount_phrase(resource, held)}, {100 * held // total}% of the total"
-        )
+        yield Remark("LargestConsumer", f"{consumer_text} {amount_phrase(resource, held)} in total")
+    elif held > total * min_share:
+        if held >= total:
+            share_text = f"all the {resource}"
+        else:
+            share_text = f"{amount_phrase(resource, held)}, {100 * held // total}% of the total"
         yield Remark(
             "LargestConsumer",
-            f"{consumer} {share_text} on {'those nodes' if nodes[1:] else nodes[0]}",
-            settings=tuple(Setting(object=named(owner), path=path) for path in paths),
+            f"{consumer_text} {share_text} on {'those nodes' if has_several_nodes else nodes[0]}",
+            settings=tuple(_consumer_settings(attempt, consumer, pod_count)),
         )
+
+
+def _consumer_settings(attempt: FailedAttempt, consumer: WorkloadKey, pod_count: int) -> Iterator[Setting]:
+    """Yield the fields that decide how much of the insufficient resource a workload holds: replicas and request."""
+    if pod_count > 1 and consumer.kind in ("Deployment", "StatefulSet"):
+        yield Setting(object=named(consumer), path="/spec/replicas")
+    replica = next(record for record in attempt.pods_on(attempt.nodes) if attempt.owner_of(record) == consumer)
+    path_in_pod = resource_setting(replica.pod.spec, "requests", attempt.main.cause.key).path
+    yield Setting(object=named(consumer), path=pointer(*template_path(consumer.kind)) + path_in_pod)
 
 
 def _consumer_text(owner: WorkloadKey, pod_count: int, *, is_own: bool) -> str:
+    """Return a subject and verb, such as "its 2 other pods request". `is_own` marks the pending pod's own workload."""
     if owner.kind == "Pod":
         return f"{title(owner)} requests"
     if is_own:
@@ -217,40 +274,51 @@ def _consumer_text(owner: WorkloadKey, pod_count: int, *, is_own: bool) -> str:
 
 
 def disabled_preemption(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Name a lower-priority pod that keeps the resource because of `preemptionPolicy: Never`."""
+    """Yield a remark that names a pod which the pending pod might preempt without `preemptionPolicy: Never`."""
     pod = attempt.decision.pod
     main = attempt.main
     if pod.pod.preemption_policy != "Never" or main.cause.code not in SHORTAGES or main.too_large:
         return
     is_pod_limit = main.cause.code == CauseCode.TOO_MANY_PODS
-    spared = (
+    possible_victims = (
         record
         for record in attempt.pods_on(attempt.nodes)
         if record.priority < pod.priority and is_movable(record) and not record.pod.is_terminating
         if is_pod_limit or record.pod_class.requests.get(main.cause.key)
     )
-    if lowest := min(spared, key=attrgetter("priority", "full_name"), default=None):
+    if lowest := min(possible_victims, key=attrgetter("priority", "full_name"), default=None):
         yield Remark(
             "PreemptionDisabled",
             f"it has preemptionPolicy: Never, so it does not evict the lower-priority pod {lowest.full_name}",
         )
 
 
-def _amounts_by_owner(attempt: FailedAttempt, resource: str) -> dict[WorkloadKey, list[int]]:
+def _movable_requests_by_workload(attempt: FailedAttempt, resource: str) -> dict[WorkloadKey, list[int]]:
+    """Map each workload to the requests of its pods on the rejected nodes, without DaemonSet and static pods."""
     pods = (record for record in attempt.pods_on(attempt.nodes) if record.pod_class.requests.get(resource))
     by_owner = pods_by_owner(filter(is_movable, pods), attempt.cluster)
     return {owner: [record.pod_class.requests[resource] for record in records] for owner, records in by_owner.items()}
 
 
-def _movable_amounts(attempt: FailedAttempt, node: str, resource: str) -> list[int]:
+def _movable_requests_on_node(attempt: FailedAttempt, node: str, resource: str) -> list[int]:
+    """Return the request of each pod on a node, without DaemonSet and static pods."""
     return [record.pod_class.requests.get(resource, 0) for record in attempt.pods_on([node]) if is_movable(record)]
 
 
-def _is_fragmented(request: int, total: int, free: Sequence[int], movable: Sequence[Sequence[int]]) -> bool:
-    """Return whether a node would fit the request without those of its pods that are small enough for another node."""
-    most_free, second_most, *_ = sorted([*free, 0], reverse=True)
-    return sum(free) >= max(request, total * _MIN_FRAGMENTED_SHARE) and any(
-        own_free + sum(amount for amount in amounts if amount <= (second_most if own_free == most_free else most_free))
-        >= request
-        for own_free, amounts in zip(free, movable, strict=True)
-    )
+def _is_fragmented(
+    request: int, total_allocatable: int, free_per_node: Sequence[int], movable_per_node: Sequence[Sequence[int]]
+) -> bool:
+    """Estimate whether moving pods between the nodes would free enough of one node for a request.
+
+    `movable_per_node` has the requests of each node's movable pods. A pod counts as able to leave if it alone fits on
+    the emptiest other node.
+    """
+    if sum(free_per_node) < max(request, total_allocatable * _MIN_FRAGMENTED_SHARE):
+        return False
+    most_free, second_most_free, *_ = sorted([*free_per_node, 0], reverse=True)
+    for free, movable_requests in zip(free_per_node, movable_per_node, strict=True):
+        most_free_elsewhere = second_most_free if free == most_free else most_free
+        freed_by_moves = sum(amount for amount in movable_requests if amount <= most_free_elsewhere)
+        if free + freed_by_moves >= request:
+            return True
+    return False
