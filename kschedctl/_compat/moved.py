@@ -532,6 +532,7 @@ MOVED: Final = {
     "advice.workload_changes:screened_fixes": "advice.workload_changes:one_pod_fixes",
     "causes.steps.step:patch_step": "causes.steps.candidate:patch_candidate",
     "causes.steps.step:pod_patches": "causes.steps.candidate",
+    "causes.volumes.claims:unusable_claim_origin": "causes.volumes.unusable_claims",
     "advice.screen": "advice.pod_search",
     "advice.screen:Screen": "advice.pod_search:PodSearch",
     "advice.screen:pod_screen": "advice.pod_search:prepare_pod_search",

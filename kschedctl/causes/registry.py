@@ -23,7 +23,14 @@ from kschedctl.causes.nodes import cordons, missing_nodes, node_agents, node_sel
 from kschedctl.causes.pods import awaited_pods, daemon_sets, jobs, other_pods, preemptors
 from kschedctl.causes.pools import autoscalers, failed_launches, scale_up
 from kschedctl.causes.resources import default_requests, shortages
-from kschedctl.causes.volumes import claims, planned_nodes, provisioning, refused_claims, shared_claims
+from kschedctl.causes.volumes import (
+    claims,
+    planned_nodes,
+    provisioning,
+    refused_claims,
+    shared_claims,
+    unusable_claims,
+)
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
@@ -77,7 +84,7 @@ DESCRIBERS: Final[Mapping[str, Callable[[Cause, AdmittedPod, ObjectStore], Itera
     CauseCode.UNTOLERATED_TAINT: node_selection.taint_origin,
     CauseCode.HOST_PORT: other_pods.host_port_origin,
     CauseCode.NO_MATCHING_VOLUME: claims.unmatched_claim_origin,
-    CauseCode.PVC_UNUSABLE: claims.unusable_claim_origin,
+    CauseCode.PVC_UNUSABLE: unusable_claims.unusable_claim_origin,
     CauseCode.VOLUME_TOPOLOGY: claims.topology_origin,
 }
 """Each function words the requirement behind one kind of rejection. Only the first origin that it yields counts.

@@ -1,4 +1,8 @@
-"""Find the template that a generated PVC or ResourceClaim comes from."""
+"""Find the object that a user must edit to change a PVC or ResourceClaim.
+
+The scheduler sees PVC data-db-0, but the user wrote the volumeClaimTemplate "data" of StatefulSet db. A fix is first
+expressed as a patch of the claim. `ClaimSource.edits` then moves that patch to the template.
+"""
 
 from __future__ import annotations
 
@@ -21,10 +25,11 @@ class ClaimSource(Struct, frozen=True):
 
     Attributes:
         claim: The object that the scheduler sees.
-        label: Its name in messages.
-        template: The object to patch. None means the claim itself, and an empty reference means the pod.
-        prefix: The JSON pointer to the claim within `template`.
-        note: The consequence of changing it.
+        label: The name of the source in messages, such as "volumeClaimTemplate data".
+        template: The object that holds the claim's template, or None if the claim itself is the source.
+            For an ephemeral volume, this is `_PENDING_POD`.
+        prefix: The JSON Pointer to the claim's template within that object.
+        note: The consequence of changing the template.
         exists: Whether the claim already exists, so that it needs the same change as its template.
     """
 
@@ -36,32 +41,43 @@ class ClaimSource(Struct, frozen=True):
     exists: bool = False
 
     def edits(self, *operations: Operation) -> tuple[Edit, ...]:
-        """Translate operations on the claim into edits of its source."""
+        """Return the edits that apply JSON Patch operations to the claim and to its template, if it has one."""
         claim_patch = ObjectPatch(self.claim, operations)
         if self.template is None:
             return (claim_patch,)
         template_operations = tuple({**operation, "path": self.prefix + operation["path"]} for operation in operations)
-        patch = (
-            PodPatch(template_operations) if self.template == _POD else ObjectPatch(self.template, template_operations)
-        )
-        return patch, claim_patch if self.exists else ControllerEffect(claim_patch)
+        template_patch: Edit
+        if self.template == _PENDING_POD:
+            template_patch = PodPatch(template_operations)
+        else:
+            template_patch = ObjectPatch(self.template, template_operations)
+        if self.exists:
+            return template_patch, claim_patch
+        # A controller will create the claim from the new template, so the claim's patch is only simulated.
+        return template_patch, ControllerEffect(claim_patch)
 
 
-_POD = Reference("Pod", "", "")
+_PENDING_POD = Reference("Pod", "", "")
 
 
 def volume_claim_source(context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim) -> ClaimSource:
-    """Trace a PVC to itself, an ephemeral volume or a volumeClaimTemplate."""
+    """Return where to edit a PVC: in the pod's ephemeral volume, in a volumeClaimTemplate, or in the PVC itself.
+
+    Changing a volumeClaimTemplate means recreating the StatefulSet. For a PVC that already exists, that is only
+    worthwhile if later replicas would have the same problem.
+    """
     claim_reference = Reference("PersistentVolumeClaim", claim.namespace, claim.name)
     if claim_use.ephemeral:
         index = volume_index(context, claim_use)
         template_pointer = pointer("spec", "volumes", index, "ephemeral", "volumeClaimTemplate")
-        return ClaimSource(claim_reference, f"volume {claim_use.volume}", _POD, template_pointer)
-    claim_exists = _exists(claim)
+        return ClaimSource(claim_reference, f"volume {claim_use.volume}", _PENDING_POD, template_pointer)
+    claim_exists = _exists_in_cluster(claim)
     stateful_set = stateful_set_of(context)
-    for template_index, template in enumerate(stateful_set.spec.volume_claim_templates if stateful_set else ()):
-        if stateful_set is not None and claim.name == f"{template.name}-{context.pod.name}":
-            if claim_exists and not _is_repeated(context, stateful_set, template, claim):
+    if stateful_set is None:
+        return ClaimSource(claim_reference, f"PVC {claim.name}")
+    for template_index, template in enumerate(stateful_set.spec.volume_claim_templates):
+        if claim.name == f"{template.name}-{context.pod.name}":
+            if claim_exists and not _template_would_repeat_problem(context, stateful_set, template, claim):
                 break
             note = "an existing StatefulSet must be recreated"
             if claim_exists:
@@ -77,30 +93,30 @@ def volume_claim_source(context: FixContext, claim_use: ClaimUse, claim: Persist
     return ClaimSource(claim_reference, f"PVC {claim.name}")
 
 
-def _is_repeated(
+def _template_would_repeat_problem(
     context: FixContext, stateful_set: StatefulSet, template: PersistentVolumeClaim, claim: PersistentVolumeClaim
 ) -> bool:
-    """Return whether a PVC is unbound, and the template has yet to give another replica one like it."""
-    names = (f"{template.name}-{stateful_set.name}-{ordinal}" for ordinal in desired_ordinals(stateful_set))
-    return (
-        not claim.spec.volume_name
-        and template.spec.resources == claim.spec.resources
-        and template.spec.storage_class_name in (None, claim.spec.storage_class_name)
-        and not all(
-            _exists(context.cluster.objects.find(PersistentVolumeClaim, name, claim.namespace)) for name in names
-        )
-    )
+    """Return whether `claim` is unbound, and another replica has yet to get a PVC of the same size and class."""
+    has_same_size = template.spec.resources == claim.spec.resources
+    has_same_class = template.spec.storage_class_name in (None, claim.spec.storage_class_name)
+    if claim.spec.volume_name or not has_same_size or not has_same_class:
+        return False
+    for ordinal in desired_ordinals(stateful_set):
+        claim_name = f"{template.name}-{stateful_set.name}-{ordinal}"
+        if not _exists_in_cluster(context.cluster.objects.find(PersistentVolumeClaim, claim_name, claim.namespace)):
+            return True
+    return False
 
 
-def _exists(claim: PersistentVolumeClaim | None) -> bool:
-    """Return False also for a PVC that only the simulation has created."""
+def _exists_in_cluster(claim: PersistentVolumeClaim | None) -> bool:
+    """Return whether a PVC is from the real cluster, and not just from a manifest or a simulated controller."""
     if claim is None:
         return False
     return bool(claim.metadata.uid or claim.metadata.creation_timestamp or claim.status.phase == "Bound")
 
 
 def resource_claim_source(context: FixContext, pod_claim: PodResourceClaim, claim: ResourceClaim) -> ClaimSource:
-    """Trace a ResourceClaim to itself or its ResourceClaimTemplate."""
+    """Return where to edit a ResourceClaim: in its ResourceClaimTemplate if the input has that, or else directly."""
     claim_reference = Reference("ResourceClaim", claim.namespace, claim.name)
     template_name = pod_claim.resource_claim_template_name
     if (

@@ -1,4 +1,7 @@
-"""Follow a PVC to the object that decides where its volume is. Comparisons and sentences both start from this."""
+"""Follow a PVC to the object that decides which nodes can reach its volume.
+
+For a bound PVC, the PV decides. For an unbound PVC, the selected-node annotation decides, or else the StorageClass.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +17,9 @@ class ClaimTrace(NamedTuple):
     """What a PVC refers to, in order of precedence.
 
     Attributes:
-        volume: The PV that it names, if that exists.
-        selected_node: The node that a scheduler has chosen for its volume, if any.
-        storage_class: Its StorageClass, if that exists.
+        volume: The PV in the PVC's volumeName, if that PV exists.
+        selected_node: The node on which a scheduler has asked to provision the volume, or "".
+        storage_class: The PVC's StorageClass, if that class exists.
     """
 
     volume: PersistentVolume | None

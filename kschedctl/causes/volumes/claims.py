@@ -1,4 +1,11 @@
-"""PVCs and PVs that tie a pod to some nodes, or that it cannot use."""
+"""Explain which nodes a pod's volumes tie it to.
+
+For "volume node affinity conflict", the explanation may be "PV disk-1 of PVC data is in zone a, which has no node".
+
+An `Origin` names the object and field behind a rejection, with phrases and a hint for the report. The `*_origin`
+functions yield origins, the best explanation first. The `with_*` functions refine an origin by looking at the
+cluster's nodes, and return it unchanged if they do not apply.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +22,10 @@ from kschedctl.causes.naming import alternatives, kubectl_command, requirement_t
 from kschedctl.causes.nodes.node_selection import terms_text
 from kschedctl.causes.volumes.claim_trace import ClaimTrace, trace_claim
 from kschedctl.causes.volumes.static_binding import (
-    missing_default_texts,
-    named_volume_origin,
     retain_command,
     unbound_claim_origin,
 )
-from kschedctl.objects.apps import StatefulSet
+from kschedctl.causes.volumes.unusable_claims import missing_claim_origin
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import NodeSelector
 from kschedctl.objects.phrases import format_names
@@ -37,36 +42,47 @@ _MAX_PV_NAME_LENGTH: Final = 30
 
 
 def unmatched_claim_origin(cause: Cause, _: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
-    """Yield why no existing PV binds a PVC."""
+    """Yield why no existing PV binds a PVC: either no PV matches, or a free PV is on nodes that the pod cannot use."""
     claim = objects.find(PersistentVolumeClaim, cause.name, cause.namespace)
-    if claim and (origin := unbound_claim_origin(claim, objects)):
+    if claim is None:
+        return
+    if origin := unbound_claim_origin(claim, objects):
         yield origin
-    volumes = static_volumes(claim_class_name(claim), objects)[:1] if claim else ()
-    # One of them would match, so it is out of reach.
-    for volume in (volume for volume in volumes if not volume.spec.claim_ref):
-        hint = (
-            f"Create a PV for PVC {cause.name} on a node that the pod can use, "
-            f"unless it needs the data of {volume.name}"
-        )
-        location = _location(volume)
-        remarks = (Remark("UnmatchedVolume", f"the nodeAffinity of the free PV {volume.name} asks for {location}"),)
-        commands = (kubectl_command("describe", "pv", volume.name),)
-        origin = Origin("", named(volume), "spec.nodeAffinity", hint, remarks if location else (), commands=commands)
-        yield _with_new_affinity(origin, volume) if _has_only_empty_terms(volume) else origin
+    volumes = static_volumes(claim_class_name(claim), objects)  # Unbound PVs come first.
+    if volumes and not volumes[0].spec.claim_ref:
+        yield _unreachable_volume_origin(volumes[0], cause.name)
+
+
+def _unreachable_volume_origin(volume: PersistentVolume, claim_name: str) -> Origin:
+    """Return the origin that blames the nodeAffinity of a free PV for leaving a PVC unbound."""
+    location = _location_text(volume)
+    remark = Remark("UnmatchedVolume", f"the nodeAffinity of the free PV {volume.name} asks for {location}")
+    origin = Origin(
+        owner=named(volume),
+        field="spec.nodeAffinity",
+        hint=f"Create a PV for PVC {claim_name} on a node that the pod can use, "
+        f"unless it needs the data of {volume.name}",
+        remarks=(remark,) if location else (),
+        commands=(kubectl_command("describe", "pv", volume.name),),
+    )
+    return _with_affinity_repair_hint(origin, volume) if _has_only_empty_terms(volume) else origin
 
 
 def with_unknown_host(origin: Origin, attempt: FailedAttempt) -> Origin:
-    """Say how to correct a free PV whose nodeAffinity names only nodes that do not exist."""
+    """Add repair advice to an origin that blames a free PV whose nodeAffinity names only nonexistent nodes."""
     if origin.bound_claim or origin.owner is None or origin.field != "spec.nodeAffinity":
         return origin
     volume = attempt.cluster.objects.find(PersistentVolume, origin.owner.name)
-    hosts = _domains(_required(volume), HOSTNAME)
-    exists = any(node.metadata.labels.get(HOSTNAME) in hosts for node in attempt.cluster.nodes.objects)
-    return _with_new_affinity(origin, volume) if volume and hosts and not exists else origin
+    hosts = _allowed_label_values(_required_affinity(volume), HOSTNAME)
+    any_host_exists = any(node.metadata.labels.get(HOSTNAME) in hosts for node in attempt.cluster.nodes.objects)
+    return _with_affinity_repair_hint(origin, volume) if volume and hosts and not any_host_exists else origin
 
 
-def _with_new_affinity(origin: Origin, volume: PersistentVolume) -> Origin:
-    """Only the user knows where the disk is, so the commands do just the safe part."""
+def _with_affinity_repair_hint(origin: Origin, volume: PersistentVolume) -> Origin:
+    """Return the origin with advice to recreate a PV with another nodeAffinity.
+
+    Only the user knows which node has the disk, so the commands stop after retaining and exporting the PV.
+    """
     file = f"pv-{volume.name}.yaml"
     hint = (
         f"If a node has the disk of PV {volume.name}, retain and export the PV as below, put that node's "
@@ -79,31 +95,21 @@ def _with_new_affinity(origin: Origin, volume: PersistentVolume) -> Origin:
 
 def _has_only_empty_terms(volume: PersistentVolume) -> bool:
     """Return whether a PV's nodeAffinity can match no node at all."""
-    required = volume.spec.node_affinity.required if volume.spec.node_affinity else None
+    required = _required_affinity(volume)
     return required is not None and not any(
         term.match_expressions or term.match_fields for term in required.node_selector_terms
     )
 
 
-def unusable_claim_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
-    """Yield the state of a PVC that the scheduler does not accept."""
-    if (claim := objects.find(PersistentVolumeClaim, cause.name, cause.namespace)) is None:
-        yield from _missing_claim(cause)
-        return
-    origins = _deleted_claim(claim) if claim.metadata.deletion_timestamp else _unbound_claim(claim, objects)
-    remarks = tuple(_ignored_template(claim, pod, objects))
-    yield from (replace(origin, remarks=(*origin.remarks, *remarks)) for origin in origins)
-
-
 def topology_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
     """Yield the PV, selected node or StorageClass that ties a PVC to some nodes."""
     if (claim := objects.find(PersistentVolumeClaim, cause.name, cause.namespace)) is None:
-        yield from _missing_claim(cause)
+        yield from missing_claim_origin(cause)
         return
     trace = trace_claim(claim, objects)
     storage_class = trace.storage_class
     if trace.volume:
-        yield _bound_volume(claim, trace.volume, trace, pod.spec, objects)
+        yield _bound_volume_origin(claim, trace.volume, trace, pod.spec, objects)
     elif node := trace.selected_node:
         yield Origin(
             f"the selected node {node} of PVC {claim.name}",
@@ -114,7 +120,8 @@ def topology_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Ite
             is_removable=True,
             demand=f"the selected-node annotation of PVC {claim.name} names {node}",
         )
-    elif storage_class and not storage_class.allowed_topologies:  # the scheduler has chosen a node for another pod
+    elif storage_class and not storage_class.allowed_topologies:
+        # No object restricts the PVC, so the scheduler must have chosen its node while placing another pod.
         yield Origin(
             f"the node of PVC {claim.name}",
             hint=f"Give each workload its own PVC, or put PVC {claim.name} on storage that all their nodes can reach",
@@ -132,109 +139,24 @@ def topology_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Ite
         yield Origin(requirement, named(storage_class), "allowedTopologies", hint, demand=demand)
 
 
-def _missing_claim(cause: Cause) -> Iterator[Origin]:
-    if cause.name:
-        yield Origin(
-            clause=f"it mounts PVC {cause.namespace}/{cause.name}, which was not found",
-            hint=f"Create PVC {cause.name}, or correct claimName. If it exists, add it to the input",
-            commands=(kubectl_command("get", "pvc", namespace=cause.namespace),),
-        )
-
-
-def _deleted_claim(claim: PersistentVolumeClaim) -> Iterator[Origin]:
-    keep = (
-        f"To keep its data, set the reclaim policy of its PV to Retain now. Once PVC {claim.name} is gone, recreate "
-        "it with that PV as volumeName, and remove the PV's spec.claimRef"
-    )
-    yield Origin(
-        clause=f"its PVC {claim.name} is being deleted",
-        hint=keep if claim.spec.volume_name else f"Recreate PVC {claim.name} once it is gone",
-        commands=(retain_command(claim.spec.volume_name),) if claim.spec.volume_name else (),
-    )
-
-
-def _unbound_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterator[Origin]:
-    if origin := unbound_claim_origin(claim, objects):
-        yield replace(origin, owner=named(claim), is_static_binding=True)
-    trace = trace_claim(claim, objects)
-    volume = trace.volume
-    if volume and (origin := named_volume_origin(claim, volume)):
-        yield origin
-    if claim.spec.volume_name and volume is None:
-        yield Origin(
-            clause=f"PVC {claim.name} names PV {claim.spec.volume_name}, which was not found",
-            hint=f"Create PV {claim.spec.volume_name}, or recreate the PVC with the volumeName of an existing PV",
-        )
-    if not claim.spec.volume_name:  # otherwise, the reason says what state it is in
-        yield from _unprovisioned_claim(claim, trace, objects)
-
-
-def _unprovisioned_claim(claim: PersistentVolumeClaim, trace: ClaimTrace, objects: ObjectStore) -> Iterator[Origin]:
-    name = f"PVC {claim.name}"
-    class_name = claim_class_name(claim)
-    if (storage_class := trace.storage_class) is None:
-        problem = (
-            f"names StorageClass {class_name}, which was not found"
-            if class_name
-            else "has no StorageClass and no matching PV"
-        )
-        hint = f"Recreate {name} with the storageClassName of an existing class, or create a PV that matches it"
-        if default := missing_default_texts(claim, objects):
-            problem = f"sets no storageClassName, and {default[0]}"
-            hint = default[1]
-        clause = f"{name} {problem}"
-        yield Origin(
-            "",
-            named(claim),
-            "spec.storageClassName",
-            hint,
-            clause=clause,
-            recurs=default is not None,
-            commands=(kubectl_command("get", "storageclass"),),
-        )
-    elif trace.is_immediate:
-        text = f"StorageClass {class_name} has volumeBindingMode: Immediate, so the pod waits until the PVC is bound"
-        origin = Origin("", named(storage_class), "volumeBindingMode", remarks=(Remark("ImmediateBinding", text),))
-        if not trace.is_provisioned:
-            hint = f"Create a PV that matches {name}, and recreate the class with WaitForFirstConsumer"
-            yield replace(origin, clause=f"{name} is not bound, and its StorageClass creates no volumes", hint=hint)
-        else:
-            yield replace(
-                origin,
-                clause=f"{name} is not bound, because {storage_class.provisioner} has not provisioned its volume",
-                hint=f"Check that {storage_class.provisioner} is running, and read the Events of the PVC",
-                commands=(kubectl_command("describe", "pvc", claim.name, namespace=claim.namespace),),
-            )
-
-
-def _ignored_template(claim: PersistentVolumeClaim, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Remark]:
-    """Say that an unbound PVC keeps its class, if its StatefulSet's template names another."""
-    owner = pod.metadata.controller
-    if owner is None or owner.kind != "StatefulSet" or claim.spec.volume_name:
-        return
-    stateful_set = objects.find(StatefulSet, owner.name, pod.namespace)
-    for template in stateful_set.spec.volume_claim_templates if stateful_set else ():
-        class_name = claim_class_name(template)
-        if claim.name == f"{template.name}-{pod.name}" and class_name not in ("", claim_class_name(claim)):
-            yield Remark(
-                "ReusedClaim",
-                f"the StatefulSet reuses this existing PVC, so storageClassName: {class_name} in its "
-                "volumeClaimTemplates has no effect",
-            )
-
-
-def _bound_volume(
+def _bound_volume_origin(
     claim: PersistentVolumeClaim,
     volume: PersistentVolume,
     trace: ClaimTrace,
     spec: PodSpec,
     objects: ObjectStore,
 ) -> Origin:
-    location = _location(volume)
+    """Return the origin that says where a bound PV is, such as "PV disk-1 of PVC data is in zone a".
+
+    Remarks name the pod's other PVCs in that place, and an Immediate StorageClass if that chose the place.
+    """
+    location = _location_text(volume)
     remarks = []
     immediate_class = ""
-    if others := [name for name in _claims_in(location, spec, claim.namespace, objects) if name != claim.name]:
-        remarks.append(Remark("OtherClaims", f"PVC {' and '.join(others)} {'are' if others[1:] else 'is'} there too"))
+    other_claims = [name for name in _claims_bound_at(location, spec, claim.namespace, objects) if name != claim.name]
+    if other_claims:
+        verb = "are" if len(other_claims) > 1 else "is"
+        remarks.append(Remark("OtherClaims", f"PVC {' and '.join(other_claims)} {verb} there too"))
     if trace.is_provisioned and trace.is_immediate:
         immediate_class = claim_class_name(claim)
         text = (
@@ -242,10 +164,17 @@ def _bound_volume(
             "to their pods"
         )
         remarks.append(Remark("ImmediateBinding", text))
-    hosts = _domains(_required(volume), HOSTNAME)
-    zones = _domains(_required(volume), "/zone")
-    scope = f"in zone {alternatives(zones)}" if zones and not hosts else f"with {location}"
-    place = f"on node {alternatives(hosts)}" if hosts else scope if zones else f"tied to {location}"
+    hosts = _allowed_label_values(_required_affinity(volume), HOSTNAME)
+    zones = _allowed_label_values(_required_affinity(volume), "/zone")
+    # `place` completes "the PV is ...", and `scope` completes "the nodes ...".
+    scope = f"with {location}"
+    if hosts:
+        place = f"on node {alternatives(hosts)}"
+    elif zones:
+        place = f"in zone {alternatives(zones)}"
+        scope = place
+    else:
+        place = f"tied to {location}"
     # The name of a provisioned PV is a long UID that tells the reader nothing.
     subject = "the volume" if len(volume.name) > _MAX_PV_NAME_LENGTH else f"PV {volume.name}"
     return Origin(
@@ -256,74 +185,83 @@ def _bound_volume(
         is_on_one_host=len(hosts) == 1,
         demand=f"{subject} of PVC {claim.name} is {place}",
         scope=scope,
-        bound_claim=" and ".join([claim.name, *others]),
+        bound_claim=" and ".join([claim.name, *other_claims]),
         immediate_class=immediate_class,
     )
 
 
-def _required(volume: PersistentVolume | None) -> NodeSelector | None:
+def _required_affinity(volume: PersistentVolume | None) -> NodeSelector | None:
     return volume.spec.node_affinity.required if volume and volume.spec.node_affinity else None
 
 
 def bound_volume_affinity(cause: Cause, objects: ObjectStore) -> NodeSelector | None:
-    """Return the node affinity of the PV that is bound to the PVC of a reason."""
+    """Return the required node affinity of the PV behind the PVC that a rejection names, or None if there is none."""
     claim = objects.find(PersistentVolumeClaim, cause.name, cause.namespace)
-    return _required(trace_claim(claim, objects).volume) if claim else None
+    return _required_affinity(trace_claim(claim, objects).volume) if claim else None
 
 
-def _domains(required: NodeSelector | None, key_suffix: str) -> list[str]:
-    """Return the values that a node affinity allows for the labels with this suffix."""
+def _allowed_label_values(required: NodeSelector | None, key_suffix: str) -> list[str]:
+    """Return the values that an affinity lists for label keys with a suffix. "/zone" covers CSI drivers' keys too."""
     terms = required.node_selector_terms if required else ()
-    expressions = (
-        expression for term in terms for expression in term.match_expressions if expression.operator == "In"
-    )
-    return sorted(
-        {value for expression in expressions if expression.key.endswith(key_suffix) for value in expression.values}
-    )
+    values = set[str]()
+    for term in terms:
+        for expression in term.match_expressions:
+            if expression.operator == "In" and expression.key.endswith(key_suffix):
+                values.update(expression.values)
+    return sorted(values)
 
 
-def _location(volume: PersistentVolume) -> str:
-    labels = ", ".join(f"zone {value}" for key, value in volume.metadata.labels.items() if key.endswith("/zone"))
-    return terms_text(_required(volume)) or labels
+def _location_text(volume: PersistentVolume) -> str:
+    """Describe where a PV is, by its nodeAffinity or else its zone labels. Return "" if the PV has neither."""
+    zone_labels = ", ".join(f"zone {value}" for key, value in volume.metadata.labels.items() if key.endswith("/zone"))
+    return terms_text(_required_affinity(volume)) or zone_labels
 
 
-def _claims_in(location: str, spec: PodSpec, namespace: str, objects: ObjectStore) -> Iterator[str]:
-    """Yield a pod's PVCs that are bound in one place. The scheduler stops at the first, but each pins the pod."""
+def _claims_bound_at(location: str, spec: PodSpec, namespace: str, objects: ObjectStore) -> Iterator[str]:
+    """Yield the names of the pod's PVCs whose PVs are at `location`, which is a result of `_location_text`.
+
+    The scheduler reports only the first such PVC, but each of them ties the pod to that place.
+    """
     sources = (volume.persistent_volume_claim for volume in spec.volumes)
     for name in dict.fromkeys(source.claim_name for source in sources if source):
         claim = objects.find(PersistentVolumeClaim, name, namespace)
         volume = trace_claim(claim, objects).volume if claim else None
-        if volume and location and _location(volume) == location:
+        if volume and location and _location_text(volume) == location:
             yield name
 
 
 def with_lost_location(origin: Origin, attempt: FailedAttempt) -> Origin:
-    """Say how to do without the node or zone of a bound volume, if it is gone."""
+    """Add recovery advice to the origin of a bound PV, if the PV's node is gone or its zone has no usable node."""
     if not origin.bound_claim:
         return origin
     required = bound_volume_affinity(attempt.main.cause, attempt.cluster.objects)
     if origin.is_on_one_host:
-        return _with_lost_node(origin, _domains(required, HOSTNAME)[0], attempt)
-    zones = _domains(required, "/zone")
-    bystanders = attempt.origins.bystanders
+        return _with_lost_node(origin, _allowed_label_values(required, HOSTNAME)[0], attempt)
+    zones = _allowed_label_values(required, "/zone")
+    bystanders = attempt.origins.bystanders  # These nodes are reserved for other pods.
     nodes = [node for node in attempt.cluster.nodes.objects if node.name not in bystanders]
-    # A node without a zone label may be there.
+    # A node without a zone label may be in the volume's zone.
     if not zones or any(node.metadata.first_label(ZONE_KEYS) in (None, *zones) for node in nodes):
         return origin
     hint = f"If {format_names(zones)} stays down, restore PVC {origin.bound_claim} from a backup in another zone"
-    if (owner := attempt.decision.pod.pod.metadata.controller) and owner.kind == "StatefulSet":
+    owner = attempt.decision.pod.pod.metadata.controller
+    if owner and owner.kind == "StatefulSet":
         hint += (
             f". If another replica has the data, you can instead give up this one's by deleting PVC "
             f"{origin.bound_claim} and then the pod"
         )
-    none = "no node it can use" if bystanders.difference(attempt.main.nodes) else "no node"
-    return replace(origin, hint=hint, alternative=hint, clause=f"{origin.demand}, which has {none}")
+    no_node_text = "no node it can use" if bystanders.difference(attempt.main.nodes) else "no node"
+    return replace(origin, hint=hint, alternative=hint, clause=f"{origin.demand}, which has {no_node_text}")
 
 
 def _with_lost_node(origin: Origin, host: str, attempt: FailedAttempt) -> Origin:
-    """Unless the cluster has rejected the pod too, the question removed the node, and its data can still be copied."""
-    exists = any(node.metadata.labels.get(HOSTNAME) == host for node in attempt.cluster.nodes.objects)
-    if exists:
+    """Add to the origin of a local PV that its node is gone. Return the origin unchanged if the node exists.
+
+    Advice to give up the data is added only if the real scheduler has rejected the pod too. Otherwise, only the
+    simulation removed the node, and the user can still copy the data.
+    """
+    host_exists = any(node.metadata.labels.get(HOSTNAME) == host for node in attempt.cluster.nodes.objects)
+    if host_exists:
         return origin
     if not attempt.was_rejected:
         return replace(origin, clause=f"{origin.demand}, which is gone")

@@ -1,4 +1,7 @@
-"""Advice on the attach limit of a node that only the question adds, and that kubectl therefore cannot show."""
+"""Advise on the attach limit of a node that exists only in the simulation, such as a node of a capacity plan.
+
+The usual advice is to inspect the node with kubectl, which cannot show such a node.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ from kschedctl.objects.node import Node
 
 
 def with_planned_attach_limit(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Advise another type of node, if the attach limit is too low and no existing node is meant."""
+    """Add the hint to choose another instance type, if a low attach limit rejects only nodes that were simulated."""
     if cause.is_decisive or wording_of(facts.main) is not WORDING["LowAttachLimit"]:
         return cause
     if any(facts.loaded.find(Node, name) for name in facts.main.nodes):

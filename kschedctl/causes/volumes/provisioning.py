@@ -1,4 +1,10 @@
-"""Volumes that do not get provisioned: a recorded failure, a lack of capacity, or the order of a release."""
+"""Detect why a pod's volume is not provisioned.
+
+The provisioner may have reported a failure in an Event. The CSI driver may publish too little capacity. Or a release
+may create the PVC too late, as when a Helm pre-install hook mounts a PVC of the chart itself.
+
+Each class words one cause. Each public function returns its cause for a pending pod, or None if it does not apply.
+"""
 
 from __future__ import annotations
 
@@ -54,7 +60,10 @@ class ProvisioningFailed(BlockCause, frozen=True, kw_only=True):
 
 
 def failed_provisioning(facts: PodFacts) -> ProvisioningFailed | None:
-    """Detect a recorded failure. The PV controller also records one whenever no static PV matches."""
+    """Return the cause if a PVC of the pod has a ProvisioningFailed Event.
+
+    The PV controller also records that Event when no static PV matches. That case has a more precise cause.
+    """
     record = next((record for record in facts.records if record.reason == "ProvisioningFailed"), None)
     if record is None or facts.symptom.code == "StaticBinding":
         return None
@@ -62,7 +71,7 @@ def failed_provisioning(facts: PodFacts) -> ProvisioningFailed | None:
 
 
 class ReleaseOrder(BlockCause, frozen=True, kw_only=True):
-    """The release creates a PVC in a `step` that waits for the pod that needs it."""
+    """A release is deadlocked: it creates the PVC `name` in a `step` that waits for the pod which mounts the PVC."""
 
     code: str = "ReleaseOrder"
     field: str = "metadata.annotations"
@@ -92,25 +101,27 @@ class ReleaseOrder(BlockCause, frozen=True, kw_only=True):
             return f"Move {self.name} to this pod's Kustomization, or to one that it depends on"
         if tool.has_waves:
             return f"Give {self.name} this pod's hook phase, and the same or a lower {tool.weights[0]}"
-        hint = (
-            f"Make {self.name} an earlier hook, with the same {next(iter(tool.hooks))} and a lower {tool.weights[0]}"
-        )
-        return hint + ", or run the hook after the install" * (self.step.phase is Phase.MAIN)
+        hook_annotation = next(iter(tool.hooks))
+        hint = f"Make {self.name} an earlier hook, with the same {hook_annotation} and a lower {tool.weights[0]}"
+        if self.step.phase is Phase.MAIN:
+            hint += ", or run the hook after the install"
+        return hint
 
 
 def release_order(facts: PodFacts) -> ReleaseOrder | None:
-    """Detect a PVC that is applied too late."""
+    """Return the cause if the pod lacks a PVC that its release applies only in a step that waits for the pod."""
     if all(reason.cause.code != CauseCode.PVC_UNUSABLE for reason in facts.reasons):
         return None
     needed = {(reason.cause.kind, reason.cause.namespace, reason.cause.name) for reason in facts.reasons}
     for step in facts.later_steps:
-        for obj in (obj for obj in step.objects if (type(obj).__name__, obj.namespace, obj.name) in needed):
-            return ReleaseOrder(owner=named(obj), name=f"PVC {obj.name}", step=step)
+        for obj in step.objects:
+            if (type(obj).__name__, obj.namespace, obj.name) in needed:
+                return ReleaseOrder(owner=named(obj), name=f"PVC {obj.name}", step=step)
     return None
 
 
 class ClaimTooLarge(ComparisonCause, frozen=True, kw_only=True):
-    """A PVC requests more than its driver publishes for any eligible node."""
+    """A PVC requests more than `size`, the largest volume that its driver offers on the pod's nodes."""
 
     code: str = CauseCode.STORAGE_CAPACITY
     field: str = "spec.resources.requests.storage"
@@ -140,7 +151,14 @@ class ClaimTooLarge(ComparisonCause, frozen=True, kw_only=True):
 
 
 class NoCapacityPublished(ComparisonCause, frozen=True, kw_only=True):
-    """A driver publishes no capacity for the eligible nodes, or zero. The scheduler takes both for a full disk."""
+    """A driver publishes no capacity for the eligible nodes, or zero. The scheduler takes both for a full disk.
+
+    Attributes:
+        claim: The name of the PVC.
+        storage_class: The class of the PVC.
+        is_zero: Whether a CSIStorageCapacity covers the pod's nodes, but offers nothing.
+        publishes_any: Whether the class has a CSIStorageCapacity anywhere in the cluster.
+    """
 
     code: str = CauseCode.STORAGE_CAPACITY
     field: str = "spec.storageCapacity"
@@ -154,7 +172,7 @@ class NoCapacityPublished(ComparisonCause, frozen=True, kw_only=True):
         amount = "only zero capacity" if self.is_zero else "no CSIStorageCapacity"
         return (
             f"CSIDriver {self.storage_class.provisioner} publishes {amount} for "
-            f"StorageClass {self.storage_class.name}{' on its nodes' * self.publishes_any}"
+            f"StorageClass {self.storage_class.name}{' on its nodes' if self.publishes_any else ''}"
         )
 
     def details(self) -> Iterator[Remark]:
@@ -184,18 +202,23 @@ class NoCapacityPublished(ComparisonCause, frozen=True, kw_only=True):
         """See `BlockCause.candidates`."""
         if self.owner and not self.publishes_any:
             text = f"Set storageCapacity: false in CSIDriver {self.owner.name}, unless it is meant to publish capacity"
-            price = "The scheduler then ignores the driver's capacity."
-            yield patch_candidate(FixKind.SETTING, text, self.owner, add_op(False, "spec", "storageCapacity"), price)
+            consequence = "The scheduler then ignores the driver's capacity."
+            yield patch_candidate(
+                FixKind.SETTING, text, self.owner, add_op(False, "spec", "storageCapacity"), consequence
+            )
 
 
 def storage_capacity(facts: PodFacts) -> BlockCause | None:
-    """Compare a PVC with what its driver publishes for the eligible nodes."""
+    """Return the cause if all of the pod's nodes lack storage capacity for a PVC.
+
+    The result is `ClaimTooLarge` if a smaller PVC would fit, and otherwise `NoCapacityPublished`.
+    """
     objects = facts.session.cluster.objects
     cause = facts.main.cause
     if cause.code != CauseCode.STORAGE_CAPACITY or not facts.has_one_obstacle:
         return None
     if any(limit.cause.code == CauseCode.VOLUME_TOPOLOGY for limit in facts.narrowing.limits):
-        return None  # the volume's topology has a say too, which only the comparison of both sides shows
+        return None  # A volume's topology also narrows the nodes, so capacity alone would be half the explanation.
     nodes = facts.nodes
     claim = objects.find(PersistentVolumeClaim, cause.name, cause.namespace)
     if claim is None or (storage_class := objects.find(StorageClass, claim_class_name(claim))) is None:
@@ -205,9 +228,11 @@ def storage_capacity(facts: PodFacts) -> BlockCause | None:
         for capacity in objects.all(CsiStorageCapacity).values()
         if capacity.storage_class_name == storage_class.name
     ]
-    by_size = sorted(published, key=lambda capacity: -(volume_limit(capacity) or 0))
-    labels = {label for node in nodes for label in node.metadata.labels.items()}
-    largest = next((capacity for capacity in by_size if _covers(capacity, nodes, labels)), None)
+    largest_first = sorted(published, key=lambda capacity: -(volume_limit(capacity) or 0))
+    all_node_labels = {label for node in nodes for label in node.metadata.labels.items()}
+    largest = next(
+        (capacity for capacity in largest_first if _applies_to_any_node(capacity, nodes, all_node_labels)), None
+    )
     if largest is not None and (limit := volume_limit(largest)):
         return ClaimTooLarge(owner=named(claim), claim=claim, size=format_resource_amount("storage", limit))
     return NoCapacityPublished(
@@ -220,8 +245,14 @@ def storage_capacity(facts: PodFacts) -> BlockCause | None:
     )
 
 
-def _covers(capacity: CsiStorageCapacity, nodes: Sequence[Node], labels: set[tuple[str, str]]) -> bool:
-    if capacity.node_topology is None or not labels.issuperset(capacity.node_topology.match_labels.items()):
+def _applies_to_any_node(
+    capacity: CsiStorageCapacity, nodes: Sequence[Node], all_node_labels: set[tuple[str, str]]
+) -> bool:
+    """Return whether the nodeTopology of a CSIStorageCapacity selects any of the nodes.
+
+    `all_node_labels` is the union of the nodes' labels. It rules out most capacities without a loop over the nodes.
+    """
+    if capacity.node_topology is None or not all_node_labels.issuperset(capacity.node_topology.match_labels.items()):
         return False
     selector = lenient_selector(capacity.node_topology)
     return any(selector.matches(node.metadata.labels) for node in nodes)

@@ -1,4 +1,8 @@
-"""Advice for a CSIStorageCapacity that rules out a PVC. Its driver owns it, and would undo a patch."""
+"""Advise on a CSIStorageCapacity that rules out a PVC.
+
+The CSI driver owns that object and would undo a patch. So if the object offers 10Gi to a PVC of 20Gi, the advice is to
+add storage or restart the provisioner, and never to edit the number.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,11 @@ from kschedctl.scheduler.volumes.claims import claim_class_name, requested_stora
 
 
 def with_capacity_advice(cause: BlockCause, facts: PodFacts, node: str) -> BlockCause:
-    """Fit the advice to the field that differs on the closest `node`."""
+    """Add a hint to a cause about storage capacity. Return any other cause unchanged.
+
+    `node` is the node that comes closest to fitting the pod. The hint depends on which field of a CSIStorageCapacity
+    fails there: the class, the topology or the size. Without such an object, the hint is to have one published.
+    """
     if not isinstance(cause, FilterRejection) or cause.code != CauseCode.STORAGE_CAPACITY or not cause.mismatches:
         return cause
     objects = facts.session.cluster.objects
@@ -25,17 +33,20 @@ def with_capacity_advice(cause: BlockCause, facts: PodFacts, node: str) -> Block
     restart = f"Restart the provisioner of {driver}, so that it publishes"
     hint = f"{restart} the capacity of StorageClass {storage_class.name}. It needs the flag --enable-capacity"
     command = kubectl_command("get", "csistoragecapacities", "-A")
-    for side in (cause.mismatches[0].needs, cause.mismatches[0].has):
-        if side is None or (capacity := side.object) is None or capacity.kind != "CSIStorageCapacity":
+    for compared_field in (cause.mismatches[0].needs, cause.mismatches[0].has):
+        if compared_field is None:
+            continue
+        capacity = compared_field.object
+        if capacity is None or capacity.kind != "CSIStorageCapacity":
             continue
         name = f"CSIStorageCapacity {capacity.namespace}/{capacity.name}"
         command = kubectl_command("describe", "csistoragecapacity", capacity.name, namespace=capacity.namespace)
-        if side.path == "/storageClassName":
+        if compared_field.path == "/storageClassName":
             hint = (
                 f"{restart} the capacity of StorageClass {storage_class.name}. If {name} was written by hand, "
                 f"recreate it with storageClassName: {storage_class.name}"
             )
-        elif side.path.startswith("/nodeTopology"):
+        elif compared_field.path.startswith("/nodeTopology"):
             hint = (
                 f"If {driver} has storage for node {node}, restart its provisioner, so that it publishes that. "
                 f"If {name} was written by hand, recreate it with that node's labels in nodeTopology"

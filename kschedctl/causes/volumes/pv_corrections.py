@@ -1,6 +1,7 @@
-"""Correct the one field in which a free PV differs from a PVC.
+"""Propose correcting the one field that keeps a free, handwritten PV from binding a PVC.
 
-A PV only describes its disk, and Kubernetes does not check that description. So each step opens with its condition.
+A PV only describes its disk, and Kubernetes does not check that description. So each candidate opens with a condition
+for the user to check: "If the disk of PV data really has 200Gi, correct the PV's capacity".
 """
 
 from __future__ import annotations
@@ -27,53 +28,73 @@ _MAX_OVERSIZE: Final = 10
 """How many times larger than its PVC a PV plausibly is."""
 _MAX_GROWTH: Final = 2
 """By what factor a disk is plausibly enlarged for its PVC."""
-_RECREATION: Final = "That recreates the PV with reclaim policy Retain."
+_RECREATION_NOTE: Final = "That recreates the PV with reclaim policy Retain."
 
 
 def pv_corrections(context: FixContext, claim: PersistentVolumeClaim) -> Iterator[CandidateStep]:
-    """Yield the corrections. Those that could harm data need a PVC that selects the PV by label."""
+    """Yield corrections for the first few static PVs of a PVC's class.
+
+    A correction that could harm data is offered only if the PVC selects the PV by label, which shows that the two are
+    meant for each other.
+    """
     objects = context.cluster.objects
     for volume in static_volumes(claim_class_name(claim), objects)[:_MAX_VOLUMES]:
-        fields = [field for _, field in unfit_fields(volume, claim)]
-        if holder := volume.spec.claim_ref:
-            was_bound = holder.uid or volume.status.phase != "Available"
-            is_stale = not was_bound and objects.find(PersistentVolumeClaim, holder.name, holder.namespace) is None
-            if is_stale and claim.spec.selector and not fields:
-                text = (
-                    f"If PV {volume.name} is no longer meant for {holder.namespace}/{holder.name}, clear its claimRef"
-                )
-                note = f"That PVC was not found. PVC {claim.name} then gets any data on the disk."
-                yield _step(volume, text, remove_op("spec", "claimRef"), note)
-        elif not fields:
+        mismatched_fields = [field for _, field in unfit_fields(volume, claim)]
+        if volume.spec.claim_ref:
+            if claim.spec.selector and not mismatched_fields:
+                yield from _clear_stale_reservation(context, volume, claim)
+        elif not mismatched_fields:
             yield from _correct_affinity_key(volume, context.cluster.nodes.objects)
-        elif fields == ["resources.requests.storage"]:
+        elif mismatched_fields == ["resources.requests.storage"]:
             yield from _correct_capacity(volume, claim)
-        elif fields == ["accessModes"] and claim.spec.selector and claim.spec.access_modes == ("ReadWriteOnce",):
+        elif (
+            mismatched_fields == ["accessModes"]
+            and claim.spec.selector
+            and claim.spec.access_modes == ("ReadWriteOnce",)
+        ):
             text = f"If the pods of one node may write to PV {volume.name}, set its accessModes to ReadWriteOnce"
-            yield _step(volume, text, replace_op(["ReadWriteOnce"], "spec", "accessModes"))
-        elif fields == ["volumeMode"] and claim.spec.selector and volume.spec.volume_mode == "Block":
+            yield _patch_volume(volume, text, replace_op(["ReadWriteOnce"], "spec", "accessModes"))
+        elif mismatched_fields == ["volumeMode"] and claim.spec.selector and volume.spec.volume_mode == "Block":
             text = f"If the disk of PV {volume.name} has a file system or may be erased, set volumeMode: Filesystem"
-            note = f"{_RECREATION} A disk without a file system gets formatted."
-            yield _step(volume, text, replace_op("Filesystem", "spec", "volumeMode"), note)
+            note = f"{_RECREATION_NOTE} A disk without a file system gets formatted."
+            yield _patch_volume(volume, text, replace_op("Filesystem", "spec", "volumeMode"), note)
+
+
+def _clear_stale_reservation(
+    context: FixContext, volume: PersistentVolume, claim: PersistentVolumeClaim
+) -> Iterator[CandidateStep]:
+    """Propose clearing a claimRef that reserves a PV for a PVC which does not exist and was never bound to it."""
+    holder = volume.spec.claim_ref
+    assert holder is not None
+    was_bound = holder.uid or volume.status.phase != "Available"
+    if was_bound or context.cluster.objects.find(PersistentVolumeClaim, holder.name, holder.namespace):
+        return
+    text = f"If PV {volume.name} is no longer meant for {holder.namespace}/{holder.name}, clear its claimRef"
+    note = f"That PVC was not found. PVC {claim.name} then gets any data on the disk."
+    yield _patch_volume(volume, text, remove_op("spec", "claimRef"), note)
 
 
 def _correct_capacity(volume: PersistentVolume, claim: PersistentVolumeClaim) -> Iterator[CandidateStep]:
+    """Propose a larger capacity for a PV that is too small, if its unit looks mistyped or the PVC selects the PV."""
     requested = requested_storage(claim)
     path = ("spec", "capacity", "storage")
     note = "Kubernetes does not check the size of the disk."
     if size := _size_in_intended_unit(volume, requested.value()):
         text = f"If the disk of PV {volume.name} really has {size}, correct the PV's capacity"
-        yield _step(volume, text, replace_op(size, *path), note)
+        yield _patch_volume(volume, text, replace_op(size, *path), note)
     elif claim.spec.selector:
         text = (
             f"If the disk of PV {volume.name} has {requested}, or once you have enlarged it, raise the PV's capacity"
         )
-        # A slightly smaller request takes less work.
-        yield _step(volume, text, replace_op(str(requested), *path), note, cost_factor=1.1)
+        # The cost ranks this candidate after shrinking the PVC, which takes less work than enlarging a disk.
+        yield _patch_volume(volume, text, replace_op(str(requested), *path), note, cost_factor=1.1)
 
 
 def is_oversized_for(claim: PersistentVolumeClaim, volume: PersistentVolume) -> bool:
-    """Return whether a PVC asks for several times the size of a free PV that it selects, and that has no unit slip."""
+    """Return whether the PVC's size is the likely mistake, rather than the size of the free PV that it selects.
+
+    That is so if only the size differs, the PVC asks for over twice as much, and no mistyped unit explains the gap.
+    """
     requested_bytes = requested_storage(claim).value()
     return (
         claim.spec.selector is not None
@@ -85,7 +106,11 @@ def is_oversized_for(claim: PersistentVolumeClaim, volume: PersistentVolume) -> 
 
 
 def _size_in_intended_unit(volume: PersistentVolume, requested_bytes: int) -> str:
-    """Return `200Gi` for `200Mi` if that suits the request. `200G` is more likely the true size of a disk."""
+    """Return the capacity that the PV's author probably meant, or "" if the unit does not look mistyped.
+
+    For a request of 150Gi, a PV of `200Mi` gives `200Gi`. The PV must be at least ten times too small: `200G` for a
+    request of 200Gi is more likely the true size of the disk.
+    """
     capacity = volume_capacity(volume)
     number = str(capacity).rstrip(ascii_letters)
     if not number.isdecimal() or capacity.value() * _MAX_OVERSIZE > requested_bytes:
@@ -96,24 +121,27 @@ def _size_in_intended_unit(volume: PersistentVolume, requested_bytes: int) -> st
 
 
 def _correct_affinity_key(volume: PersistentVolume, nodes: Sequence[Node]) -> Iterator[CandidateStep]:
-    """Use the hostname label if a nodeAffinity has hostnames as the values of another one."""
+    """Propose the hostname label as the key of a nodeAffinity expression that matches no node but lists hostnames."""
     required = volume.spec.node_affinity.required if volume.spec.node_affinity else None
     for term_index, term in enumerate(required.node_selector_terms if required else ()):
-        for index, rule in enumerate(term.match_expressions):
-            if rule.operator != "In" or any(node.metadata.labels.get(rule.key) in rule.values for node in nodes):
+        for index, expression in enumerate(term.match_expressions):
+            if expression.operator != "In" or any(
+                node.metadata.labels.get(expression.key) in expression.values for node in nodes
+            ):
                 continue
-            if any(node.metadata.labels.get(HOSTNAME) in rule.values for node in nodes):
+            if any(node.metadata.labels.get(HOSTNAME) in expression.values for node in nodes):
                 text = (
-                    f"If the disk of PV {volume.name} is on node {alternatives(rule.values)}, "
+                    f"If the disk of PV {volume.name} is on node {alternatives(expression.values)}, "
                     f"change the key of its nodeAffinity to {HOSTNAME}"
                 )
                 term_path = ("spec", "nodeAffinity", "required", "nodeSelectorTerms", term_index)
                 operation = replace_op(HOSTNAME, *term_path, "matchExpressions", index, "key")
-                yield _step(volume, text, operation, _RECREATION)
+                yield _patch_volume(volume, text, operation, _RECREATION_NOTE)
 
 
-def _step(
+def _patch_volume(
     volume: PersistentVolume, text: str, operation: Operation, consequence: str = "", cost_factor: float = 0.8
 ) -> CandidateStep:
+    """Return the candidate that applies one JSON Patch operation to a PV."""
     edit = ObjectPatch(Reference("PersistentVolume", "", volume.name), (operation,))
     return CandidateStep(FixKind.CLAIM, text, (edit,), consequence=consequence, cost_factor=cost_factor)

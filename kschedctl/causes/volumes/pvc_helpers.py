@@ -1,4 +1,8 @@
-"""Objects and changes that the PVC fixes share."""
+"""Build the objects and edits that several PVC fixes share.
+
+For example, "Create PVC data with StorageClass gp3" takes its class from `provisioning_classes`, its PVC from
+`new_claim`, and the simulated reaction of the provisioner from `provisioning_effects`.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +36,11 @@ _MAX_CLASSES: Final = 3
 
 
 def provisioning_classes(catalog: StorageCatalog, preferred_class: str = "") -> list[StorageClass]:
-    """List dynamic StorageClasses, preferring WaitForFirstConsumer, then `preferred_class`, then the default."""
+    """Return the best few StorageClasses for a new PVC, among the classes that have a provisioner.
+
+    WaitForFirstConsumer classes come first, because they create the volume where the pod can run. Ties go to
+    `preferred_class`, and then to the default class.
+    """
     storage_classes = [
         storage_class
         for storage_class in catalog.classes.values()
@@ -79,15 +87,19 @@ def delete_claim(claim: PersistentVolumeClaim) -> Delete:
 
 
 def claim_name_patch(context: FixContext, claim_use: ClaimUse, claim: str) -> PodPatch:
-    """Point a volume at another PVC."""
+    """Return the patch that makes one of the pod's volumes mount the PVC named `claim`."""
     index = volume_index(context, claim_use)
     return PodPatch((add_op(claim, "spec", "volumes", index, "persistentVolumeClaim", "claimName"),))
 
 
 def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> CandidateStep:
-    """Create a StorageClass. There is a command only if the PVs of that class show its provisioner."""
-    volumes = (volume.spec for volume in catalog.volumes.values() if volume.spec.storage_class_name == class_name)
-    drivers = {spec.csi.driver for spec in volumes if spec.csi}
+    """Return the candidate that creates a missing StorageClass.
+
+    If the existing PVs of that class share one CSI driver, that driver is the provisioner. Otherwise, the simulation
+    uses a stand-in, and the candidate is manual, which means that no command is printed.
+    """
+    volume_specs = (volume.spec for volume in catalog.volumes.values() if volume.spec.storage_class_name == class_name)
+    drivers = {spec.csi.driver for spec in volume_specs if spec.csi}
     known_driver = drivers.pop() if len(drivers) == 1 else ""
     provisioner = known_driver or next(
         (storage_class.provisioner for storage_class in provisioning_classes(catalog)), "csi.example.com"
@@ -108,16 +120,16 @@ def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> Candi
             cost_factor=0.5,
             consequence="First add the reclaimPolicy and parameters that it had, such as encryption.",
         )
-    provisioner_step = "Install a CSI driver as its provisioner if the cluster has none"
+    provisioner_advice = "Install a CSI driver as its provisioner if the cluster has none"
     if working_classes := provisioning_classes(catalog):
-        provisioner_step = f"Copy the provisioner and parameters of StorageClass {working_classes[0].name}"
+        provisioner_advice = f"Copy the provisioner and parameters of StorageClass {working_classes[0].name}"
     return CandidateStep(
         FixKind.NEW_CLASS,
         f"Create StorageClass {class_name}",
         (ObjectCreation((storage_class,)),),
         is_manual=True,
-        cost_factor=1.1 if working_classes else 0.5,  # a class that exists is known to work
-        consequence=f"{provisioner_step}, and set volumeBindingMode: {WAIT_FOR_FIRST_CONSUMER}.",
+        cost_factor=1.1 if working_classes else 0.5,  # Switching to an existing class should rank first.
+        consequence=f"{provisioner_advice}, and set volumeBindingMode: {WAIT_FOR_FIRST_CONSUMER}.",
     )
 
 

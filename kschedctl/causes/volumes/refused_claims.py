@@ -1,4 +1,9 @@
-"""A PVC that its provisioner refuses, and the existing PV that was probably meant for it."""
+"""Detect a PVC that its provisioner refuses, and find the existing PV that was probably meant for it.
+
+A provisioner creates no volume for a PVC with a selector, and a block storage driver creates no ReadWriteMany file
+system. In a typical case, a PVC selects a handwritten PV that has no class, but the PVC gets the default StorageClass.
+The PV then does not match, and the provisioner creates no other.
+"""
 
 from __future__ import annotations
 
@@ -34,6 +39,7 @@ class ProvisionerRefuses(BlockCause, frozen=True, kw_only=True):
 
     @property
     def _volume_of_other_class(self) -> PersistentVolume | None:
+        """The nearly matching PV, if its StorageClass differs from that of the PVC."""
         volume = self.near_volume
         return volume if volume and volume_class_name(volume) != self.storage_class.name else None
 
@@ -90,13 +96,13 @@ class ProvisionerRefuses(BlockCause, frozen=True, kw_only=True):
 
 
 def refused_claim(facts: PodFacts) -> ProvisionerRefuses | None:
-    """Detect that the unbound PVC for which a pod waits will get no volume."""
+    """Return the cause if the pod waits for an unbound PVC that no PV matches and that its provisioner refuses."""
     claim = _unmatched_claim(facts)
     return provisioner_refusal(claim, facts.session.cluster.objects) if claim else None
 
 
 def with_classless_volume(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Name a PV that would bind the pod's PVC if that had not been given a class, such as the default one."""
+    """Add a remark to a cause if a free PV would bind the pod's PVC, except that only the PVC has a StorageClass."""
     claim = None if isinstance(cause, ProvisionerRefuses) else _unmatched_claim(facts)
     if claim is None or not claim_class_name(claim):
         return cause
@@ -145,13 +151,15 @@ def has_matching_volume(claim: PersistentVolumeClaim, objects: ObjectStore) -> b
 
 
 def _free_volumes(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterator[PersistentVolume]:
+    """Yield the PVs that are open to a PVC: PVs without a claimRef, and unused PVs that are reserved for this PVC."""
     for volume in objects.all(PersistentVolume).values():
         holder = volume.spec.claim_ref
-        is_reserved = holder is not None and (holder.namespace, holder.name) == (claim.namespace, claim.name)
-        if holder is None or (is_reserved and volume.status.phase not in ("Bound", "Released")):
+        is_reserved_for_claim = holder is not None and (holder.namespace, holder.name) == (claim.namespace, claim.name)
+        if holder is None or (is_reserved_for_claim and volume.status.phase not in ("Bound", "Released")):
             yield volume
 
 
 def _difference_count(volume: PersistentVolume, claim: PersistentVolumeClaim) -> int:
+    """Count the fields that keep a PV from binding a PVC. The class does not count if a claimRef reserves the PV."""
     has_other_class = volume.spec.claim_ref is None and volume_class_name(volume) != claim_class_name(claim)
     return len(list(unfit_fields(volume, claim))) + has_other_class

@@ -1,8 +1,13 @@
-"""A PVC that another workload uses too, and so ties to nodes that this pod cannot use."""
+"""Detect a PVC that another workload also mounts, and so ties to nodes that the pending pod cannot use.
+
+For example, a web server on pool=web and a backup Job on pool=batch mount the same local volume. The volume is on the
+web server's node, so the Job can never run. Each manifest looks right when it is read alone.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from kschedctl.causes.base import ComparisonCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin
@@ -16,6 +21,14 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.volumes.unscheduled_claims import pvc_names
 from kschedctl.workloads import WorkloadKey
+
+
+class _OtherUse(NamedTuple):
+    """Another workload's `pod` runs on `node`, and mounts the PVC that the pending pod's `rejection` names."""
+
+    rejection: Cause
+    pod: PodRecord
+    node: str
 
 
 class SharedClaim(ComparisonCause, frozen=True, kw_only=True):
@@ -63,25 +76,30 @@ class SharedClaim(ComparisonCause, frozen=True, kw_only=True):
 
 
 def shared_claim(attempt: FailedAttempt) -> SharedClaim | None:
-    """Detect a pod that would have nodes of its own, if another workload had not tied its PVC to other nodes."""
+    """Return the cause if another workload uses the pod's PVC on a node that the pod is not meant for.
+
+    Return None if the same obstacle, such as a nodeSelector, rules out every node. The PVC is then not to blame.
+    """
     main = attempt.main
     if not main.marks_foreign_nodes or len(main.nodes) == len(attempt.narrowing.all_nodes):
         return None
-    for claim, other_pod, node in _other_users(attempt):
+    for claim_rejection, other_pod, node in _uses_by_other_workloads(attempt):
         if node not in main.nodes:
             continue
         if demand := attempt.origin.demand:
             obstacle = f"{demand}, which rules out {node}"
         else:
             obstacle = attempt.origins.observed.get(main.cause) or f"node {node} has no {main.cause.key}"
-        volume = attempt.origins.by_cause.get(claim, Origin())
+        volume_origin = attempt.origins.by_cause.get(claim_rejection, Origin())
         return SharedClaim(
             code=main.cause.code,
             owner=attempt.origin.owner,
             field=attempt.origin.field or ".".join(map(str, main.field_path)),
-            claim=claim.name,
+            claim=claim_rejection.name,
             user=attempt.owner_of(other_pod),
-            place=f"nodes {volume.scope}" if volume.scope and not volume.is_on_one_host else f"node {node}",
+            place=f"nodes {volume_origin.scope}"
+            if volume_origin.scope and not volume_origin.is_on_one_host
+            else f"node {node}",
             obstacle=obstacle,
             colocation=_colocation_step(attempt, other_pod),
         )
@@ -108,20 +126,19 @@ def _colocation_step(attempt: FailedAttempt, other_pod: PodRecord) -> CandidateS
 
 
 def claim_neighbor(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Name the other workload whose use of a PVC confines the pod to nodes that cannot take it now."""
-    if use := next(_other_users(attempt), None):
-        claim, other_pod, node = use
-        user = attempt.owner_of(other_pod)
-        yield Remark("SharedClaim", f"it shares PVC {claim.name} with {title(user)}, which uses it on {node}")
+    """Yield a remark that names another workload which mounts a PVC that confines the pod to some nodes."""
+    if use := next(_uses_by_other_workloads(attempt), None):
+        user = title(attempt.owner_of(use.pod))
+        yield Remark("SharedClaim", f"it shares PVC {use.rejection.name} with {user}, which uses it on {use.node}")
 
 
-def _other_users(attempt: FailedAttempt) -> Iterator[tuple[Cause, PodRecord, str]]:
-    """Yield the rejection for each PVC that confines the pod, another workload's pod with it, and its node."""
+def _uses_by_other_workloads(attempt: FailedAttempt) -> Iterator[_OtherUse]:
+    """Yield the pods of other workloads that mount a PVC which confines the pending pod to some nodes."""
     for limit in attempt.narrowing.limits:
         if limit.cause.code != CauseCode.VOLUME_TOPOLOGY:
             continue
         for node in attempt.eligible_nodes:
             for record in attempt.pods_on([node]):
-                is_user = record.namespace == limit.cause.namespace and limit.cause.name in pvc_names(record.pod)
-                if is_user and attempt.owner_of(record) != attempt.workload:
-                    yield limit.cause, record, node
+                mounts_claim = record.namespace == limit.cause.namespace and limit.cause.name in pvc_names(record.pod)
+                if mounts_claim and attempt.owner_of(record) != attempt.workload:
+                    yield _OtherUse(limit.cause, record, node)

@@ -1,4 +1,9 @@
-"""Fixes that match an unbound PVC with a PersistentVolume."""
+"""Propose ways to match an unbound PVC with a PV, without changing the PVC's StorageClass.
+
+For a PVC of 20Gi and a free local PV of 10Gi, one candidate lowers the PVC to 10Gi, and another creates a PV of 20Gi.
+A candidate is marked as disruptive if it may give the pod the wrong data. A `risk` of None keeps the usual risk of
+that kind of fix. A `ClaimSource` directs an edit of a generated PVC to its template.
+"""
 
 from __future__ import annotations
 
@@ -45,37 +50,41 @@ _WORDS_FOR_VOLUME: Final = frozenset({"disk", "local", "pv", "vol", "volume"})
 def volume_match_fixes(
     context: FixContext, claim: PersistentVolumeClaim, claim_source: ClaimSource, node_rows: Ints
 ) -> Iterator[CandidateStep]:
-    """Yield fixes that keep the PVC's StorageClass."""
+    """Yield candidates that free or correct an existing PV, adapt the PVC to such a PV, or create a local PV."""
     class_name = claim_class_name(claim)
     class_volumes = [
         volume
         for volume in context.cluster.objects.all(PersistentVolume).values()
         if volume.spec.storage_class_name == class_name
     ]
-    labels = claim.spec.selector.match_labels if claim.spec.selector else {}
-    is_mislabeled = False
+    selector_labels = claim.spec.selector.match_labels if claim.spec.selector else {}
+    has_mislabeled_volume = False
     for volume in class_volumes:
         if _is_released(context, volume):
             yield _clear_claim_ref(volume, claim)
-        missing_labels = {k: v for k, v in labels.items() if volume.metadata.labels.get(k) != v}
+        missing_labels = {
+            key: value for key, value in selector_labels.items() if volume.metadata.labels.get(key) != value
+        }
         if missing_labels and volume.spec.claim_ref is None:
             if is_made_for(context, volume, claim) and not _differs_by_typo(volume, missing_labels):
-                is_mislabeled = True
-                yield _match_labels(volume, missing_labels, claim, claim_source)
+                has_mislabeled_volume = True
+                yield _reconcile_labels(volume, missing_labels, claim, claim_source)
             else:
                 yield _label_volume(volume, missing_labels)
     yield from pv_corrections(context, claim)
-    yield from _match_volume(context, claim, claim_source)
+    yield from _adopt_volume_modes(context, claim, claim_source)
     yield from _shrink_claim(context, claim, claim_source, class_volumes)
     storage_class = context.cluster.objects.find(StorageClass, class_name, "")
     if storage_class is not None and storage_class.provisioner == NO_PROVISIONER:
         # A PVC that selects an existing PV asks for its data, which an empty volume would only pretend to have.
-        has_own_volume = selected_volumes(context, claim) or is_mislabeled
-        risk = Risk.DISRUPTIVE if has_own_volume or _is_shared(context, claim) else None
-        yield from (replace(step, risk=risk) for step in _create_local_volume(context, claim, labels, node_rows))
+        has_own_volume = selected_volumes(context, claim) or has_mislabeled_volume
+        risk = Risk.DISRUPTIVE if has_own_volume or _is_shared_by_replicas(context, claim) else None
+        yield from (
+            replace(step, risk=risk) for step in _create_local_volume(context, claim, selector_labels, node_rows)
+        )
 
 
-def _is_shared(context: FixContext, claim: PersistentVolumeClaim) -> bool:
+def _is_shared_by_replicas(context: FixContext, claim: PersistentVolumeClaim) -> bool:
     """Return whether several replicas rely on reaching a PVC from any node."""
     workload = context.ownership.workload(context.ownership.root_owner(context.pod))
     has_replicas = workload is not None and replica_count(workload) != 1
@@ -95,26 +104,33 @@ def selected_volumes(context: FixContext, claim: PersistentVolumeClaim) -> list[
     ]
 
 
-def _match_volume(context: FixContext, claim: PersistentVolumeClaim, source: ClaimSource) -> Iterator[CandidateStep]:
-    """Give the PVC the mode of an available volume that differs from it in no other way."""
+def _adopt_volume_modes(
+    context: FixContext, claim: PersistentVolumeClaim, source: ClaimSource
+) -> Iterator[CandidateStep]:
+    """Propose giving the PVC the accessModes or volumeMode of a free PV that fails to match in that field."""
     for miss in near_misses(claim, context.cluster.objects, _MAX_VOLUMES):
-        if miss.field in ("accessModes", "volumeMode") and miss.volume.spec.claim_ref is None:
-            value = to_document(miss.volume)["spec"].get(miss.field, "Filesystem")
-            yield CandidateStep(
-                FixKind.CLAIM,
-                f"Set {miss.field}: {value_text(value)} in {source.label}, as PV {miss.volume.name} has",
-                source.edits((replace_op if miss.field == "accessModes" else add_op)(value, "spec", miss.field)),
-                consequence=source.note or "That recreates the unbound PVC, which gets the data of that PV.",
-                # A container cannot mount a raw block device, so its pod would not start.
-                risk=Risk.DISRUPTIVE
-                if value == "Block" or (miss.field == "accessModes" and _is_shared(context, claim))
-                else None,
-                dedup_key=f"mode of {claim.name}",
-            )
+        if miss.field not in ("accessModes", "volumeMode") or miss.volume.spec.claim_ref is not None:
+            continue
+        value = to_document(miss.volume)["spec"].get(miss.field, "Filesystem")
+        if miss.field == "accessModes":
+            operation = replace_op(value, "spec", "accessModes")
+            is_disruptive = _is_shared_by_replicas(context, claim)
+        else:
+            operation = add_op(value, "spec", "volumeMode")
+            # A container cannot mount a raw block device, so its pod would not start.
+            is_disruptive = value == "Block"
+        yield CandidateStep(
+            FixKind.CLAIM,
+            f"Set {miss.field}: {value_text(value)} in {source.label}, as PV {miss.volume.name} has",
+            source.edits(operation),
+            consequence=source.note or "That recreates the unbound PVC, which gets the data of that PV.",
+            risk=Risk.DISRUPTIVE if is_disruptive else None,
+            dedup_key=f"mode of {claim.name}",
+        )
 
 
 def _is_released(context: FixContext, volume: PersistentVolume) -> bool:
-    """Return whether the volume's PVC no longer exists."""
+    """Return whether a PV's claimRef points to a PVC that is gone, or that was recreated with another UID."""
     claim_ref = volume.spec.claim_ref
     if claim_ref is None:
         return False
@@ -123,6 +139,10 @@ def _is_released(context: FixContext, volume: PersistentVolume) -> bool:
 
 
 def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> CandidateStep:
+    """Return the candidate that makes a released PV available again.
+
+    The PV still holds its data, so the candidate is disruptive unless the previous PVC had the name of `claim`.
+    """
     volume_reference = Reference("PersistentVolume", "", volume.name)
     operation = remove_op("spec", "claimRef")
     mark_available_op = add_with_parents(to_document(volume), "Available", "status", "phase")
@@ -141,6 +161,7 @@ def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> 
 
 
 def _label_volume(volume: PersistentVolume, missing_labels: Mapping[str, str]) -> CandidateStep:
+    """Return the candidate that gives a PV the labels which a PVC's selector asks for."""
     edit = ObjectPatch(Reference("PersistentVolume", "", volume.name), add_labels(volume, missing_labels))
     label_pairs = [f"{key}={value}" for key, value in missing_labels.items()]
     fix_text = f"Label PersistentVolume {volume.name} with {' and '.join(label_pairs)}"
@@ -149,45 +170,56 @@ def _label_volume(volume: PersistentVolume, missing_labels: Mapping[str, str]) -
 
 
 def is_made_for(context: FixContext, volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
-    """Return whether a PV alone is named after a PVC, and no other PVC has a claim to it."""
+    """Guess from the names whether a PV was created for a PVC, as PV shop-data-pv was for PVC shop/data.
+
+    The PV must be the only one named after the PVC, and its name may add only the namespace and words such as "pv".
+    No other PVC may have the same name or select the PV.
+    """
     objects = context.cluster.objects
     namesakes = [other for other in objects.all(PersistentVolume).values() if _has_word(other.name, claim.name)]
-    others = (other for other in objects.all(PersistentVolumeClaim).values() if other.full_name != claim.full_name)
-    own_words = set(volume.name.split("-")) - {*claim.name.split("-"), *claim.namespace.split("-")}
-    return (
-        namesakes == [volume]
-        and own_words <= _WORDS_FOR_VOLUME
-        and not any(
-            other.name == claim.name
-            or (other.spec.selector and lenient_selector(other.spec.selector).matches(volume.metadata.labels))
-            for other in others
-        )
+    extra_words = set(volume.name.split("-")) - {*claim.name.split("-"), *claim.namespace.split("-")}
+    if namesakes != [volume] or not extra_words.issubset(_WORDS_FOR_VOLUME):
+        return False
+    for other_claim in objects.all(PersistentVolumeClaim).values():
+        if other_claim.full_name == claim.full_name:
+            continue
+        selector = other_claim.spec.selector
+        if other_claim.name == claim.name or (selector and lenient_selector(selector).matches(volume.metadata.labels)):
+            return False
+    return True
+
+
+def _differs_by_typo(volume: PersistentVolume, wanted_labels: Mapping[str, str]) -> bool:
+    """Return whether a wanted label nearly equals a label of the PV. Relabeling the PV might then copy a typo."""
+    volume_labels = volume.metadata.labels
+    return any(
+        closest_name(key, volume_labels) or is_similar(value, volume_labels.get(key, ""))
+        for key, value in wanted_labels.items()
     )
 
 
-def _differs_by_typo(volume: PersistentVolume, labels: Mapping[str, str]) -> bool:
-    """Return whether a key or a value looks misspelled on one side, which a new label might copy."""
-    own = volume.metadata.labels
-    return any(closest_name(key, own) or is_similar(value, own.get(key, "")) for key, value in labels.items())
-
-
 def _has_word(name: str, word: str) -> bool:
+    """Return whether a hyphenated name contains a whole word: "data-pv" has "data", but "database" does not."""
     return f"-{word}-" in f"-{name}-"
 
 
-def _match_labels(
+def _reconcile_labels(
     volume: PersistentVolume, missing_labels: Mapping[str, str], claim: PersistentVolumeClaim, source: ClaimSource
 ) -> CandidateStep:
-    """Label the PV of a PVC. If the PV's labels agree with its name, correct the selector instead."""
+    """Return the candidate that makes a PVC's selector match the PV that was created for the PVC.
+
+    If the PV's label values appear in its name, the labels are probably right, so the selector changes. Otherwise, or
+    if the selector comes from a template, the PV is relabeled.
+    """
     note = "First check that the data on that PV is meant for this workload."
-    labels = {key: volume.metadata.labels.get(key, "") for key in missing_labels}
-    if source.template or not all(_has_word(volume.name, value) for value in labels.values()):
+    volume_labels = {key: volume.metadata.labels.get(key, "") for key in missing_labels}
+    if source.template or not all(_has_word(volume.name, value) for value in volume_labels.values()):
         return replace(_label_volume(volume, missing_labels), risk=None, consequence=note)
-    pairs = " and ".join(f"{key}={value}" for key, value in labels.items())
+    pairs = " and ".join(f"{key}={value}" for key, value in volume_labels.items())
     return CandidateStep(
         FixKind.CLAIM,
         f"Change the selector of PVC {claim.name} to {pairs}, as PV {volume.name} has",
-        source.edits(*(add_op(value, "spec", "selector", "matchLabels", key) for key, value in labels.items())),
+        source.edits(*(add_op(value, "spec", "selector", "matchLabels", key) for key, value in volume_labels.items())),
         consequence=f"That recreates the unbound PVC. {note}",
     )
 
@@ -198,16 +230,13 @@ def _shrink_claim(
     claim_source: ClaimSource,
     class_volumes: Sequence[PersistentVolume],
 ) -> Iterator[CandidateStep]:
-    """Shrink the PVC to an available volume or to the provisioner's capacity."""
+    """Propose lowering the PVC's request to the next smaller sizes that its class offers.
+
+    The risk normally grows with the cut. But if the PVC selects a much smaller PV by label, the request is the likely
+    mistake, so the cut to that size is only a trade-off.
+    """
     requested_bytes = storage_bytes(claim.spec.resources.requests)
-    class_name = claim_class_name(claim)
-    size_text_by_bytes = {
-        storage_bytes(volume.spec.capacity): str(volume.spec.capacity.get("storage")) for volume in class_volumes
-    }
-    for capacity in context.cluster.objects.all(CsiStorageCapacity).values():
-        for raw_quantity in (capacity.maximum_volume_size, capacity.capacity):
-            if capacity.storage_class_name == class_name and raw_quantity is not None:
-                size_text_by_bytes[storage_bytes({"storage": raw_quantity})] = str(raw_quantity)
+    size_text_by_bytes = _offered_sizes(context, claim_class_name(claim), class_volumes)
     smaller_sizes = sorted((size for size in size_text_by_bytes if 0 < size < requested_bytes), reverse=True)
     selected_sizes = [
         storage_bytes(volume.spec.capacity) for volume in class_volumes if is_oversized_for(claim, volume)
@@ -226,10 +255,25 @@ def _shrink_claim(
         )
 
 
+def _offered_sizes(context: FixContext, class_name: str, class_volumes: Sequence[PersistentVolume]) -> dict[int, str]:
+    """Return the sizes of a class's PVs and CSIStorageCapacities, as a map from bytes to the quantity as written."""
+    size_text_by_bytes = {
+        storage_bytes(volume.spec.capacity): str(volume.spec.capacity.get("storage")) for volume in class_volumes
+    }
+    for capacity in context.cluster.objects.all(CsiStorageCapacity).values():
+        for raw_quantity in (capacity.maximum_volume_size, capacity.capacity):
+            if capacity.storage_class_name == class_name and raw_quantity is not None:
+                size_text_by_bytes[storage_bytes({"storage": raw_quantity})] = str(raw_quantity)
+    return size_text_by_bytes
+
+
 def _create_local_volume(
     context: FixContext, claim: PersistentVolumeClaim, labels: dict[str, str], node_rows: Ints
 ) -> Iterator[CandidateStep]:
-    """Create a local PersistentVolume on one of the closest nodes. Its path is one that no other PVC would get."""
+    """Propose a new local PV that matches the PVC, once for each of the nodes that come closest to fitting the pod.
+
+    The path contains the PVC's namespace and name, so that the fixes for two PVCs never share a directory.
+    """
     path = f"/mnt/local-pvs/{claim.namespace}/{claim.name}"
     volumes = context.cluster.objects.all(PersistentVolume).values()
     is_path_taken = any(volume.spec.local and volume.spec.local.path == path for volume in volumes)

@@ -1,4 +1,8 @@
-"""Fixes for PVCs that are missing, lost, terminating or owned by another pod."""
+"""Propose fixes for a PVC that no node can use, because it is missing, lost, terminating or owned by another pod.
+
+If a pod mounts PVC data, which does not exist, the candidates include "Create PVC data with StorageClass gp3" and
+correcting a typo in claimName. A `ClaimUse` is the pod's volume that refers to the PVC.
+"""
 
 from __future__ import annotations
 
@@ -32,15 +36,27 @@ from kschedctl.workloads.generated_claims import ephemeral_claim
 def missing_claim_fixes(
     context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog
 ) -> Iterator[CandidateStep | CandidateSteps]:
-    """Create a missing PVC, or correct its name."""
+    """Propose waiting for a missing PVC, creating it, or correcting its name. A tuple holds steps that go together."""
     is_from_stateful_set = is_stateful_set_claim(context, claim_use.key.name)
-    if is_from_stateful_set and (template_claim := claim_from_stateful_set(context, claim_use.key.name)) is not None:
-        yield _wait_for_claim(template_claim, "StatefulSet")
-    if not is_from_stateful_set:
+    if is_from_stateful_set:
+        template_claim = claim_from_stateful_set(context, claim_use.key.name)
+        if template_claim is not None:
+            yield _wait_for_claim(template_claim, "StatefulSet")
+        yield from _create_empty_claim(context, claim_use, catalog)
+    else:
         yield from _claim_free_volume(context, claim_use, catalog)
+        yield from _create_empty_claim(context, claim_use, catalog)
+        yield from context.typo_steps(f"volumes/{volume_index(context, claim_use)}/")
+
+
+def _create_empty_claim(
+    context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog
+) -> Iterator[CandidateStep | CandidateSteps]:
+    """Propose creating the missing PVC with each suitable StorageClass, or with a new class if there is none."""
     instruction = "Create"
     consequence = "The volume starts empty, and its size of 1Gi is a guess."
-    if (owner := context.pod.metadata.controller) and owner.kind == "Job":
+    owner = context.pod.metadata.controller
+    if owner and owner.kind == "Job":
         # A backup or a migration would succeed on an empty volume without doing its work.
         instruction = "Only if the Job needs no existing data, create"
         consequence += " If the PVC was deleted on purpose, delete the Job or recreate it without that volume."
@@ -54,29 +70,31 @@ def missing_claim_fixes(
             dedup_key=f"claim {claim.name}",
         )
     if not provisioning_classes(catalog) and "standard" not in catalog.classes:
-        step = create_storage_class_step("standard", catalog)
+        create_class = create_storage_class_step("standard", catalog)
         claim = new_claim(claim_use.key.namespace, claim_use.key.name, "standard", None)
         note = (
             "The volume starts empty, and its size of 1Gi is a guess. If the PVC exists already, export the PVCs, "
             "PVs and StorageClasses instead, and add them with another -c."
         )
-        yield (
-            step,
-            CandidateStep(FixKind.CLAIM, f"Create PVC {claim.name}", (ObjectCreation((claim,)),), consequence=note),
+        create_claim = CandidateStep(
+            FixKind.CLAIM, f"Create PVC {claim.name}", (ObjectCreation((claim,)),), consequence=note
         )
-    if not is_from_stateful_set:
-        yield from context.typo_steps(f"volumes/{volume_index(context, claim_use)}/")
+        yield create_class, create_claim
 
 
 def _claim_free_volume(context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog) -> Iterator[CandidateStep]:
-    """Create a missing PVC for the free PV that is named after it, and that labels can select."""
+    """Propose creating the missing PVC so that it binds the free PV that is named after it.
+
+    The new PVC selects the PV by label, so nothing is proposed unless the PV's labels single it out.
+    """
     claim = new_claim(claim_use.key.namespace, claim_use.key.name, "", None)
     namesakes = (volume for volume in catalog.volumes.values() if claim.name in volume.name)
     volume = next((volume for volume in namesakes if volume.spec.claim_ref is None), None)
     if volume is None or volume.spec.volume_mode == "Block" or not is_made_for(context, volume, claim):
         return
     labels = volume.metadata.labels
-    if not labels or sum(labels.items() <= other.metadata.labels.items() for other in catalog.volumes.values()) > 1:
+    selected_count = sum(labels.items() <= other.metadata.labels.items() for other in catalog.volumes.values())
+    if not labels or selected_count > 1:
         return
     spec = PersistentVolumeClaimSpec(
         access_modes=volume.spec.access_modes,
@@ -97,8 +115,8 @@ def _claim_free_volume(context: FixContext, claim_use: ClaimUse, catalog: Storag
 def missing_ephemeral_fixes(
     context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog
 ) -> Iterator[CandidateStep]:
-    """Wait for an ephemeral volume's PVC, or change its StorageClass."""
-    if (claim := _claim_from_template(context, claim_use)) is None:
+    """Propose waiting for the missing PVC of an ephemeral volume, or giving the volume another StorageClass."""
+    if (claim := _ephemeral_volume_claim(context, claim_use)) is None:
         return
     yield _wait_for_claim(claim, "ephemeral volume")
     index = volume_index(context, claim_use)
@@ -113,6 +131,7 @@ def missing_ephemeral_fixes(
 
 
 def _wait_for_claim(claim: PersistentVolumeClaim, controller_name: str) -> CandidateStep:
+    """Return the candidate to wait until a controller creates a PVC. Its edit simulates that creation."""
     note = f"The {controller_name} controller creates it."
     dedup_key = f"claim {claim.name}"
     return CandidateStep(
@@ -120,7 +139,8 @@ def _wait_for_claim(claim: PersistentVolumeClaim, controller_name: str) -> Candi
     )
 
 
-def _claim_from_template(context: FixContext, claim_use: ClaimUse) -> PersistentVolumeClaim | None:
+def _ephemeral_volume_claim(context: FixContext, claim_use: ClaimUse) -> PersistentVolumeClaim | None:
+    """Return the PVC that Kubernetes would create for an ephemeral volume, or None if its template is invalid."""
     ephemeral_source = context.pod.spec.volumes[volume_index(context, claim_use)].ephemeral
     assert ephemeral_source is not None
     try:
@@ -132,8 +152,8 @@ def _claim_from_template(context: FixContext, claim_use: ClaimUse) -> Persistent
 def delete_conflicting_claim(
     context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim, reason: str
 ) -> Iterator[CandidateStep]:
-    """Delete a PVC whose name conflicts with the pod's ephemeral volume."""
-    replacement_claim = _claim_from_template(context, claim_use)
+    """Propose deleting a PVC that has the name which the pod's ephemeral volume needs. `reason` names its owner."""
+    replacement_claim = _ephemeral_volume_claim(context, claim_use)
     if replacement_claim is not None:
         yield CandidateStep(
             FixKind.CLAIM,
@@ -150,7 +170,11 @@ def delete_conflicting_claim(
 def recreate_claim(
     claim_use: ClaimUse, claim: PersistentVolumeClaim, catalog: StorageCatalog, reason: str
 ) -> Iterator[CandidateStep]:
-    """Recreate an unusable PVC under the same name."""
+    """Propose replacing an unusable PVC with an empty one of the same name, once for each suitable StorageClass.
+
+    `reason` says why the PVC is unusable. The PVC of an ephemeral volume keeps its class and only needs to be deleted,
+    because a controller recreates it from the pod's template.
+    """
     for storage_class in provisioning_classes(catalog, claim_class_name(claim)):
         if claim_use.ephemeral and storage_class.name != claim_class_name(claim):
             continue
@@ -159,7 +183,7 @@ def recreate_claim(
             FixKind.CLAIM,
             f"Recreate PVC {claim.name} with StorageClass {storage_class.name}",
             (ObjectReplacement(replacement_claim),),
-            explicit_changes=(delete_claim(claim),) if claim_use.ephemeral else (),  # its controller recreates it
+            explicit_changes=(delete_claim(claim),) if claim_use.ephemeral else (),
             consequence=f"{reason}, and the new volume starts empty",
             risk=Risk.DISRUPTIVE,
             dedup_key=f"claim {claim.name}",

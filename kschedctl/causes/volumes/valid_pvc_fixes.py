@@ -1,4 +1,8 @@
-"""Fixes for valid PVCs that cannot be bound or reached."""
+"""Propose fixes for an intact PVC that gets no volume, or whose volume the pod's nodes cannot reach.
+
+An unbound PVC holds no data, so it can be changed, as in "Use StorageClass gp3 for PVC data". A bound PVC cannot move,
+so its only fixes give up the data and start with an empty volume.
+"""
 
 from __future__ import annotations
 
@@ -47,44 +51,80 @@ _CLASS_NOTE: Final = "That recreates the unbound PVC on different storage."
 def valid_claim_fixes(
     context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim, node_rows: Ints, catalog: StorageCatalog
 ) -> Iterator[CandidateStep]:
-    """Change a PVC's class or size, provide a volume for it, or replace it."""
+    """Yield the candidates for one PVC of the pod. A bound PVC gets none if it could only be changed in a template."""
     claim_source = volume_claim_source(context, claim_use, claim)
     if not claim.spec.volume_name:
-        class_name = claim_class_name(claim)
-        is_static = bool(static_volumes(class_name, context.cluster.objects))  # such PVs need no StorageClass object
-        if not is_static and (corrected_name := closest_value(class_name, catalog.classes)):
-            yield replace(_change_class(claim, claim_source, catalog.classes[corrected_name]), kind=FixKind.TYPO)
-        elif class_name and class_name not in catalog.classes and not is_static:
-            yield create_storage_class_step(class_name, catalog)
+        yield from _missing_class_fixes(context, claim, claim_source, catalog)
         yield from volume_match_fixes(context, claim, claim_source, node_rows)
-        # A provisioner refuses a PVC that has a selector.
-        selected = (catalog.classes.get(volume_class_name(volume)) for volume in selected_volumes(context, claim))
-        for storage_class in filter(None, selected) if claim.spec.selector else provisioning_classes(catalog):
-            if storage_class.name != class_name and not _lacks_driver(context, storage_class, node_rows):
+        for storage_class in _classes_to_try(context, claim, catalog):
+            if storage_class.name != claim_class_name(claim) and not _lacks_driver(context, storage_class, node_rows):
                 yield _change_class(claim, claim_source, storage_class)
-    elif claim_source.template is None and not is_stateful_set_claim(context, claim.name):
+    elif claim_source.template is None:
+        yield from _replace_bound_claim(context, claim_use, claim, catalog)
+
+
+def _missing_class_fixes(
+    context: FixContext, claim: PersistentVolumeClaim, claim_source: ClaimSource, catalog: StorageCatalog
+) -> Iterator[CandidateStep]:
+    """If a PVC names a StorageClass that does not exist, propose a similarly named class, or else creating it."""
+    class_name = claim_class_name(claim)
+    if static_volumes(class_name, context.cluster.objects):
+        return  # Handwritten PVs bind by the name of the class, and need no StorageClass object.
+    if corrected_name := closest_value(class_name, catalog.classes):
+        yield replace(_change_class(claim, claim_source, catalog.classes[corrected_name]), kind=FixKind.TYPO)
+    elif class_name and class_name not in catalog.classes:
+        yield create_storage_class_step(class_name, catalog)
+
+
+def _classes_to_try(context: FixContext, claim: PersistentVolumeClaim, catalog: StorageCatalog) -> list[StorageClass]:
+    """Return the StorageClasses in which an unbound PVC could get a volume."""
+    if not claim.spec.selector:
+        return provisioning_classes(catalog)
+    # A provisioner refuses a PVC that has a selector, so only the classes of the selected PVs can help.
+    class_names = [volume_class_name(volume) for volume in selected_volumes(context, claim)]
+    return [catalog.classes[name] for name in class_names if name in catalog.classes]
+
+
+def _replace_bound_claim(
+    context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim, catalog: StorageCatalog
+) -> Iterator[CandidateStep]:
+    """Propose giving the pod an empty volume in place of its bound PVC.
+
+    Most pods can mount a new PVC, which leaves the old one in place. A StatefulSet dictates the name of its PVC, so
+    that PVC must be deleted, which is proposed only if no other pod uses it.
+    """
+    if not is_stateful_set_claim(context, claim.name):
         for storage_class in provisioning_classes(catalog):
             empty_claim = new_claim(claim.namespace, f"{claim.name}-new", storage_class.name, claim)
             fix_text = f"Replace PVC {claim.name} with an empty one of StorageClass {storage_class.name}"
             edits = ObjectCreation((empty_claim,)), claim_name_patch(context, claim_use, empty_claim.name)
             yield CandidateStep(FixKind.NEW_CLAIM, fix_text, edits, loss=StepLoss.DATA)
-    elif claim_source.template is None and not _is_used_by_other_pods(context, claim_use):
+    elif not _is_used_by_other_pods(context, claim_use):
         step = delete_claim_and_data(context, claim)
         own_class = catalog.classes.get(claim_class_name(claim))
-        yield step if own_class is None else _after_waiting_class(step, own_class)
+        yield step if own_class is None else _with_delayed_binding(step, own_class)
 
 
 def _lacks_driver(context: FixContext, storage_class: StorageClass, node_rows: Ints) -> bool:
-    """Return whether a class's CSI driver is registered on other nodes only. The scheduler does not check that."""
+    """Return whether a class's CSI driver is registered on some nodes, but on none of `node_rows`.
+
+    The scheduler does not check this, so such a class would pass the simulation although its volume cannot be mounted.
+    """
     csi_nodes = context.cluster.objects.all(CsiNode).values()
-    hosts = {
+    nodes_with_driver = {
         node.name for node in csi_nodes for driver in node.spec.drivers if driver.name == storage_class.provisioner
     }
-    return bool(hosts) and hosts.isdisjoint(context.cluster.nodes.names[row] for row in node_rows.tolist())
+    return bool(nodes_with_driver) and nodes_with_driver.isdisjoint(
+        context.cluster.nodes.names[row] for row in node_rows.tolist()
+    )
 
 
-def _after_waiting_class(step: CandidateStep, storage_class: StorageClass) -> CandidateStep:
-    """Recreate an Immediate StorageClass first, or the new volume may be as far from the pod as the old one."""
+def _with_delayed_binding(step: CandidateStep, storage_class: StorageClass) -> CandidateStep:
+    """Extend a step that recreates a PVC, so that it first switches an Immediate class to WaitForFirstConsumer.
+
+    Otherwise, the new volume might again be provisioned where the pod cannot run. For any other class, return the step
+    unchanged.
+    """
     if storage_class.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER or storage_class.provisioner == NO_PROVISIONER:
         return step
     target = Reference("StorageClass", "", storage_class.name)
@@ -106,6 +146,7 @@ def _is_used_by_other_pods(context: FixContext, claim_use: ClaimUse) -> bool:
 def _change_class(
     claim: PersistentVolumeClaim, claim_source: ClaimSource, storage_class: StorageClass
 ) -> CandidateStep:
+    """Return the candidate that gives an unbound PVC, or its template, another StorageClass."""
     operation = add_with_parents(to_document(claim), storage_class.name, "spec", "storageClassName")
     return CandidateStep(
         FixKind.STORAGE_CLASS,
@@ -117,7 +158,7 @@ def _change_class(
 
 
 def delete_claim_and_data(context: FixContext, claim: PersistentVolumeClaim) -> CandidateStep:
-    """Delete a bound PVC and its pending pod, so that the StatefulSet recreates both."""
+    """Return the candidate that deletes a bound PVC and its pending pod, so that the StatefulSet recreates both."""
     pod = Reference("Pod", claim.namespace, context.pod.name)
     recreated_claim = claim_from_stateful_set(context, claim.name) or replace(
         claim,

@@ -1,0 +1,146 @@
+"""Explain a PVC that keeps its pod off every node, because the PVC is missing, terminating or unbound.
+
+An example is "PVC data names StorageClass fast, which was not found". Each explanation is an `Origin`, in which
+`clause` is that text, `owner` and `field` locate the faulty setting, and `hint` says what to do.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.causes.base import Remark, named
+from kschedctl.causes.facts import Origin
+from kschedctl.causes.naming import kubectl_command
+from kschedctl.causes.volumes.claim_trace import ClaimTrace, trace_claim
+from kschedctl.causes.volumes.static_binding import (
+    missing_default_texts,
+    named_volume_origin,
+    retain_command,
+    unbound_claim_origin,
+)
+from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.framework.rejection_cause import Cause
+from kschedctl.scheduler.volumes.claims import claim_class_name
+
+
+def unusable_claim_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
+    """Yield explanations for the PVC that the scheduler's rejection names, the best one first."""
+    if (claim := objects.find(PersistentVolumeClaim, cause.name, cause.namespace)) is None:
+        yield from missing_claim_origin(cause)
+        return
+    origins = (
+        _terminating_claim_origin(claim)
+        if claim.metadata.deletion_timestamp
+        else _unbound_claim_origins(claim, objects)
+    )
+    remarks = tuple(_ignored_template_remarks(claim, pod, objects))
+    yield from (replace(origin, remarks=(*origin.remarks, *remarks)) for origin in origins)
+
+
+def missing_claim_origin(cause: Cause) -> Iterator[Origin]:
+    """Yield the explanation that a PVC was not found, unless the rejection names no PVC."""
+    if cause.name:
+        yield Origin(
+            clause=f"it mounts PVC {cause.namespace}/{cause.name}, which was not found",
+            hint=f"Create PVC {cause.name}, or correct claimName. If it exists, add it to the input",
+            commands=(kubectl_command("get", "pvc", namespace=cause.namespace),),
+        )
+
+
+def _terminating_claim_origin(claim: PersistentVolumeClaim) -> Iterator[Origin]:
+    """Yield the explanation that a PVC is being deleted, with advice that saves the data if the PVC has a PV."""
+    keep_data_hint = (
+        f"To keep its data, set the reclaim policy of its PV to Retain now. Once PVC {claim.name} is gone, recreate "
+        "it with that PV as volumeName, and remove the PV's spec.claimRef"
+    )
+    yield Origin(
+        clause=f"its PVC {claim.name} is being deleted",
+        hint=keep_data_hint if claim.spec.volume_name else f"Recreate PVC {claim.name} once it is gone",
+        commands=(retain_command(claim.spec.volume_name),) if claim.spec.volume_name else (),
+    )
+
+
+def _unbound_claim_origins(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterator[Origin]:
+    """Yield why a PVC is unbound: no static PV matches, its volumeName is unusable, or its class gives it no PV."""
+    if origin := unbound_claim_origin(claim, objects):
+        yield replace(origin, owner=named(claim), is_static_binding=True)
+    trace = trace_claim(claim, objects)
+    volume = trace.volume
+    if volume and (origin := named_volume_origin(claim, volume)):
+        yield origin
+    if claim.spec.volume_name and volume is None:
+        yield Origin(
+            clause=f"PVC {claim.name} names PV {claim.spec.volume_name}, which was not found",
+            hint=f"Create PV {claim.spec.volume_name}, or recreate the PVC with the volumeName of an existing PV",
+        )
+    if not claim.spec.volume_name:  # No volume is provisioned for a PVC that names its PV.
+        yield from _storage_class_origin(claim, trace, objects)
+
+
+def _storage_class_origin(claim: PersistentVolumeClaim, trace: ClaimTrace, objects: ObjectStore) -> Iterator[Origin]:
+    """Yield why an unbound PVC gets no volume from its StorageClass: the class is missing, or has not delivered.
+
+    Yield nothing for a WaitForFirstConsumer class, whose PVCs are meant to be unbound until their pod has a node.
+    """
+    subject = f"PVC {claim.name}"
+    class_name = claim_class_name(claim)
+    if (storage_class := trace.storage_class) is None:
+        problem = (
+            f"names StorageClass {class_name}, which was not found"
+            if class_name
+            else "has no StorageClass and no matching PV"
+        )
+        hint = f"Recreate {subject} with the storageClassName of an existing class, or create a PV that matches it"
+        if missing_default := missing_default_texts(claim, objects):
+            problem = f"sets no storageClassName, and {missing_default.clause}"
+            hint = missing_default.hint
+        clause = f"{subject} {problem}"
+        yield Origin(
+            owner=named(claim),
+            field="spec.storageClassName",
+            hint=hint,
+            clause=clause,
+            recurs=missing_default is not None,
+            commands=(kubectl_command("get", "storageclass"),),
+        )
+    elif trace.is_immediate:
+        text = f"StorageClass {class_name} has volumeBindingMode: Immediate, so the pod waits until the PVC is bound"
+        origin = Origin(
+            owner=named(storage_class), field="volumeBindingMode", remarks=(Remark("ImmediateBinding", text),)
+        )
+        if not trace.is_provisioned:
+            hint = f"Create a PV that matches {subject}, and recreate the class with WaitForFirstConsumer"
+            yield replace(origin, clause=f"{subject} is not bound, and its StorageClass creates no volumes", hint=hint)
+        else:
+            yield replace(
+                origin,
+                clause=f"{subject} is not bound, because {storage_class.provisioner} has not provisioned its volume",
+                hint=f"Check that {storage_class.provisioner} is running, and read the Events of the PVC",
+                commands=(kubectl_command("describe", "pvc", claim.name, namespace=claim.namespace),),
+            )
+
+
+def _ignored_template_remarks(
+    claim: PersistentVolumeClaim, pod: AdmittedPod, objects: ObjectStore
+) -> Iterator[Remark]:
+    """Yield a remark if a volumeClaimTemplate names another StorageClass than the unbound PVC that came from it.
+
+    A user who has corrected the template may not expect the StatefulSet to reuse the old PVC.
+    """
+    owner = pod.metadata.controller
+    if owner is None or owner.kind != "StatefulSet" or claim.spec.volume_name:
+        return
+    stateful_set = objects.find(StatefulSet, owner.name, pod.namespace)
+    for template in stateful_set.spec.volume_claim_templates if stateful_set else ():
+        class_name = claim_class_name(template)
+        if claim.name == f"{template.name}-{pod.name}" and class_name not in ("", claim_class_name(claim)):
+            yield Remark(
+                "ReusedClaim",
+                f"the StatefulSet reuses this existing PVC, so storageClassName: {class_name} in its "
+                "volumeClaimTemplates has no effect",
+            )
