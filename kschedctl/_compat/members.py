@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl._compat.runners import Created
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.control import AdmissionControl
 from kschedctl.apiserver.pod_requests import PodAdmission
@@ -156,7 +156,7 @@ def patched(self: JsonPatch, document: Any, *, is_complete: bool) -> Any:
 def mutate_and_admit(
     self: PodMutator,
     pod: Pod,
-    admission: AdmissionChain,
+    admission: ExistingPodAdmission,
     store: ObjectStore,
     profiles: Collection[str],
     *,

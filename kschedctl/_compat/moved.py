@@ -27,7 +27,7 @@ MOVED_PACKAGES: Final = {
 """Packages that moved as a whole. Their old paths do not warn. `MOVED` lists their modules by the new path."""
 
 MOVED: Final = {
-    "admission:Admission": "admission.chain:AdmissionChain",
+    "admission:Admission": "admission.existing_pods:ExistingPodAdmission",
     "admission:AdmissionContext": "admission.context",
     "admission:AdmissionGates": "admission.feature_gates",
     "admission:AdmittedPod": "admission.admitted_pod",
@@ -35,6 +35,8 @@ MOVED: Final = {
     "admission:Invalid": "admission.rejection:AdmissionRejection",
     "admission:default_namespace": "admission.defaults",
     "admission:default_node": "admission.defaults",
+    "admission.chain": "admission.existing_pods",
+    "admission.chain:AdmissionChain": "admission.existing_pods:ExistingPodAdmission",
     "api": "operations.cluster",
     "api:scheduler_of": "operations.scheduler",
     "asking": "operations.pod_selection",
@@ -726,6 +728,7 @@ MOVED: Final = {
     "objects.sidecar_injectors": "products.sidecar_injectors",
     "sources.podless_kinds": "products.podless_kinds",
     "operations.heads": "_compat.caveats",
+    "findings.finding:CheckResult": "findings.finding:CheckDefinition",
     "findings.start_failures": "products.start_failures",
     "operations.heads:adds_nodes": "findings.subjects",
     "operations.simulate:caveats_of_run": "_compat.caveats",

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 OLD_MEMBERS: Final = {
-    "admission.chain": {"AdmissionChain.admit_candidate": "validation:admit_candidate"},
+    "admission.existing_pods": {"ExistingPodAdmission.admit_candidate": "validation:admit_candidate"},
     "autoscaling.settings": {"AutoscalingSettings.has_failed": "is_in_failed_domain"},
     "objects.quantity": {"Quantity.big": "is_big_decimal", "Quantity.saturated": "saturated_value"},
     "objects.upstream_bug": {"UpstreamBug.mended": "fixed_in", "UpstreamBug.text": "description"},

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod, MutationNote
-from kschedctl.admission.chain import AdmissionChain, without_per_replica_fields
+from kschedctl.admission.existing_pods import ExistingPodAdmission, without_per_replica_fields
 from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
 from kschedctl.apiserver.control import AdmissionControl
 from kschedctl.apiserver.plugins.pod_validation import metadata_key, name_problems, spec_key
@@ -105,9 +105,9 @@ class _Answer(NamedTuple):
 class PodAdmission:
     """Admits new pods in one state of a cluster, and reuses the answers for the pods of one template."""
 
-    def __init__(self, control: AdmissionControl, chain: AdmissionChain) -> None:
+    def __init__(self, control: AdmissionControl, chain: ExistingPodAdmission) -> None:
         self._control = control
-        self._chain = chain
+        self._existing_admission = chain
         self._inputs = control.state.inputs
         self._answers: dict[Hashable, _Answer] = {}
         self._object_responses: dict[WorkloadKey, AdmissionResponse] = {}
@@ -117,10 +117,10 @@ class PodAdmission:
         self._has_dry_runs = bool(self._inputs.release.dry_run or self._inputs.ask_server)
 
     @classmethod
-    def of(cls, control: AdmissionControl, chain: AdmissionChain) -> PodAdmission:
+    def of(cls, control: AdmissionControl, chain: ExistingPodAdmission) -> PodAdmission:
         """Return the instance that sessions with the same control and chain share."""
         latest = control.state.cached(_latest)
-        if not latest or latest[0]._chain is not chain:
+        if not latest or latest[0]._existing_admission is not chain:
             latest[:] = [cls(control, chain)]
         return latest[0]
 
@@ -164,7 +164,9 @@ class PodAdmission:
                 self._answers[key] = answer
         elif pin is not None and answer.spec.affinity is not None and pod.spec.affinity is not None:
             affinity = replace(answer.spec.affinity, node_affinity=pod.spec.affinity.node_affinity)
-            answer = answer._replace(spec=self._chain.shared_spec(replace(answer.spec, affinity=affinity)))
+            answer = answer._replace(
+                spec=self._existing_admission.shared_spec(replace(answer.spec, affinity=affinity))
+            )
         return answer
 
     def _ask(self, request: AdmissionRequest) -> _Answer:
@@ -173,7 +175,7 @@ class PodAdmission:
         reasons = response.reasons if isinstance(response, Refused) else ()
         labels = None if pod.metadata is request.pod.metadata else pod.metadata.labels
         is_invalid = any(reason.is_invalid for reason in reasons)
-        spec = pod.spec if is_invalid else self._chain.shared_spec(pod.spec)
+        spec = pod.spec if is_invalid else self._existing_admission.shared_spec(pod.spec)
         return _Answer(
             request.controller,
             request.owners,
@@ -214,7 +216,7 @@ class PodAdmission:
                 yield AdmissionRequest.write(obj, sender=creator, owners=own_owners, controller=controller)
 
 
-def admit_in_context(chain: AdmissionChain, pod: Pod) -> AdmittedPod | AdmissionRejection:
+def admit_in_context(chain: ExistingPodAdmission, pod: Pod) -> AdmittedPod | AdmissionRejection:
     """Admit one pod to a cluster of which only the classes and LimitRanges are known."""
     context = chain.context
     limit_ranges = (limit_range for group in context.limit_ranges.values() for limit_range in group)

@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.conformance.golden_format import GoldenResult
 from kschedctl.objects.pod import PodStatus
 from kschedctl.reports.explain.events import NOTE_LIMIT, truncate_note
@@ -131,7 +131,7 @@ def _final_pod_state(scheduler_run: SchedulerRun, pod_key: str) -> GoldenResult:
     return {name: value for name, value in state_fields.items() if value}
 
 
-def _timeline_entry(raw_entry: Mapping[str, Any], admission: AdmissionChain) -> TimedChange:
+def _timeline_entry(raw_entry: Mapping[str, Any], admission: ExistingPodAdmission) -> TimedChange:
     return TimedChange(raw_entry["at"], lambda api: apply_entry(raw_entry, api, admission))
 
 

@@ -36,7 +36,7 @@ def blocker_if(is_proven: bool) -> Weight:
     return Weight.BLOCKER if is_proven else Weight.UNKNOWN
 
 
-class CheckResult(Struct, frozen=True):
+class CheckDefinition(Struct, frozen=True):
     """One kind of finding.
 
     Attributes:
@@ -124,7 +124,7 @@ class Finding(Struct, frozen=True):
         follows_state: Whether a headline says what happens to the blocked workload before it gives `message`.
     """
 
-    check: CheckResult
+    check: CheckDefinition
     weight: Weight
     message: str
     objects: tuple[WorkloadKey, ...] = ()

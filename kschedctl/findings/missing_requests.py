@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.findings.finding import CheckResult, Finding
+from kschedctl.findings.finding import CheckDefinition, Finding
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
@@ -31,7 +31,7 @@ _SMALL_REQUESTS: Final = (("cpu", CPU, 100), ("memory", MEMORY, 200 * 2**20))
 
 
 def missing_request_findings(
-    check: CheckResult, session: Session, placed: Sequence[tuple[int, PodRecord]]
+    check: CheckDefinition, session: Session, placed: Sequence[tuple[int, PodRecord]]
 ) -> Iterator[Finding]:
     """Yield at most one note on pods without requests, which are given with the rows of their nodes."""
     cluster = session.cluster

@@ -10,7 +10,7 @@ from pkgutil import iter_modules
 from typing import Any, Final, TypeVar
 
 from kschedctl.errors import Place, UsageError
-from kschedctl.findings.finding import CheckResult, Finding, Weight
+from kschedctl.findings.finding import CheckDefinition, Finding, Weight
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, ClusterInput, CreatedPods, SinglePod, Subject
 from kschedctl.simulation.stages import BlockCode, Stage
 
@@ -41,7 +41,7 @@ SIMULATION_TOPICS: Final = frozenset(
 _SIMULATION_MODULES: Final = {f"{_PACKAGE}.{topic}" for topic in SIMULATION_TOPICS}
 _BASIC_SUBJECTS: Final = (ClusterInput, AppliedObjects, AppliedWorkloads, CreatedPods, SinglePod)
 """The subjects that exist without a simulation."""
-_CHECKS: Final[dict[str, CheckResult]] = {}
+_CHECKS: Final[dict[str, CheckDefinition]] = {}
 _RUNNERS: Final[dict[type[Subject], list[Callable[[Any], Iterable[Finding]]]]] = {}
 
 S = TypeVar("S", bound=Subject)
@@ -60,10 +60,10 @@ def register(
     former_id: str = "",
     alternative: str = "",
     asks_for_edit: bool = False,
-) -> CheckResult:
-    """Define a check. See `CheckResult` for the arguments."""
+) -> CheckDefinition:
+    """Define a check. See `CheckDefinition` for the arguments."""
     assert check_id not in _CHECKS, f"check {check_id} is registered twice"
-    check = _CHECKS[check_id] = CheckResult(
+    check = _CHECKS[check_id] = CheckDefinition(
         check_id, stage, weight, description, summary, next_step, is_mistake, former_id, alternative, asks_for_edit
     )
     return check
@@ -91,13 +91,13 @@ def _import_checks(*, with_simulation: bool) -> None:
             import_module(f"{_PACKAGE}.{check_module.name}")
 
 
-def all_checks() -> Mapping[str, CheckResult]:
+def all_checks() -> Mapping[str, CheckDefinition]:
     """Return every check by id."""
     _import_checks(with_simulation=True)
     return _CHECKS
 
 
-def registered_check(check_id: str) -> CheckResult:
+def registered_check(check_id: str) -> CheckDefinition:
     """Return a check by its id, without importing others if it is known."""
     return _CHECKS.get(check_id) or all_checks()[check_id]
 

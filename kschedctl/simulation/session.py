@@ -11,8 +11,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.context import AdmissionContext
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.admission.feature_gates import AdmissionGates, GroupGates
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.control import AdmissionControl
@@ -96,7 +96,7 @@ class Session:
         self.autoscaling = autoscaling or AutoscalingSettings(LoadedCluster(objects))
         gates = configuration.gates
         context = admission_context(objects, gates, reject_missing_classes=reject_missing_classes)
-        self.admission: AdmissionChain
+        self.admission: ExistingPodAdmission
         self.cluster: ClusterState
         reused_records: Mapping[int, PodRecord] | None
         if base_session is not None and base_session.admission.context == context:
@@ -105,7 +105,7 @@ class Session:
             reused_records = base_session._records
             similar_nodes = base_session.cluster.nodes
         else:
-            self.admission = AdmissionChain(context)
+            self.admission = ExistingPodAdmission(context)
             reused_records = None
             similar_nodes = None
             pod_classes = PodClasses(resize_rules(gates))
@@ -218,7 +218,7 @@ class Session:
             reject_missing = self.admission.context.missing_classes_refuse
             self.cluster.journal.record(partial(setattr, self, "admission", self.admission), visible_to_plugins=False)
             context = admission_context(list(objects), gates, reject_missing_classes=reject_missing)
-            self.admission = AdmissionChain(context)
+            self.admission = ExistingPodAdmission(context)
         self.cluster.set_objects(objects)
         if objects.all(ResourceClaim):
             _release_claims_on_removal(self.cluster)

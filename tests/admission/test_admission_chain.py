@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.admission.validation.document import name_document
 from kschedctl.admission.validation.metadata import validate_object_name
@@ -22,7 +22,7 @@ CONTEXT = admission_context(
 
 
 def test_identical_pod_specs_are_shared_across_nodes() -> None:
-    admission = AdmissionChain(CONTEXT)
+    admission = ExistingPodAdmission(CONTEXT)
     on_n1 = admission.admit_existing(pod("a", nodeName="n1"))
     on_n2 = admission.admit_existing(pod("b", nodeName="n2", labels={"x": "y"}))
     assert on_n1.spec is on_n2.spec
@@ -30,7 +30,7 @@ def test_identical_pod_specs_are_shared_across_nodes() -> None:
 
 
 def test_new_pod_shares_the_spec_of_an_identical_existing_pod() -> None:
-    admission = AdmissionChain(admission_context())
+    admission = ExistingPodAdmission(admission_context())
     candidate = admit_in_context(admission, pod("a"))
     assert isinstance(candidate, AdmittedPod)
     assert candidate.spec is admission.admit_existing(pod("b", nodeName="n1")).spec
@@ -46,7 +46,7 @@ def test_new_pod_shares_the_spec_of_an_identical_existing_pod() -> None:
     ],
 )
 def test_pods_differing_only_in_ignored_volume_names_share_a_spec(source: dict[str, Any]) -> None:
-    admission = AdmissionChain(admission_context())
+    admission = ExistingPodAdmission(admission_context())
     first, second = (pod(name, volumes=[{"name": f"token-{name}", **source}]) for name in "ab")
     candidate = admit_in_context(admission, first)
     assert isinstance(candidate, AdmittedPod)
@@ -54,7 +54,7 @@ def test_pods_differing_only_in_ignored_volume_names_share_a_spec(source: dict[s
 
 
 def test_pods_differing_only_in_hostname_share_a_spec() -> None:
-    admission = AdmissionChain(admission_context())
+    admission = ExistingPodAdmission(admission_context())
     candidate = admit_in_context(admission, pod("web-0", hostname="web-0", subdomain="web"))
     assert isinstance(candidate, AdmittedPod)
     assert candidate.spec is admission.admit_existing(pod("web-1", hostname="web-1", subdomain="web")).spec
@@ -62,29 +62,31 @@ def test_pods_differing_only_in_hostname_share_a_spec() -> None:
 
 def test_new_pod_with_invalid_hostname_is_rejected() -> None:
     assert isinstance(
-        admit_in_context(AdmissionChain(admission_context()), pod(hostname="no_name")), AdmissionRejection
+        admit_in_context(ExistingPodAdmission(admission_context()), pod(hostname="no_name")), AdmissionRejection
     )
 
 
 def test_admission_keeps_pvc_volumes_and_drops_secret_volumes() -> None:
     volumes = [{"name": "t", "secret": {}}, {"name": "data", "persistentVolumeClaim": {"claimName": "d"}}]
-    admitted = AdmissionChain(admission_context()).admit_existing(pod(volumes=volumes))
+    admitted = ExistingPodAdmission(admission_context()).admit_existing(pod(volumes=volumes))
     assert [volume.name for volume in admitted.spec.volumes] == ["data"]
 
 
 def test_new_pod_with_duplicate_volume_names_is_rejected() -> None:
     volumes = [{"name": "same", "secret": {}}, {"name": "same", "emptyDir": {}}]
-    assert isinstance(admit_in_context(AdmissionChain(admission_context()), pod(volumes=volumes)), AdmissionRejection)
+    assert isinstance(
+        admit_in_context(ExistingPodAdmission(admission_context()), pod(volumes=volumes)), AdmissionRejection
+    )
 
 
 def test_new_pod_keeps_its_node_name() -> None:
-    candidate = admit_in_context(AdmissionChain(CONTEXT), pod("a", nodeName="n1"))
+    candidate = admit_in_context(ExistingPodAdmission(CONTEXT), pod("a", nodeName="n1"))
     assert isinstance(candidate, AdmittedPod)
     assert (candidate.node_name, candidate.spec.node_name) == ("n1", "")
 
 
 def test_limit_range_defaults_do_not_leak_to_other_namespaces() -> None:
-    admission = AdmissionChain(CONTEXT)
+    admission = ExistingPodAdmission(CONTEXT)
     admitted_pod = [admit_in_context(admission, pod(namespace=namespace)) for namespace in ("default", "prod")]
     requests = [m.spec.containers[0].resources.requests for m in admitted_pod if isinstance(m, AdmittedPod)]
     assert requests == [{"cpu": "1"}, {}]
@@ -155,14 +157,14 @@ def test_admitting_an_admitted_pod_changes_nothing(spec: dict[str, Any]) -> None
 @pytest.mark.parametrize("name", ["", "web.1", "Web", "web\n", pytest.param("a" * 254, id="long")])
 def test_admission_reports_the_same_name_errors_as_the_validator(name: str, prefix: str) -> None:
     metadata = msgspec.structs.replace(pod("a").metadata, name=name, generate_name=prefix)
-    result = admit_in_context(AdmissionChain(CONTEXT), msgspec.structs.replace(pod("a"), metadata=metadata))
+    result = admit_in_context(ExistingPodAdmission(CONTEXT), msgspec.structs.replace(pod("a"), metadata=metadata))
     problems = tuple(validate_object_name(name_document(metadata)))
     errors = result.errors if isinstance(result, AdmissionRejection) else ()
     assert [(error.path, error.message) for error in errors] == [(error.path, error.message) for error in problems]
 
 
 def test_pinned_pods_keep_their_own_node_and_problems() -> None:
-    admission = AdmissionChain(CONTEXT)
+    admission = ExistingPodAdmission(CONTEXT)
 
     def pinned(node: str, **spec: Any) -> Pod:
         terms = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}]

@@ -9,8 +9,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.context import AdmissionContext
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.pod_requests import admit_in_context
@@ -28,14 +28,14 @@ def without_nulls(value: Any) -> Any:
     return [without_nulls(entry) for entry in value] if isinstance(value, list) else value
 
 
-def admission_of(scenario: dict[str, Any]) -> AdmissionChain:
+def admission_of(scenario: dict[str, Any]) -> ExistingPodAdmission:
     """Build the admission used for golden decisions, which does not look up classes."""
     objects = without_nulls(scenario["objects"])
     classes = [msgspec.convert(o, PriorityClass) for o in objects if o["kind"] == "PriorityClass"]
     written = scenario.get("kubernetesVersion")
     version = parse_version(written) if written else get_version("1.36")
     gates = feature_gates(version, scenario.get("featureGates") or {})
-    return AdmissionChain(
+    return ExistingPodAdmission(
         AdmissionContext.of(
             AdmissionGates.from_gates(gates.enabled, version.facts.admission),
             priority_classes=classes,

@@ -2,7 +2,7 @@ from typing import Any
 
 import pytest
 
-from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.pod_requests import admit_in_context
 from tests.support.admission import admitted, container, existing, limit_range, pod
@@ -114,6 +114,6 @@ def test_pod_outside_limit_range_min_or_max_is_rejected(
 ) -> None:
     context = admission_context(limit_ranges=[limit_range("a", limit)])
     candidate = pod(containers=[container(name=name, resources=written) for name in ("a", "b")])
-    refused = admit_in_context(AdmissionChain(context), candidate)
+    refused = admit_in_context(ExistingPodAdmission(context), candidate)
     assert isinstance(refused, AdmissionRejection)
     assert str(refused) == text

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.pod_requests import admit_in_context
 from kschedctl.operations.cluster import Cluster
@@ -20,7 +20,7 @@ from tests.support.builders import pod as plain
 def test_missing_priority_or_runtime_class_hint_names_the_class(spec: dict[str, str], kind: str) -> None:
     hint = f"{kind} gone is not in the input; add its manifest, or take the snapshot with that kind"
 
-    refused = admit_in_context(AdmissionChain(admission_context()), pod(**spec))
+    refused = admit_in_context(ExistingPodAdmission(admission_context()), pod(**spec))
     assert isinstance(refused, AdmissionRejection)
     assert refused.hint == hint
 
@@ -29,6 +29,6 @@ def test_missing_priority_or_runtime_class_hint_names_the_class(spec: dict[str, 
 
 
 def test_other_validation_errors_have_no_missing_class_hint() -> None:
-    refused = admit_in_context(AdmissionChain(admission_context()), pod(restartPolicy="Sometimes"))
+    refused = admit_in_context(ExistingPodAdmission(admission_context()), pod(restartPolicy="Sometimes"))
     assert isinstance(refused, AdmissionRejection)
     assert refused.hint is None

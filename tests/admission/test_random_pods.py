@@ -7,7 +7,7 @@ import msgspec
 import msgspec.inspect as types
 import pytest
 
-from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.pod_requests import admit_in_context
 from kschedctl.objects.pod import Pod
@@ -71,7 +71,7 @@ def random_value(kind: types.Type, rng: random.Random) -> Any:
 @pytest.mark.parametrize("seed", range(10))
 def test_admission_never_crashes_on_random_pods(seed: int) -> None:
     rng = random.Random(seed)
-    admission = AdmissionChain(admission_context())
+    admission = ExistingPodAdmission(admission_context())
     kind = types.type_info(Pod)
     for _ in range(50):
         pod = msgspec.convert(random_value(kind, rng), Pod)

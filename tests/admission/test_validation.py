@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.pod_requests import admit_in_context
@@ -761,8 +761,8 @@ def test_pod_with_only_generate_name_is_accepted() -> None:
 )
 def test_feature_gate_decides_whether_a_gated_field_is_valid(spec: Spec, gates: AdmissionGates) -> None:
     candidate = pod(**spec)
-    assert isinstance(admit_in_context(AdmissionChain(admission_context()), candidate), AdmissionRejection)
-    assert isinstance(admit_in_context(AdmissionChain(admission_context(gates=gates)), candidate), AdmittedPod)
+    assert isinstance(admit_in_context(ExistingPodAdmission(admission_context()), candidate), AdmissionRejection)
+    assert isinstance(admit_in_context(ExistingPodAdmission(admission_context(gates=gates)), candidate), AdmittedPod)
 
 
 @pytest.mark.parametrize(

@@ -5,8 +5,8 @@ from typing import Any
 import msgspec
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.context import AdmissionContext
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.pod_requests import admit_in_context
 from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
@@ -58,18 +58,18 @@ def limit_range(name: str, *limits: dict[str, Any], namespace: str = "default") 
 
 def admitted(candidate: Pod, context: AdmissionContext | None = None) -> AdmittedPod:
     """Admit a new pod and assert that it is accepted."""
-    result = admit_in_context(AdmissionChain(context or admission_context()), candidate)
+    result = admit_in_context(ExistingPodAdmission(context or admission_context()), candidate)
     assert isinstance(result, AdmittedPod), str(result)
     return result
 
 
 def rejection_errors(candidate: Pod, context: AdmissionContext | None = None) -> list[str]:
     """Assert that admission rejects a new pod, and return the errors."""
-    result = admit_in_context(AdmissionChain(context or admission_context()), candidate)
+    result = admit_in_context(ExistingPodAdmission(context or admission_context()), candidate)
     assert isinstance(result, AdmissionRejection)
     return [str(error) for error in result.errors]
 
 
 def existing(existing_pod: Pod, context: AdmissionContext | None = None) -> AdmittedPod:
     """Admit a pod that already exists in the cluster."""
-    return AdmissionChain(context or admission_context()).admit_existing(existing_pod)
+    return ExistingPodAdmission(context or admission_context()).admit_existing(existing_pod)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.objects.kinds import KINDS
 from kschedctl.scheduler.cycle.options import Sampling, TieBreak
 from kschedctl.scheduler.framework.plugin import AnyPlugin
@@ -41,7 +41,7 @@ class ScriptedRun:
             sampling=Sampling.UPSTREAM,
             score_single=False,
         )
-        self.admission: AdmissionChain = result.admission
+        self.admission: ExistingPodAdmission = result.admission
         self.run = SchedulerRun(result.cluster, result.scheduler, RunOptions(**world))
         self._entries: list[TimedChange] = []
 

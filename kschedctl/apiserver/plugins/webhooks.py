@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.apiserver.plugin import AdmissionPlugin
 from kschedctl.apiserver.plugins.classes import PriorityAdmission, RuntimeClassAdmission
 from kschedctl.apiserver.plugins.limit_ranger import LimitRanger
@@ -72,7 +72,7 @@ class MutatingAdmissionWebhook(AdmissionPlugin):
         from kschedctl.scheduler.cache.mutation.dry_run_pods import DryRunChanges
 
         if self._last_dry_run is None or self._last_dry_run.dry_run is not dry_run:
-            self._last_dry_run = DryRunChanges(dry_run, AdmissionChain(self.state.context), self._built_in_spec)
+            self._last_dry_run = DryRunChanges(dry_run, ExistingPodAdmission(self.state.context), self._built_in_spec)
         return self._last_dry_run
 
     def _built_in_spec(self, pod: Pod) -> PodSpec | None:

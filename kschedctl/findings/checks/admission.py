@@ -17,7 +17,7 @@ from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
 from kschedctl.apiserver.object_names import ABSENT
 from kschedctl.apiserver.request import SCHEDULER, AdmissionRequest, AdmissionResponse, Verb
 from kschedctl.errors import Place
-from kschedctl.findings.finding import CheckResult, Finding, Weight, blocker_if
+from kschedctl.findings.finding import CheckDefinition, Finding, Weight, blocker_if
 from kschedctl.findings.refusal_words import Refusal
 from kschedctl.findings.registry import register, registered_check, runs_on
 from kschedctl.findings.requested_pods import requested_pods
@@ -327,7 +327,7 @@ def _subjects_with_pods(subjects: Sequence[WorkloadKey], stage: Stage | None) ->
 
 
 def _next_step(
-    objections: Sequence[_Objection], subjects: Sequence[WorkloadKey], check: CheckResult, *, is_proven: bool
+    objections: Sequence[_Objection], subjects: Sequence[WorkloadKey], check: CheckDefinition, *, is_proven: bool
 ) -> str:
     """Return the advice for a refusal, or an empty string if the check's own applies."""
     first = objections[0]

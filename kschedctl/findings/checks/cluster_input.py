@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.findings.checks.kinds import KIND_ABSENT, unread_nodes_finding
-from kschedctl.findings.finding import CheckResult, Finding, Weight, unknown_if
+from kschedctl.findings.finding import CheckDefinition, Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.findings.unread_kinds import uncollected_claim
@@ -104,7 +104,7 @@ PODS_ON_UNKNOWN_NODES = register(
 
 def note_finding(note: Note) -> Finding:
     """Convert a header's note. A later release may have written one that this release does not know."""
-    check = _RECORDED.get(note.code) or CheckResult(note.code, Stage.SCHEDULE, Weight.NOTE, "")
+    check = _RECORDED.get(note.code) or CheckDefinition(note.code, Stage.SCHEDULE, Weight.NOTE, "")
     commands = [export_command("pods")] if note.code == NAMESPACE_ONLY else []
     return check.finding(split_words(note.text), commands=commands)
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from kschedctl.admission.limit_range import apply_limit_ranges
 from kschedctl.findings.checks.lifted_failures import find_webhook, is_refusal_lifted, is_webhook_lifted
-from kschedctl.findings.finding import CheckResult, Finding, Weight, blocker_if, unknown_if
+from kschedctl.findings.finding import CheckDefinition, Finding, Weight, blocker_if, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
     CreatedPods,
@@ -414,7 +414,7 @@ def _unscheduled_clause(contradiction: Contradiction) -> str:
 
 
 def _finding(
-    check: CheckResult, contradiction: Contradiction, weight: Weight | None = None, step: str = ""
+    check: CheckDefinition, contradiction: Contradiction, weight: Weight | None = None, step: str = ""
 ) -> Finding:
     record = contradiction.record
     scope = contradiction.scope

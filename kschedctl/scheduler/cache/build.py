@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from operator import attrgetter
 
-from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.defaults import default_node
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -20,7 +20,7 @@ from kschedctl.sources.content import paused_gc
 
 def build_cluster(
     objects: Sequence[TopLevel],
-    admission: AdmissionChain,
+    admission: ExistingPodAdmission,
     classes: PodClasses | None = None,
     known_records: Mapping[int, PodRecord] | None = None,
     scheduler_names: Collection[str] | None = None,

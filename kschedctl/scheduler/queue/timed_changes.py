@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace as with_fields
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -46,7 +46,7 @@ def to_api_pod(pod: AdmittedPod) -> Pod:
     return Pod(api_version="v1", kind="Pod", metadata=pod.metadata, spec=spec, status=pod.status)
 
 
-def create_object(api: ApiServer, api_object: TopLevel, admission: AdmissionChain) -> None:
+def create_object(api: ApiServer, api_object: TopLevel, admission: ExistingPodAdmission) -> None:
     """Create an object. A pod gets the API server's defaults."""
     if isinstance(api_object, Pod):
         api.create_pod(admission.admit_existing(api_object))
@@ -54,7 +54,7 @@ def create_object(api: ApiServer, api_object: TopLevel, admission: AdmissionChai
         put_object(api, api_object, admission)
 
 
-def put_object(api: ApiServer, api_object: TopLevel, admission: AdmissionChain) -> None:
+def put_object(api: ApiServer, api_object: TopLevel, admission: ExistingPodAdmission) -> None:
     """Create or replace an object. An existing pod keeps its UID."""
     if isinstance(api_object, Pod):
         existing_pod = api.pods.get(api_object.full_name)

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.errors import InputError, UnsupportedError
 from kschedctl.objects.kinds import KIND_BY_GVK, KINDS
 from kschedctl.objects.merge_patch import merge_patch
@@ -19,7 +19,7 @@ from kschedctl.sources.quantities import QuantityCheck, quantity_message
 ACTIONS: Final = ("create", "update", "patch", "delete")
 
 
-def apply_entry(timeline_entry: Mapping[str, Any], api: ApiServer, admission: AdmissionChain) -> None:
+def apply_entry(timeline_entry: Mapping[str, Any], api: ApiServer, admission: ExistingPodAdmission) -> None:
     """Apply one entry. `patch` is a JSON merge patch. Only `create` has an effect on a missing object.
 
     Raises:
@@ -75,7 +75,7 @@ def resolve_reference(object_reference: Mapping[str, Any]) -> tuple[type[TopLeve
     return kind, object_reference["name"], object_reference.get("namespace") or "default"
 
 
-def _apply_patch(patch: Mapping[str, Any], api: ApiServer, admission: AdmissionChain) -> None:
+def _apply_patch(patch: Mapping[str, Any], api: ApiServer, admission: ExistingPodAdmission) -> None:
     kind, name, namespace = resolve_reference(patch)
     old_object = find_object(api, kind, name, namespace)
     if old_object is not None:

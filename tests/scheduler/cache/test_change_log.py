@@ -1,6 +1,6 @@
 """Readers resume the change log where they stopped, and the log drops entries too old to be worth replaying."""
 
-from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.build import build_cluster
@@ -9,7 +9,7 @@ from tests.support.builders import admission_context
 
 NODES = 20
 BOUND = 2 * 4 * NODES
-(POD,) = build_cluster([Pod(metadata=ObjectMeta(name="p"))], AdmissionChain(admission_context())).pods.records
+(POD,) = build_cluster([Pod(metadata=ObjectMeta(name="p"))], ExistingPodAdmission(admission_context())).pods.records
 
 
 def change(number: int) -> PodMove:

@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.objects.containers import Container, ContainerPort, ResourceRequirements
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node, NodeStatus
@@ -34,7 +34,7 @@ def _pod(name: str, node: str = "", cpu: str = "1", port: int = 0) -> Pod:
 def _cluster() -> ClusterState:
     nodes = [_node("n1", "a"), _node("n2", "b"), _node("n3", "a")]
     pods = [_pod("p1", "n1"), _pod("p2", "n1", "2"), _pod("p3", "n2", port=8080), _pod("p4", "n3"), _pod("q")]
-    return build_cluster([*nodes, *pods], AdmissionChain(admission_context()))
+    return build_cluster([*nodes, *pods], ExistingPodAdmission(admission_context()))
 
 
 def _state_of(cluster: ClusterState) -> dict[str, Any]:
@@ -83,7 +83,7 @@ def test_changing_a_zone_label_can_change_the_node_order():
 
 
 def test_node_can_be_added_to_an_empty_cluster():
-    cluster = build_cluster([_pod("q")], AdmissionChain(admission_context()))
+    cluster = build_cluster([_pod("q")], ExistingPodAdmission(admission_context()))
     cluster.set_nodes([_node("n1")])
 
     cluster.assume(0, 0)

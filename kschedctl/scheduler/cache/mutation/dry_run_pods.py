@@ -13,7 +13,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import asdict, replace
 
-from kschedctl.admission.chain import AdmissionChain
+from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.objects.manifest_spec import DryRunPod
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.quantity import QuantityError, parse_quantity
@@ -40,7 +40,7 @@ class DryRunChanges:
     """
 
     def __init__(
-        self, dry_run: DryRunPod, admission: AdmissionChain, built_in_spec: Callable[[Pod], PodSpec | None]
+        self, dry_run: DryRunPod, admission: ExistingPodAdmission, built_in_spec: Callable[[Pod], PodSpec | None]
     ) -> None:
         self.dry_run = dry_run
         self._admission = admission

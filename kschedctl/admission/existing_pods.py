@@ -25,7 +25,7 @@ from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup
 _encode = msgspec.msgpack.Encoder().encode
 
 
-class AdmissionChain:
+class ExistingPodAdmission:
     """Completes existing pods, and lets all equal specs share one object.
 
     Attributes:
