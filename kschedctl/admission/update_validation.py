@@ -134,9 +134,9 @@ def removal_problems(old: TopLevel, new: TopLevel, gates: AdmissionGates) -> Pro
         kept = {
             "node.kubernetes.io/not-ready",
             "node.kubernetes.io/unreachable",
-            *(rule.key for rule in new.spec.tolerations),
+            *(toleration.key for toleration in new.spec.tolerations),
         }
-        paths += ("spec.tolerations" for rule in spec.tolerations if rule.key not in kept)
+        paths += ("spec.tolerations" for toleration in spec.tolerations if toleration.key not in kept)
     elif isinstance(old, Job) and isinstance(new, Job) and not old.spec.suspend:
         has_fewer_labels = old.spec.template.metadata.labels.keys() - new.spec.template.metadata.labels.keys()
         paths += ["spec.template"] if has_fewer_labels else []

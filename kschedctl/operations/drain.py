@@ -162,7 +162,7 @@ def _drain(prepared: PreparedSimulation, question: DrainQuestion, observer: Obse
         checks = check_scale_down(cluster.session, options, spec, result.nodes)
         scale_down = with_records(checks, cluster.session, is_changed=is_changed)
         reports = scale_down_reports(scale_down)
-        if any(node.blockers for node in reports):
+        if any(node_report.blockers for node_report in reports):
             from kschedctl.operations.scale_down_fixes import with_scale_down_fixes  # slow to import
 
             reports = with_scale_down_fixes(reports, prepared, cluster.session, spec)

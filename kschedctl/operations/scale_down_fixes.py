@@ -80,7 +80,11 @@ def _with_trial(
     result = simulate(session, prepared.scheduling, changed)
     api_state = result.api_state
     node = api_state.find(Node, report.node)
-    if node is None or not result.succeeds or any(isinstance(answer, Refused) for answer in api_state.objections):
+    if (
+        node is None
+        or not result.succeeds
+        or any(isinstance(objection, Refused) for objection in api_state.objections)
+    ):
         return replace(report, fix_fails=True)
     if any(outcome.blockers for outcome in ScaleDownRules(api_state).explain_each([node])):
         return replace(report, fix_fails=True)

@@ -50,15 +50,15 @@ def recorded_increases(message: str, namespace: str, refusals: Iterable[tuple[st
     if (quota := _EXCEEDED_QUOTA.search(message)) is None:
         return []
     demands = [
-        for_pods(limit, pod_count)
+        for_pods(shortage, pod_count)
         for other, pod_count in refusals
         if quota[0] in other
-        for limit in recorded_shortages(other)
+        for shortage in recorded_shortages(other)
     ]
     increases = []
-    for limit in recorded_shortages(message):
-        needed = sum((demand.requested for demand in demands if demand.name == limit.name), limit.used)
-        increases.append(QuotaIncrease(f"{namespace}/{quota[1]}", limit.name, str(limit.hard), str(needed)))
+    for shortage in recorded_shortages(message):
+        needed = sum((demand.requested for demand in demands if demand.name == shortage.name), shortage.used)
+        increases.append(QuotaIncrease(f"{namespace}/{quota[1]}", shortage.name, str(shortage.hard), str(needed)))
     return increases
 
 

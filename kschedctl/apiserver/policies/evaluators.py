@@ -267,7 +267,8 @@ class ValidatingPolicies(PolicyEvaluator):
         if witness is None or not witness[1]:
             return False
         live, sent = (
-            RequestViews(self.state, pod) for pod in (witness[0], replace(request, object=request.submitted))
+            RequestViews(self.state, pod_request)
+            for pod_request in (witness[0], replace(request, object=request.submitted))
         )
         return (
             live.alternatives[0].matches(bound.policy.spec, bound.binding.spec)

@@ -106,7 +106,10 @@ class PodBatch:
 
     def _default_spread(self, pod: Pod) -> tuple[TopologySpreadConstraint, ...]:
         requirements = default_selector_from_metadata(pod.metadata, self._owner_store).requirements
-        expressions = tuple(LabelSelectorRequirement(term.key, term.operator, term.values) for term in requirements)
+        expressions = tuple(
+            LabelSelectorRequirement(requirement.key, requirement.operator, requirement.values)
+            for requirement in requirements
+        )
         selector = LabelSelector({}, expressions)
         return tuple(
             replace(constraint, label_selector=selector)

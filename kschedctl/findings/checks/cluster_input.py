@@ -173,8 +173,8 @@ def missing_pod_findings(cluster: ClusterInput, namespace: str | None = None) ->
 def missing_displaced_pods(created: CreatedPods) -> Iterator[Finding]:
     """Move the evidence of missing pods to the evict stage if nodes are emptied. The headline then claims no pass."""
     for finding in missing_pod_findings(created.cluster) if created.effects.empties_nodes else ():
-        nodes = (obj.metadata for obj in created.cluster.objects if type(obj) is Node)
-        is_handwritten = all(node.is_handwritten for node in nodes)
+        node_metadata = (obj.metadata for obj in created.cluster.objects if type(obj) is Node)
+        is_handwritten = all(metadata.is_handwritten for metadata in node_metadata)
         if finding.check.id != PODS_ON_UNKNOWN_NODES.id and not (finding.check is NO_PODS and is_handwritten):
             check = replace(finding.check, stage=Stage.EVICT, summary="the input may lack pods that have to move")
             step = f"Add the pods of all namespaces with another -c. If no others exist, use --allow-caveat {check.id}"

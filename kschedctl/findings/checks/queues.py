@@ -266,21 +266,21 @@ def admission_findings(
     for workload in workloads:
         key = owner_key(workload.source)
         status = recorded_status(workload.source)
-        record = as_sentence(f"Its Workload records: {status}") if status else ""
+        recorded_status_text = as_sentence(f"Its Workload records: {status}") if status else ""
         for feature in (own_features := list(features.of(workload))):
-            keys_by_feature.setdefault((feature, record), []).append(key)
+            keys_by_feature.setdefault((feature, recorded_status_text), []).append(key)
         if workload.assigned is not None and not own_features and admission.contradicting_record(workload):
             yield QUEUE_DIFFERS.finding(
                 f"Kueue has not admitted {title_of(key)}, although it fits the quota in the simulation",
                 [key],
-                evidence=[record],
+                evidence=[recorded_status_text],
                 commands=[_describe_workloads(key)],
             )
-    for (feature, record), keys in keys_by_feature.items():
+    for (feature, recorded_status_text), keys in keys_by_feature.items():
         yield QUEUE_FEATURE.finding(
             f"{feature} is not simulated",
             keys,
-            evidence=[f"Kueue may therefore decide differently for {titles_of(keys)}.", record],
+            evidence=[f"Kueue may therefore decide differently for {titles_of(keys)}.", recorded_status_text],
             commands=[_describe_workloads(keys[0])],
         )
 

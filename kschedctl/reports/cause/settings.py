@@ -87,10 +87,12 @@ def _corrected_settings(fixes: Sequence[FixReport]) -> dict[NamedObject, list[Se
             corrected[workload] = [
                 correction.setting for correction in fix.corrects if correction.workload == workload
             ]
-    settings = {setting: [*changed.get(setting, ()), *corrected.get(setting, ())] for setting in changed | corrected}
-    for own in settings.values():  # more replicas only bring out the fault that a fix corrects
-        own[:2] = sorted(own[:2], key=lambda setting: setting.path == "/spec/replicas")
-    return settings
+    settings_by_workload = {
+        workload: [*changed.get(workload, ()), *corrected.get(workload, ())] for workload in changed | corrected
+    }
+    for settings in settings_by_workload.values():  # more replicas only bring out the fault that a fix corrects
+        settings[:2] = sorted(settings[:2], key=lambda setting: setting.path == "/spec/replicas")
+    return settings_by_workload
 
 
 def _most_precise(settings: Sequence[Setting]) -> list[Setting]:

@@ -110,8 +110,8 @@ def _yes(
     minor_doubts = [doubt for doubt in doubts if doubt.code in subject.minor_doubts]
     doubts = [doubt for doubt in doubts if doubt not in minor_doubts]
     is_qualified = subject.is_qualified or bool(minor_doubts)
-    limit = next(iter(doubts or [note for note in notes if note.summary and not note.accepted]), None)
-    shown_notes = [note for note in notes if note is not limit and not is_background(note)]
+    main_caveat = next(iter(doubts or [note for note in notes if note.summary and not note.accepted]), None)
+    shown_notes = [note for note in notes if note is not main_caveat and not is_background(note)]
     headline = Headline(Tone.YES, subject.result, subject.short_result, is_qualified=is_qualified)
     diagnostic = Diagnostic(
         evidence=subject.evidence,
@@ -121,11 +121,11 @@ def _yes(
         notes=_statements(sorted(shown_notes, key=lambda note: note.accepted or not note.next_step), answer),
         details=_note_rows(list(filter(is_background, notes))),
     )
-    if limit is None:
+    if main_caveat is None:
         return headline, diagnostic
-    statement = _statements(doubts or [limit], answer)[0]
+    statement = _statements(doubts or [main_caveat], answer)[0]
     conjunction = "and" if ", but " in subject.result else "but"
-    link = f", {conjunction} that is uncertain: " if limit.is_open else f", {conjunction} "
+    link = f", {conjunction} that is uncertain: " if main_caveat.is_open else f", {conjunction} "
     return replace(headline, text=f"{subject.result}{link}{statement.text}", is_qualified=True), replace(
         diagnostic,
         evidence=[*statement.evidence, *subject.evidence],

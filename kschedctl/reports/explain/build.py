@@ -131,7 +131,7 @@ def explanation_and_symptom(
         nodes=nodes,
         reasons=reasons,
         cause=cause_report(symptom) if symptom else None,
-        background=[background_report(background) for background in decision.plugin_tables()],
+        background=[background_report(plugin_table) for plugin_table in decision.plugin_tables()],
         requests=request_breakdowns(decision.pod.pod, rejected_nodes),
         closest=closest_node(rejected_nodes) if is_unschedulable else None,
         holders=resource_consumers(decision, nearest_nodes(rejected_nodes, _MAX_NODES_WITH_CONSUMERS))

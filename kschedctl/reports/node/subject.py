@@ -148,15 +148,17 @@ def _with_blocked_drain(subject: ScreenSubject, report: NodeExplanation) -> Scre
     )
 
 
-def _with_keeping_setting(subject: ScreenSubject, report: NodeExplanation, setting: ScaleDownReason) -> ScreenSubject:
+def _with_keeping_setting(
+    subject: ScreenSubject, report: NodeExplanation, blocking_reason: ScaleDownReason
+) -> ScreenSubject:
     scale_down = report.scale_down
     assert scale_down is not None
     state = f"{report.node.name} {_short_state_text(report)}"
-    others = [blocker for blocker in scale_down.blockers if blocker != setting]
-    step = scale_down_step(setting, scale_down, report.cluster)
+    others = [blocker for blocker in scale_down.blockers if blocker != blocking_reason]
+    step = scale_down_step(blocking_reason, scale_down, report.cluster)
     return replace(
         subject,
-        result=f"{state}, and {scale_down.autoscaler} keeps it because {reason_text(setting)}",
+        result=f"{state}, and {scale_down.autoscaler} keeps it because {reason_text(blocking_reason)}",
         evidence=[*_further_blockers(report, others), *_taint_evidence(report), *_drain_evidence(report)],
         steps=[step] if step else [],
         is_qualified=True,

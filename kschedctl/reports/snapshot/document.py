@@ -37,7 +37,7 @@ def diff_documents(reports: Iterable[SnapshotDiff], context: DocumentContext) ->
 def _info_document(report: SnapshotInfo, now: datetime | None) -> ReportDocument:
     return ReportDocument(
         Headline(Tone.PLAIN, ", ".join(report.source), short_text=_one_line_summary(report, now)),
-        subject_facts=[FactList.from_pairs(_origin_rows(origin, now)) for origin in report.snapshots],
+        subject_facts=[FactList.from_pairs(_origin_rows(snapshot, now)) for snapshot in report.snapshots],
         nodes=report.rooms,
         build_charts=lambda: capacity_charts(
             "Nodes", [], report.rooms, default_label="schedulable", grouped_by="schedulability"
@@ -90,7 +90,7 @@ def _one_line_summary(report: SnapshotInfo, now: datetime | None) -> str:
     summary_parts = [f"{', '.join(report.source)}: {plural(node_count, 'node')}, {plural(pod_total, 'pod')}"]
     summary_parts += [f"{pod_counts.pending} pending"] if pod_counts.pending else []
     summary_parts += [
-        f"taken {_age_text(origin.taken_at, now)}" for origin in report.snapshots if origin.taken_at and now
+        f"taken {_age_text(snapshot.taken_at, now)}" for snapshot in report.snapshots if snapshot.taken_at and now
     ]
     gaps = list(dict.fromkeys(gap.resource for gap in report.missing if gap.weakens))
     summary_parts += [f"{format_names(gaps)} missing"] if gaps else []

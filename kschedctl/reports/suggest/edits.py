@@ -72,9 +72,9 @@ class ReleaseEditor:
             )
 
 
-def _patched_at(document: ManifestDocument, fix: JsonPatch, parent: FieldPath) -> Place | None:
+def _patched_at(document: ManifestDocument, fix_patch: JsonPatch, parent: FieldPath) -> Place | None:
     """Return the user's last change that wrote what a fix edits under `parent`. It overrides the manifest's file."""
-    paths = [operation["path"] for operation in fix.operations]
+    paths = [operation["path"] for operation in fix_patch.operations]
     paths = [path for path in paths if path.startswith(f"{pointer(*parent)}/")] or [pointer(*parent)]
     for place, earlier in reversed(document.patches):
         if any(value_at(earlier, path) != value_at(document.data, path) for path in paths):

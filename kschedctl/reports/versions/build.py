@@ -88,11 +88,15 @@ def _differing_nodes(first_report: Explanation, second_report: Explanation) -> I
         second_version_node = nodes_after.get(node.name)
         if second_version_node is None:
             continue
-        versions = node, second_version_node
-        verdicts = ["" if version.status is None else ", ".join(version.status.reasons) for version in versions]
-        total_scores = [version.total for version in versions]
+        node_reports = node, second_version_node
+        verdicts = [
+            "" if node_report.status is None else ", ".join(node_report.status.reasons) for node_report in node_reports
+        ]
+        total_scores = [node_report.total for node_report in node_reports]
         plugin_names = {**node.scores, **second_version_node.scores}
-        scores = {plugin: [_weighted_score(version, plugin) for version in versions] for plugin in plugin_names}
+        scores = {
+            plugin: [_weighted_score(node_report, plugin) for node_report in node_reports] for plugin in plugin_names
+        }
         differing_scores = {plugin: pair for plugin, pair in scores.items() if pair[0] != pair[1]}
         if verdicts[0] != verdicts[1] or total_scores[0] != total_scores[1] or differing_scores:
             yield VersionNode(node=node.name, verdicts=verdicts, totals=total_scores, plugins=differing_scores)

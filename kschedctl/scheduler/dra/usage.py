@@ -44,8 +44,8 @@ class PoolUsage(Struct, frozen=True, eq=False):
         consumed_amounts = device_result.consumed_capacity
         if features.allocator_rules.driver_domain_is_implied:
             consumed_amounts = without_domain(consumed_amounts, device_result.driver)
-        for capacity, amount in consumed_amounts.items():
-            consumed_totals[capacity] = consumed_totals.get(capacity, 0) + sign * parse_quantity(amount).nano
+        for capacity_name, amount in consumed_amounts.items():
+            consumed_totals[capacity_name] = consumed_totals.get(capacity_name, 0) + sign * parse_quantity(amount).nano
         consumed_by_device = {**self.consumed, name: consumed_totals}
         if name not in share_counts and not any(consumed_totals.values()):
             del consumed_by_device[name]

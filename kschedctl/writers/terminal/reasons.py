@@ -85,8 +85,8 @@ class _Widths(Struct, frozen=True):
         combined_width = display.width - count_width - 2 * GAP
         longest_nodes_width = max(_nodes_width(row.nodes, reasons, combined_width // 3) for row in rows)
         names_width = max(min(longest_nodes_width, max(combined_width // 3, _MIN_NAMES_WIDTH)), len(_NODES))
-        word = max((row.indent + len(word) for row in rows for word in row.text.split()), default=0)
-        reason_width = max(combined_width - names_width, min(word, combined_width - _MIN_NAMES_WIDTH))
+        longest_word_width = max((row.indent + len(word) for row in rows for word in row.text.split()), default=0)
+        reason_width = max(combined_width - names_width, min(longest_word_width, combined_width - _MIN_NAMES_WIDTH))
         return cls(reason_width, count_width, combined_width)
 
     def table(

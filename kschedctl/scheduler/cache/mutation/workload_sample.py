@@ -193,9 +193,9 @@ class WorkloadSample:
         )
 
 
-def _changed_requests(container: Container, replicas: Sequence[Container]) -> Iterator[ChangedRequest]:
+def _changed_requests(container: Container, replica_containers: Sequence[Container]) -> Iterator[ChangedRequest]:
     declared_requests = container_requests(container)
-    actual_requests = [container_requests(replica) for replica in replicas]
+    actual_requests = [container_requests(replica_container) for replica_container in replica_containers]
     for resource in sorted({name for requests in actual_requests for name in requests}):
         raw_values = dict.fromkeys(requests.get(resource, "0") for requests in actual_requests)
         raw_by_quantity = {parse_quantity(raw): raw for raw in raw_values}
