@@ -1,4 +1,8 @@
-"""A pod without nodes of its own, because its requirements select different ones."""
+"""Word the cause for a pod whose requirements select different nodes, so that no node meets them all.
+
+For example, the nodeSelector asks for zone a, but the pod's volume is in zone b. An `Origin` describes one such
+requirement. `origin` is the requirement that the diagnosis blames, and `limit_origins` rule out the other nodes.
+"""
 
 from __future__ import annotations
 
@@ -22,13 +26,15 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
 
     @property
     def is_split(self) -> bool:
-        """Whether all requirements are those of bound volumes."""
+        """Whether only bound volumes conflict, as two volumes in different zones do."""
         return all(origin.bound_claim for origin in self._origins)
 
     @property
     def misplaced(self) -> Origin | None:
-        """The volume that its StorageClass placed where the pod cannot run. The next one may be misplaced too."""
-        return None if self.is_split else next((origin for origin in self._origins if origin.immediate_class), None)
+        """The volume that a StorageClass with Immediate binding has placed where the pod cannot run, if any."""
+        if self.is_split:
+            return None
+        return next((origin for origin in self._origins if origin.immediate_class), None)
 
     @property
     def recurs(self) -> bool:
@@ -38,29 +44,31 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
     @property
     def _fails_alone(self) -> bool:
         """Whether no node at all has the selected label, so that the other requirements are beside the point."""
-        is_everywhere = self.origins.bystanders.union(self.main.nodes).issuperset(self.narrowing.all_nodes)
+        fails_everywhere = self.origins.bystanders.union(self.main.nodes).issuperset(self.narrowing.all_nodes)
         key = self.main.cause.key
         # If a volume or another rule also names a zone, a node in the missing zone would not help.
-        has_rival = key == ZONE and any(
+        has_other_zone_rule = key == ZONE and any(
             limit.cause.code == CauseCode.VOLUME_TOPOLOGY or limit.cause.key in (ZONE, HOSTNAME)
             for limit in self.narrowing.limits
         )
-        fails_as_whole = self.main.cause.code == CauseCode.NODE_AFFINITY and not key
-        return is_everywhere and (fails_as_whole or self._is_observed(self.main)) and key != HOSTNAME and not has_rival
+        if not fails_everywhere or key == HOSTNAME or has_other_zone_rule:
+            return False
+        whole_affinity_fails = self.main.cause.code == CauseCode.NODE_AFFINITY and not key
+        return whole_affinity_fails or self._is_observed(self.main)
 
     def symptom_text(self) -> str:
         """See `FilterRejection.symptom_text`."""
         if self._fails_alone:
             return super().symptom_text()
         if not all(origin.demand for origin in self._origins):
-            return self._conflict
+            return self._conflict_text
         first, *others = self.limit_origins
         if first.bound_claim and not (first.is_on_one_host or others or self.is_split):
             return f"{first.demand}, where no node matches {self.origin.requirement}"
         return f"{self.origin.demand}, but {' and '.join(origin.demand for origin in self.limit_origins)}"
 
     @property
-    def _conflict(self) -> str:
+    def _conflict_text(self) -> str:
         return f"no node satisfies both {self.origin.requirement} and {self.limit_text}"
 
     def details(self) -> Iterator[Remark]:
@@ -71,7 +79,7 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
             return
         if any(origin.bound_claim for origin in self._origins):
             yield Remark("Contradiction", "a bound volume cannot move to other nodes")
-        elif self.symptom_text() != self._conflict:
+        elif self.symptom_text() != self._conflict_text:
             yield Remark("Contradiction", "no node satisfies both")
         yield from (remark for origin in self._origins for remark in origin.remarks)
         yield from self.surroundings
@@ -80,16 +88,16 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
-        return "no node can reach all volumes of the pod" if self.is_split else self._conflict
+        return "no node can reach all volumes of the pod" if self.is_split else self._conflict_text
 
     def hint(self) -> str:
-        """See `BlockCause.hint`. Editing the PV of a bound volume would not move the disk."""
+        """Advise which requirement to change. The PV is never the one, because editing a PV does not move its disk."""
         if self._fails_alone and not self.misplaced:
             return super().hint()
-        others = " and ".join(origin.requirement for origin in self._origins if not origin.bound_claim)
+        pod_rules = " and ".join(origin.requirement for origin in self._origins if not origin.bound_claim)
         if volume := self.misplaced:
             return (
-                f"Change {others} to allow a node {volume.scope}. If the data is not needed, instead recreate "
+                f"Change {pod_rules} to allow a node {volume.scope}. If the data is not needed, instead recreate "
                 f"StorageClass {volume.immediate_class} with WaitForFirstConsumer, then PVC {volume.bound_claim} "
                 "and its pod"
             )
@@ -98,14 +106,14 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
                 (origin.hint for origin in self.limit_origins if origin.is_on_one_host), ""
             )
             return hint or f"Add a node that meets both requirements, or remove {self.origin.requirement}"
-        names = " and ".join(claims)
-        if others:
+        pvcs = " and ".join(claims)
+        if pod_rules:
             scope = next(origin.scope for origin in self._origins if origin.bound_claim)
             return (
-                f"Change {others} to allow a node {scope}. "
-                f"Or copy the data of PVC {names} to storage that the pod's nodes can reach"
+                f"Change {pod_rules} to allow a node {scope}. "
+                f"Or copy the data of PVC {pvcs} to storage that the pod's nodes can reach"
             )
         return (
-            f"Back up the data, which deleting a PVC can destroy, and recreate PVC {names} with a StorageClass that "
+            f"Back up the data, which deleting a PVC can destroy, and recreate PVC {pvcs} with a StorageClass that "
             "has volumeBindingMode: WaitForFirstConsumer"
         )

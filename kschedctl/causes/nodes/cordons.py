@@ -1,4 +1,9 @@
-"""Cordoned nodes: those that the question drains, a pool that is being replaced, and drains that wait forever."""
+"""Explain why the nodes that a pod needs are cordoned, because the right advice depends on the reason.
+
+The simulation itself may be draining the nodes, a newer pool may be replacing them, or a real drain may be stuck. For
+example, a drain has evicted db-0, whose volume is on the drained node. The PDB now protects db-1 on that node until
+db-0 runs again, and db-0 cannot run until the node is uncordoned.
+"""
 
 from __future__ import annotations
 
@@ -53,13 +58,13 @@ class DrainDeadlock(BlockCause, frozen=True, kw_only=True):
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         if not self.nodes[1:]:
-            later = "Before draining again, give those pods another node"
+            next_step = "Before draining again, give those pods another node"
         elif self.controller:
-            later = f"Resume with {self.controller.concurrency_field}: 1 in the {self.controller.kind}"
+            next_step = f"Resume with {self.controller.concurrency_field}: 1 in the {self.controller.kind}"
         else:
-            later = "Then drain them one at a time"
-        stop = f"Pause the {self.controller.kind}, delete its Jobs" if self.controller else "Stop the drain"
-        return f"{stop} and uncordon {format_names(self.nodes, 3)}. {later}"
+            next_step = "Then drain them one at a time"
+        stop_step = f"Pause the {self.controller.kind}, delete its Jobs" if self.controller else "Stop the drain"
+        return f"{stop_step} and uncordon {format_names(self.nodes, 3)}. {next_step}"
 
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""
@@ -67,7 +72,11 @@ class DrainDeadlock(BlockCause, frozen=True, kw_only=True):
 
 
 def stuck_drain(attempt: FailedAttempt) -> DrainDeadlock | None:
-    """Detect a drain that was stuck before the question. A pool that is being replaced needs new nodes instead."""
+    """Detect a drain in the real cluster that waits, through PDBs, for pods that need the cordoned nodes.
+
+    Every node that would take the pod must run a pod that such a PDB protects. Return None for a pool that is being
+    replaced, because the pod then needs a new node and no uncordon.
+    """
     if attempt.main.cause.code != CauseCode.CORDONED:
         return None
     if any(map(attempt.is_departing, attempt.nodes)) and not attempt.was_rejected:
@@ -77,53 +86,64 @@ def stuck_drain(attempt: FailedAttempt) -> DrainDeadlock | None:
     if not nodes or any(node_pool(attempt.node(node)) in retired for node in nodes):
         return None
     pods = list(attempt.pods_on(nodes))
-    waiting = _waiting_pdbs(attempt.decision, nodes, {record.namespace for record in pods})
-    pdb_by_pod = {record.id: pdb.full_name for pdb, records in waiting for record in records}
-    if not all(any(record.id in pdb_by_pod for record in attempt.pods_on([node])) for node in nodes):
-        return None
+    waiting_pdbs = _waiting_pdbs(attempt.decision, nodes, {record.namespace for record in pods})
+    pdb_by_pod_id = {record.id: pdb.full_name for pdb, records in waiting_pdbs for record in records}
+    for node in nodes:
+        if not any(record.id in pdb_by_pod_id for record in attempt.pods_on([node])):
+            return None  # The drain of this node can finish.
     return DrainDeadlock(
         nodes=nodes,
-        pdbs=sorted({pdb_by_pod[record.id] for record in pods if record.id in pdb_by_pod}),
+        pdbs=sorted({pdb_by_pod_id[record.id] for record in pods if record.id in pdb_by_pod_id}),
         controller=drain_controller({key for record in pods for key in record.pod.metadata.labels}),
     )
 
 
 def _waiting_pdbs(
-    decision: Decision, nodes: Sequence[str], namespaces: set[str]
+    decision: Decision, cordoned_nodes: Sequence[str], namespaces: set[str]
 ) -> Iterator[tuple[PodDisruptionBudget, list[PodRecord]]]:
-    """Yield each PDB that allows no eviction until one of `nodes` is uncordoned, with the pods that it protects."""
+    """Yield each PDB in `namespaces` whose pending pods all need one of `cordoned_nodes`.
+
+    Each PDB comes with the running pods that it protects until the pending pods start. That list may be empty.
+    """
     cluster = decision.cluster
-    own = decision.pod
+    rejected_pod = decision.pod
     if not cluster.objects.has_any(PodDisruptionBudget):
         return
     unbound = [
         record for record in cluster.pods.records if cluster.pods.node[record.id] < 0 and not record.pod.node_name
     ]
-    stuck_nodes = set(nodes)
+    stuck_nodes = set(cordoned_nodes)
     other_nodes = [node for node in cluster.nodes.objects if node.name not in stuck_nodes]
     for pdb in cluster.objects.all(PodDisruptionBudget).values():
-        if pdb.namespace not in namespaces or not (pending := _selected(pdb, unbound)):
+        if pdb.namespace not in namespaces:
             continue
-        if not all(record.pod_class is own.pod_class or _is_kept_off(record, other_nodes) for record in pending):
-            continue
-        yield pdb, _protected_while_pending(pdb, len(pending), cluster)
+        pending = _pods_selected_by(pdb, unbound)
+        # Pods of one class are equivalent for the scheduler, so they need the same nodes as the rejected pod.
+        all_need_cordoned_nodes = all(
+            record.pod_class is rejected_pod.pod_class or _is_kept_off(record, other_nodes) for record in pending
+        )
+        if pending and all_need_cordoned_nodes:
+            yield pdb, _protected_while_pending(pdb, len(pending), cluster)
 
 
 def _protected_while_pending(pdb: PodDisruptionBudget, pending_count: int, cluster: ClusterState) -> list[PodRecord]:
-    """Return the pods that cannot be evicted, if the pending pods make the difference."""
+    """Return the ready pods that a PDB protects from a drain only because `pending_count` of its pods are pending.
+
+    The list is empty if the PDB allows an eviction now, or would allow none even with all its pods running.
+    """
     pods = cluster.pods
     running = [
         record
-        for record in _selected(pdb, pods.records)
+        for record in _pods_selected_by(pdb, pods.records)
         if pods.node[record.id] >= 0 and not pods.terminating[record.id]
     ]
     expected = pdb.status.expected_pods or len(running) + pending_count
     if pdb.spec.max_unavailable is not None:
-        needed = expected - scaled_value(pdb.spec.max_unavailable, expected, round_up=True)
+        desired_healthy = expected - scaled_value(pdb.spec.max_unavailable, expected, round_up=True)
     else:
-        needed = scaled_value(pdb.spec.min_available or 0, expected, round_up=True)
+        desired_healthy = scaled_value(pdb.spec.min_available or 0, expected, round_up=True)
     # Unready pods count as healthy, because they may only be starting.
-    if not len(running) <= needed < len(running) + pending_count:
+    if not len(running) <= desired_healthy < len(running) + pending_count:
         return []
     return [
         record
@@ -132,7 +152,7 @@ def _protected_while_pending(pdb: PodDisruptionBudget, pending_count: int, clust
     ]
 
 
-def _selected(pdb: PodDisruptionBudget, records: Sequence[PodRecord]) -> list[PodRecord]:
+def _pods_selected_by(pdb: PodDisruptionBudget, records: Sequence[PodRecord]) -> list[PodRecord]:
     selector = lenient_selector(pdb.spec.selector)
     return [
         record
@@ -152,14 +172,17 @@ def _is_kept_off(record: PodRecord, nodes: Sequence[Node]) -> bool:
 
 
 def with_cordon_purpose(origin: Origin, attempt: FailedAttempt) -> Origin:
-    """Tell the cordon of the question from that of the cluster, which the user can lift."""
-    first = attempt.nodes[0]
+    """Return `origin` with the advice that suits the cordon, or unchanged if no special advice applies.
+
+    A simulated drain needs a spare node. A real cordon on the node with the pod's local volume has to be lifted.
+    """
+    node_name = attempt.nodes[0]
     if attempt.is_drained:
-        fewer = "Drain fewer nodes at once, or add" if attempt.nodes[1:] else "Before draining, add"
-        return replace(origin, is_drained=True, hint=f"{fewer} a node like {first}")
+        opening = "Drain fewer nodes at once, or add" if attempt.nodes[1:] else "Before draining, add"
+        return replace(origin, is_drained=True, hint=f"{opening} a node like {node_name}")
     if attempt.main.cause.code == CauseCode.CORDONED and _has_local_volume(attempt):
-        hint = f"Uncordon {first} once work on it is finished. The volume is there, so other nodes do not help"
-        return replace(origin, hint=hint, commands=(kubectl_command("uncordon", first),))
+        hint = f"Uncordon {node_name} once work on it is finished. The volume is there, so other nodes do not help"
+        return replace(origin, hint=hint, commands=(kubectl_command("uncordon", node_name),))
     return origin
 
 
@@ -168,22 +191,22 @@ def _has_local_volume(attempt: FailedAttempt) -> bool:
 
 
 def retired_pool(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Point to the pool that replaces the cordoned nodes, if it only lacks a node near the pod's volume."""
+    """Yield a remark if a newer pool replaces the cordoned nodes, but has no node in the zone of the pod's volume."""
     if attempt.main.cause.code != CauseCode.CORDONED or attempt.is_drained or _has_local_volume(attempt):
         return
     nodes = attempt.cluster.nodes.objects
     cordoned = list(map(attempt.node, attempt.nodes))
     pool = node_pool(cordoned[0]) or ""
     zone = cordoned[0].metadata.labels.get(ZONE)
-    successor = retired_pools(nodes).get(pool)
-    if not (successor and zone) or any(node_pool(node) != pool for node in cordoned):
+    new_pool = retired_pools(nodes).get(pool)
+    if not (new_pool and zone) or any(node_pool(node) != pool for node in cordoned):
         return
-    new_nodes = {node.name for node in nodes if node_pool(node) == successor}
-    codes = {reason.cause.code for reason in attempt.reasons if not new_nodes.isdisjoint(reason.nodes)}
-    if codes == {CauseCode.VOLUME_TOPOLOGY}:
+    new_nodes = {node.name for node in nodes if node_pool(node) == new_pool}
+    new_pool_obstacles = {reason.cause.code for reason in attempt.reasons if not new_nodes.isdisjoint(reason.nodes)}
+    if new_pool_obstacles == {CauseCode.VOLUME_TOPOLOGY}:
         yield Remark(
             "RetiredPool",
             "",
-            f"Add a node to pool {successor} in {zone}",
-            reason=f"pool {pool} is cordoned, and pool {successor} has no node in {zone}, where its volume is",
+            f"Add a node to pool {new_pool} in {zone}",
+            reason=f"pool {pool} is cordoned, and pool {new_pool} has no node in {zone}, where its volume is",
         )

@@ -1,4 +1,8 @@
-"""Fixes that finish the setup of empty nodes, which comes before buying more."""
+"""Propose finishing the setup of empty nodes, which is cheaper than adding nodes.
+
+For example, a node has joined without the `rack` label that a spread constraint needs, or still has a taint from its
+installation. The node stays empty while pods are pending. One candidate fix adds such labels and removes such taints.
+"""
 
 from __future__ import annotations
 
@@ -31,34 +35,45 @@ _CURABLE_PLUGINS: Final = frozenset({SPREAD_PLUGIN, "TaintToleration"})
 _SHARE_OF_NEW_NODE_COST: Final = 0.9
 _MAX_NODES: Final = 20
 
-_Labels = Mapping[str, Mapping[str, str]]
+_LabelsByNode = Mapping[str, Mapping[str, str]]
 """The labels to add, by node name."""
 
 
 def idle_node_fixes(context: FixContext) -> Iterator[CandidateStep]:
-    """Give empty nodes the topology label that they lack, and remove taints that seem to be left over.
+    """Yield at most one candidate, which gives empty nodes missing topology labels and removes leftover taints.
 
-    Verification raises the number of nodes that lose their taints until all replicas fit.
+    The search later raises the number of nodes that lose their taints, until all replicas fit.
     """
     if is_daemon_set_pod(context.record.pod):
         return
-    cluster = context.cluster
-    spread_mask = context.rejected_by_plugin.get(SPREAD_PLUGIN, np.zeros(cluster.nodes.count, bool))
-    rows = [
-        row
-        for plugins, group in context.nodes_by_failed_filters()
-        if plugins <= _CURABLE_PLUGINS
-        for row in group.tolist()
-        if not any(_is_occupant(cluster.pods.records[index]) for index in cluster.usage.pods[row])
+    idle_nodes = _idle_nodes(context)
+    taints_by_node = {node.name: untolerated_taints(context, node) for node in idle_nodes}
+    tolerated_keys = _tolerated_taint_keys(context) if any(taints_by_node.values()) else set()
+    nodes = [
+        node
+        for node in idle_nodes
+        if all(_is_leftover_taint(context, node, taint, tolerated_keys) for taint in taints_by_node[node.name])
     ]
-    nodes = [cluster.nodes.objects[row] for row in sorted(rows, key=lambda row: bool(spread_mask[row]))[:_MAX_NODES]]
-    taints = {node.name: untolerated_taints(context, node) for node in nodes}
-    used_keys = _keys_in_use(context) if any(taints.values()) else set()
-    nodes = [node for node in nodes if all(_is_stray(context, node, taint, used_keys) for taint in taints[node.name])]
     labels = _missing_labels(context, nodes)
-    tainted = [(node, taints[node.name]) for node in nodes if taints[node.name]]
-    if labels or tainted:
-        yield _setup_step(nodes, labels, tainted, 1)
+    leftover_taints = {node.name: taints_by_node[node.name] for node in nodes if taints_by_node[node.name]}
+    if labels or leftover_taints:
+        yield _setup_step(nodes, labels, leftover_taints, size=1)
+
+
+def _idle_nodes(context: FixContext) -> list[Node]:
+    """Return the empty nodes that only taints or topology spread rule out. Nodes with only taints come first."""
+    cluster = context.cluster
+    idle_rows = []
+    for failed_plugins, rows in context.nodes_by_failed_filters():
+        if not failed_plugins <= _CURABLE_PLUGINS:
+            continue
+        for row in rows.tolist():
+            pods = (cluster.pods.records[pod_id] for pod_id in cluster.usage.pods[row])
+            if not any(map(_is_occupant, pods)):
+                idle_rows.append(row)
+    fails_spread = context.rejected_by_plugin.get(SPREAD_PLUGIN, np.zeros(cluster.nodes.count, bool))
+    idle_rows.sort(key=lambda row: bool(fails_spread[row]))
+    return [cluster.nodes.objects[row] for row in idle_rows[:_MAX_NODES]]
 
 
 def _is_occupant(record: PodRecord) -> bool:
@@ -67,8 +82,8 @@ def _is_occupant(record: PodRecord) -> bool:
     return not (is_daemon_set_pod(pod) or is_static_pod(pod) or (pod.source and not pod.source.spec.node_name))
 
 
-def _keys_in_use(context: FixContext) -> set[str]:
-    """Return the taint keys that some workload names, also one that has no pods now."""
+def _tolerated_taint_keys(context: FixContext) -> set[str]:
+    """Return the keys in the tolerations of all pods and pod templates. A workload may have no pods at the moment."""
     objects = context.cluster.objects
     specs = [record.pod.spec for record in context.cluster.pods.records]
     workloads = cast("list[Workload]", [obj for kind in WORKLOAD_TYPES for obj in objects.all(kind).values()])
@@ -76,11 +91,14 @@ def _keys_in_use(context: FixContext) -> set[str]:
     return {toleration.key for spec in specs for toleration in spec.tolerations}
 
 
-def _is_stray(context: FixContext, node: Node, taint: Taint, used_keys: set[str]) -> bool:
-    """Return whether nothing shows that a taint reserves the node: no workload names it, and a twin lacks it."""
-    if taint.key in used_keys or is_reserving_taint(taint) or names_accelerator(str(taint)):
+def _is_leftover_taint(context: FixContext, node: Node, taint: Taint, tolerated_keys: set[str]) -> bool:
+    """Return whether a taint seems to be forgotten, and not to reserve its node.
+
+    The taint must have no known purpose, no toleration may name it, and a node of the same kind must be untainted.
+    """
+    if taint.key in tolerated_keys or is_reserving_taint(taint) or names_accelerator(str(taint)):
         return False
-    labels = {item for item in node.metadata.labels.items() if item[0] not in (HOSTNAME, *TOPOLOGY_LABELS)}
+    labels = {(key, value) for key, value in node.metadata.labels.items() if key not in (HOSTNAME, *TOPOLOGY_LABELS)}
     return any(
         labels.issubset(other.metadata.labels.items())
         and other.status.allocatable.keys() == node.status.allocatable.keys()
@@ -90,34 +108,41 @@ def _is_stray(context: FixContext, node: Node, taint: Taint, used_keys: set[str]
     )
 
 
-def _missing_labels(context: FixContext, nodes: Sequence[Node]) -> _Labels:
-    """Deal the nodes that lack a topology key out to its domains, the emptiest first."""
+def _missing_labels(context: FixContext, nodes: Sequence[Node]) -> _LabelsByNode:
+    """Return trial values for the spread topology keys that `nodes` lack, by node name.
+
+    Only the user knows the real values. The trial assigns the existing domains in turn, the emptiest first.
+    """
     labels: dict[str, dict[str, str]] = {}
-    for counts in context.pre_filter_phase.states.get(SPREAD_PLUGIN) or ():
-        key = counts.constraint.topology_key
-        values = counts.constraint.column.values
-        codes = sorted(
-            np.flatnonzero(counts.eligible_domains).tolist(),
-            key=lambda domain: (counts.counts[domain], values[domain]),
+    for spread in context.pre_filter_phase.states.get(SPREAD_PLUGIN) or ():
+        key = spread.constraint.topology_key
+        domain_names = spread.constraint.column.values
+        emptiest_first = sorted(
+            np.flatnonzero(spread.eligible_domains).tolist(),
+            key=lambda domain: (spread.counts[domain], domain_names[domain]),
         )
         unlabeled = [node.name for node in nodes if key not in node.metadata.labels and _may_label(node, key)]
-        for name, code in zip(sorted(unlabeled), cycle(codes)):
-            labels.setdefault(name, {})[key] = values[code]
+        for name, domain_index in zip(sorted(unlabeled), cycle(emptiest_first)):
+            labels.setdefault(name, {})[key] = domain_names[domain_index]
     return labels
 
 
 def _may_label(node: Node, key: str) -> bool:
-    """Return whether the label is the user's to set, as the location is if no cloud provider manages the node."""
+    """Return whether the user may set a label on a node. Zone and region qualify only on a self-managed node."""
     is_self_managed = node_pool(node) is None and INSTANCE_TYPE not in node.metadata.labels
     return not is_managed_label(key) or (key in TOPOLOGY_LABELS and is_self_managed)
 
 
 def _setup_step(
-    nodes: Sequence[Node], labels: _Labels, tainted: Sequence[tuple[Node, tuple[Taint, ...]]], level: int
+    nodes: Sequence[Node], labels: _LabelsByNode, taints_by_node: Mapping[str, tuple[Taint, ...]], size: int
 ) -> CandidateStep:
-    """Add all `labels`, and clear more of the `tainted` nodes at each level. Level 1 clears none if labels may do."""
-    labels_may_do = bool(labels.keys() - {node.name for node, _ in tainted})
-    cleared = {node.name: taints for node, taints in tainted[: level - labels_may_do]}
+    """Return the candidate that adds all `labels`, and removes the taints of the first `size` tainted nodes.
+
+    If some node lacks only a label, one node fewer loses its taints. Size 1 then tries the labels alone.
+    """
+    labels_may_suffice = any(name not in taints_by_node for name in labels)
+    cleared_count = size - 1 if labels_may_suffice else size
+    cleared = dict(list(taints_by_node.items())[:cleared_count])
     edits = [
         _setup_patch(node, labels, cleared.get(node.name, ()))
         for node in nodes
@@ -128,11 +153,13 @@ def _setup_step(
     if labels:  # only the user knows each node's domain, so there is no command
         keys = " and ".join(sorted({key for node_labels in labels.values() for key in node_labels}))
         values = format_names(["/".join(labels[name].values()) for name in sorted(labels)], 3)
-        phrases.append(f"label {_empty_text(sorted(labels))} with {'their' if len(labels) > 1 else 'its'} real {keys}")
+        phrases.append(
+            f"label {_empty_nodes_text(sorted(labels))} with {'their' if len(labels) > 1 else 'its'} real {keys}"
+        )
         notes.append(f"The test used {values}.")
     if cleared:
         taints = sorted({str(taint) for cleared_taints in cleared.values() for taint in cleared_taints})
-        targets = format_names(sorted(cleared), 3) if labels else _empty_text(sorted(cleared))
+        targets = format_names(sorted(cleared), 3) if labels else _empty_nodes_text(sorted(cleared))
         phrases.append(f"remove taint {format_names(taints, 2)} from {targets}")
         notes.append("No workload tolerates it by name, but first ask why it is there.")
     kind = FixKind.LABEL_NODE if labels else FixKind.TAINT
@@ -146,16 +173,17 @@ def _setup_step(
         consequence=" ".join(notes),
         dedup_key="idle",
         risk=Risk.TRADE_OFF,
-        with_node_count=partial(_setup_step, nodes, labels, tainted),
+        with_node_count=partial(_setup_step, nodes, labels, taints_by_node),
     )
 
 
-def _setup_patch(node: Node, labels: _Labels, cleared: Sequence[Taint]) -> ObjectPatch:
-    indexes = [index for index, taint in enumerate(node.spec.taints) if taint in cleared]
+def _setup_patch(node: Node, labels: _LabelsByNode, removed_taints: Sequence[Taint]) -> ObjectPatch:
+    """Return the patch that labels one node and removes taints, the last first so that the indexes stay valid."""
+    indexes = [index for index, taint in enumerate(node.spec.taints) if taint in removed_taints]
     additions = add_labels(node, labels[node.name]) if node.name in labels else ()
     removals = (remove_op("spec", "taints", index) for index in reversed(indexes))
     return ObjectPatch(Reference("Node", "", node.name), (*additions, *removals))
 
 
-def _empty_text(names: Sequence[str]) -> str:
+def _empty_nodes_text(names: Sequence[str]) -> str:
     return f"the empty {'nodes' if names[1:] else 'node'} {format_names(names, 3)}"

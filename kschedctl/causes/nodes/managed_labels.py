@@ -1,4 +1,7 @@
-"""The node labels that a fix must not set, and the taints that it must not tolerate."""
+"""The node labels that a fix must not set, and the taints that a fix must not tolerate.
+
+For example, labeling an amd64 node with kubernetes.io/arch=arm64 would satisfy the scheduler, but the pod would crash.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Fixes for nodeSelector and required node affinity."""
+"""Propose fixes for a pod whose nodeSelector or required node affinity rejects nodes.
+
+For example, a pod requires `disk In [ssd]`, and a node with free capacity has disk=nvme. The candidates are to allow
+nvme too, to remove the requirement, or to relabel the node. The caller tests and ranks the candidates. The steps in
+one tuple (`CandidateSteps`) are tested together. A "row" is the index of a node in the cluster's node table.
+"""
 
 from __future__ import annotations
 
@@ -34,21 +39,18 @@ _BOUND_OFFSETS: Final = {"Gt": -1, "Lt": 1}
 """The offset from a label value to the nearest bound that admits it."""
 _INTEGER: Final = re.compile(r"-?\d{1,18}")
 _FRACTION: Final = re.compile(r"-?\d{1,15}\.\d{1,15}")
-_TERMS_PATH: Final = (
-    "affinity",
-    "nodeAffinity",
-    "requiredDuringSchedulingIgnoredDuringExecution",
-    "nodeSelectorTerms",
-)
+_REQUIRED_AFFINITY_PATH: Final = ("affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
+_TERMS_PATH: Final = (*_REQUIRED_AFFINITY_PATH, "nodeSelectorTerms")
 
 
 def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
-    """Correct typos, relax or remove requirements, or label a node."""
+    """Yield candidates for the rejected nodes at `node_rows`: correct a typo, weaken the rule, or label a node."""
     is_satisfiable = bool(required_node_mask(context.spec, context.cluster).any())
-    if typo_steps := () if is_satisfiable else context.typo_steps("nodeSelector", "affinity/nodeAffinity"):
+    typo_steps = () if is_satisfiable else context.typo_steps("nodeSelector", "affinity/nodeAffinity")
+    if typo_steps:
         yield typo_steps
     elif not is_satisfiable:
-        yield from ((step,) for step in _values_of_dedicated_nodes(context))
+        yield from ((step,) for step in _select_dedicated_nodes(context))
     # If the pod's pool exists, a label would move an unrelated node into it.
     has_pool = is_satisfiable and selects_pool(context.spec)
     seen_fix_texts: set[str] = set()
@@ -74,19 +76,25 @@ def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[Candid
             yield (replace(step, risk=Risk.DISRUPTIVE) if has_pool or is_managed else step,)
 
 
-def _values_of_dedicated_nodes(context: FixContext) -> Iterator[CandidateStep]:
-    """Select the only value that a label has, if nodes with it have a taint that dedicates them to the pod."""
-    tolerated = {
+def _select_dedicated_nodes(context: FixContext) -> Iterator[CandidateStep]:
+    """Yield candidates that point the nodeSelector at the nodes whose taint the pod tolerates by key and value.
+
+    For example, a pod selects team=data and tolerates dedicated=etl. The nodes with that taint have team=analytics,
+    which is the only value of that label in the cluster. The pod is then probably meant for these nodes.
+    """
+    tolerated_taints = {
         (toleration.key, toleration.value)
         for toleration in context.spec.tolerations
         if toleration.value not in ("", "true") and not names_accelerator(f"{toleration.key} {toleration.value}")
     }
-    for key, wanted in context.document["spec"].get("nodeSelector", {}).items() if tolerated else ():
+    if not tolerated_taints:
+        return
+    for key, wanted in context.document["spec"].get("nodeSelector", {}).items():
         nodes = [node for node in context.cluster.nodes.objects if key in node.metadata.labels]
         values = {node.metadata.labels[key] for node in nodes}
         if len(values) != 1 or wanted in values or is_managed_label(key) or names_accelerator(key):
             continue
-        if any((taint.key, taint.value) in tolerated for node in nodes for taint in node.spec.taints):
+        if any((taint.key, taint.value) in tolerated_taints for node in nodes for taint in node.spec.taints):
             (value,) = values
             yield CandidateStep(
                 FixKind.SELECTOR_RELAX,
@@ -119,7 +127,7 @@ def _required_labels(spec: PodSpec) -> Iterator[tuple[str, Sequence[str]]]:
 
 
 def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[CandidateSteps]:
-    """Relax or remove the requirements that a node does not meet."""
+    """Yield the alternative ways to weaken the pod's nodeSelector and node affinity so that `node` matches."""
     selector_steps = tuple(_selector_fixes(context, node))
     required_affinity = required_node_affinity(context.spec)
     if required_affinity is None or matches_any_term(lenient_node_terms(required_affinity), node):
@@ -135,7 +143,7 @@ def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[CandidateSteps]
     if len(terms) > 1 or not any(term.match_expressions or term.match_fields for term in terms):
         reason = f"all {len(terms)} terms" if terms else "without terms it matches nothing"
         fix_text = f"Remove the required node affinity ({reason})"
-        patch = PodPatch((remove_op("spec", *_TERMS_PATH[:3]),))
+        patch = PodPatch((remove_op("spec", *_REQUIRED_AFFINITY_PATH),))
         yield (
             *selector_steps,
             CandidateStep(FixKind.SELECTOR_DROP, fix_text, (patch,), cost_factor=max(1.0, len(terms) / 2)),
@@ -143,20 +151,26 @@ def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[CandidateSteps]
 
 
 def _selector_fixes(context: FixContext, node: Node) -> Iterator[CandidateStep]:
-    """Remove unmatched nodeSelector entries, except those that admission added."""
-    node_selector = context.document["spec"].get("nodeSelector", {})
-    unmatched_keys = [k for k, v in (context.spec.node_selector or {}).items() if node.metadata.labels.get(k) != v]
-    for label_key in filter(node_selector.__contains__, unmatched_keys):
-        patch = PodPatch((remove_op("spec", "nodeSelector", label_key),))
-        yield CandidateStep(
-            FixKind.SELECTOR_DROP, f"Remove nodeSelector {label_key}={node_selector[label_key]}", (patch,)
-        )
+    """Yield a removal for each nodeSelector entry that `node` fails, unless admission has added the entry."""
+    written_selector = context.document["spec"].get("nodeSelector", {})
+    for key in _unmatched_selector_entries(context.spec, node):
+        if key in written_selector:
+            patch = PodPatch((remove_op("spec", "nodeSelector", key),))
+            yield CandidateStep(FixKind.SELECTOR_DROP, f"Remove nodeSelector {key}={written_selector[key]}", (patch,))
+
+
+def _unmatched_selector_entries(spec: PodSpec, node: Node) -> dict[str, str]:
+    node_selector = spec.node_selector or {}
+    return {key: value for key, value in node_selector.items() if node.metadata.labels.get(key) != value}
 
 
 def _term_fixes(
     required_affinity: NodeSelector, term_index: int, term: NodeSelectorTerm, node: Node
 ) -> Iterator[CandidateSteps]:
-    """Remove or relax the unmatched expressions of one term."""
+    """Yield up to two ways to make one term match `node`: remove the failing requirements, or widen them all.
+
+    An empty term matches no node. So if every requirement of the only term fails, the whole affinity is removed.
+    """
     term_fields = ("matchExpressions", term.match_expressions), ("matchFields", term.match_fields)
     unmatched_requirements = [
         (term_field, requirement_index, requirement)
@@ -175,7 +189,7 @@ def _term_fixes(
             for term_field, requirement_index, requirement in reversed(unmatched_requirements)
         )
     elif len(required_affinity.node_selector_terms) == 1:
-        patch = PodPatch((remove_op("spec", *_TERMS_PATH[:3]),))
+        patch = PodPatch((remove_op("spec", *_REQUIRED_AFFINITY_PATH),))
         cost_factor = max(1, len(unmatched_requirements))
         yield (
             CandidateStep(FixKind.SELECTOR_DROP, f"Remove {_affinity_text(term)}", (patch,), cost_factor=cost_factor),
@@ -189,7 +203,7 @@ def _term_fixes(
 def _relax_requirement(
     term_index: int, term_field: str, requirement_index: int, requirement: NodeSelectorRequirement, node: Node
 ) -> CandidateStep | None:
-    """Widen an expression to admit the node's value."""
+    """Return the step that widens one expression to admit the node's label value, or None if no step can."""
     label_value = node.metadata.labels.get(requirement.key)
     if term_field != "matchExpressions" or label_value is None:
         return None
@@ -219,7 +233,7 @@ def _relax_requirement(
 
 
 def _nearest_bound(requirement: NodeSelectorRequirement, label_value: str) -> int | None:
-    """Return the nearest Gt or Lt bound that admits a value, if any."""
+    """Return the Gt or Lt bound that admits `label_value` with the least change, or None if there is no such bound."""
     if len(requirement.values) != 1 or not _INTEGER.fullmatch(label_value):
         return None
     nearest_bound = int(label_value) + _BOUND_OFFSETS[requirement.operator]
@@ -252,8 +266,8 @@ def _requirement_accepts_node(requirement: NodeSelectorRequirement, node: Node, 
 
 
 def _missing_labels(spec: PodSpec, node: Node) -> dict[str, str]:
-    """Return the labels that would make a node match, or none if labels are not enough."""
-    missing_labels = {k: v for k, v in (spec.node_selector or {}).items() if node.metadata.labels.get(k) != v}
+    """Return the labels that would make a node match the pod, or an empty dict if setting labels is not enough."""
+    missing_labels = _unmatched_selector_entries(spec, node)
     required_affinity = required_node_affinity(spec)
     if required_affinity is None or matches_any_term(lenient_node_terms(required_affinity), node):
         return missing_labels

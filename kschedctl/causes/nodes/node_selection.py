@@ -1,10 +1,16 @@
-"""Selectors, affinities and taints that keep a pod off nodes, and the nodes that nearly suit it."""
+"""Explain the selectors, affinities and taints that keep a pod off nodes, and find nodes that nearly suit the pod.
+
+For example, a pod selects pool=batch, and those nodes are full. An empty node has the label pool=bacth. kube-scheduler
+only counts that node as a mismatch, but `near_nodes` names the label as the likely mistake.
+
+The `*_origin` functions say where a requirement comes from and how to word it. Callers use only the first `Origin`
+that such a function yields. A `Remark` adds one fact to a diagnosis, and its `reason` becomes the headline.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from functools import partial
 from itertools import islice
 from textwrap import shorten
 from typing import Final
@@ -24,8 +30,7 @@ from kschedctl.causes.naming import (
     requirement_text,
     title,
 )
-from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.reasons import only_rejected_by
+from kschedctl.causes.reasons import ReasonGroup, only_rejected_by
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.steps.candidate import patch_candidate
 from kschedctl.causes.steps.kinds import FixKind
@@ -50,11 +55,11 @@ from kschedctl.whatif.own_nodes import SELECTING_CAUSES
 from kschedctl.workloads.replacement_pods import controller_template_spec
 
 _PINNED_HINT: Final = "Unless the pod needs that node's data or hardware, select a label that several nodes have"
-"""The reason that the kubelet passes on from the container runtime in its Ready condition."""
+"""The advice for a pod that selects one node by its hostname."""
 _SELECTOR_OFF: Final = "That turns the default selector off for all its new pods"
 _MAX_QUOTE_LENGTH: Final = 200
 _NODE_CHECKS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY, CauseCode.UNTOLERATED_TAINT)
-_HIDE_MISLABELING: Final = frozenset(
+_FIXES_THAT_HIDE_MISLABELING: Final = frozenset(
     {FixKind.NEW_NODE, FixKind.REQUEST, FixKind.SCALE_DOWN, FixKind.SELECTOR_DROP, FixKind.PRIORITY, FixKind.UNCORDON}
 )
 
@@ -75,20 +80,23 @@ def selector_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Ite
             demand=f"its {name} selects {label}",
             scope=f"with {label}",
         )
-    yield from _default_selector(cause.key, label, pod, objects)
+    yield from _default_selector_origin(cause.key, label, pod, objects)
     hint = _PINNED_HINT if cause.key == HOSTNAME else ""
     yield Origin(selector, hint=hint, demand=f"its nodeSelector asks for {label}", scope=f"with {label}")
 
 
-def _default_selector(key: str, label: str, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
-    """Yield the platform's default node selector, if neither the template nor the namespace asks for the label."""
+def _default_selector_origin(key: str, label: str, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
+    """Yield an origin if the platform, such as OpenShift, has added `label` (key=value) to the pod's nodeSelector.
+
+    Yield nothing if the pod template has the key itself, or if the namespace overrides the platform's default.
+    """
     platform = platform_with_default_label(key, (pod.spec.node_selector or {}).get(key, ""), objects)
     if platform is None or pod.source is None:
         return
-    written = controller_template_spec(pod.source, objects.find) or pod.source.spec
+    written_spec = controller_template_spec(pod.source, objects.find) or pod.source.spec
     namespace = objects.find(Namespace, pod.namespace)
     annotation = platform.selector_annotation
-    if key in (written.node_selector or {}) or (namespace and annotation in namespace.metadata.annotations):
+    if key in (written_spec.node_selector or {}) or (namespace and annotation in namespace.metadata.annotations):
         return
     owner = NamedObject(kind="Namespace", name=pod.namespace)
     instruction = f'Annotate namespace {pod.namespace} with {annotation}=""'
@@ -145,16 +153,19 @@ def taint_origin(cause: Cause, pod: AdmittedPod, _: ObjectStore) -> Iterator[Ori
 
 
 def terms_text(selector: NodeSelector | None, key: str = "") -> str:
-    """Describe a node selector, or only its requirements on `key`."""
-    terms = [
-        " and ".join(
+    """Word a node selector, or only its requirements on `key`. At most three distinct terms are joined with "or"."""
+    if selector is None:
+        return ""
+    term_texts = []
+    for term in selector.node_selector_terms:
+        text = " and ".join(
             requirement_text(requirement.key, requirement.operator, requirement.values)
             for requirement in (*term.match_expressions, *term.match_fields)
-            if key in ("", requirement.key)
+            if not key or requirement.key == key
         )
-        for term in (selector.node_selector_terms if selector else ())
-    ]
-    return " or ".join(list(dict.fromkeys(filter(None, terms)))[:3])
+        if text and text not in term_texts:
+            term_texts.append(text)
+    return " or ".join(term_texts[:3])
 
 
 class WrongEffect(ComparisonCause, frozen=True, kw_only=True):
@@ -181,62 +192,80 @@ class WrongEffect(ComparisonCause, frozen=True, kw_only=True):
 
 
 def wrong_effect(attempt: FailedAttempt) -> WrongEffect | None:
-    """Detect a toleration with the wrong effect."""
-    tolerations = attempt.decision.pod.pod.spec.tolerations
-    for reason in (reason for reason in attempt.reasons if reason.cause.code == CauseCode.UNTOLERATED_TAINT):
-        key = reason.cause.key
-        own = [toleration for toleration in tolerations if toleration.key == key and toleration.effect]
-        if not own or _is_never_spare(reason):
+    """Detect nodes that would take the pod if a toleration had another effect, such as NoSchedule for NoExecute."""
+    tolerations = attempt.spec.tolerations
+    for reason in attempt.reasons:
+        if reason.cause.code != CauseCode.UNTOLERATED_TAINT:
             continue
-        corrected = [*tolerations, *(replace(toleration, effect="") for toleration in own)]
-        nodes = map(attempt.node, only_rejected_by(reason, attempt.reasons))
-        taints = {node.name: [taint for taint in node.spec.taints if taint.is_hard] for node in nodes}
-        names = [name for name, hard in taints.items() if hard and all(map(partial(is_tolerated, corrected), hard))]
-        if names:
-            taint = max(taints[names[0]], key=lambda taint: taint.key == key)
+        key = reason.cause.key
+        suspects = [toleration for toleration in tolerations if toleration.key == key and toleration.effect]
+        if not suspects or _is_never_spare(reason):
+            continue
+        # A toleration without an effect matches every effect.
+        corrected = [*tolerations, *(replace(toleration, effect="") for toleration in suspects)]
+        taints_by_fitting_node = {}
+        for name in only_rejected_by(reason, attempt.reasons):
+            hard_taints = [taint for taint in attempt.node(name).spec.taints if taint.is_hard]
+            if hard_taints and all(is_tolerated(corrected, taint) for taint in hard_taints):
+                taints_by_fitting_node[name] = hard_taints
+        if taints_by_fitting_node:
+            names = list(taints_by_fitting_node)
+            taints = taints_by_fitting_node[names[0]]
+            taint = next((taint for taint in taints if taint.key == key), taints[0])
             after_hint = attempt.origins.after_template_change
-            return WrongEffect(effect=own[0].effect, taint=taint, nodes=names, after_hint=after_hint)
+            return WrongEffect(effect=suspects[0].effect, taint=taint, nodes=names, after_hint=after_hint)
     return None
 
 
 def with_open_zones(origin: Origin, attempt: FailedAttempt) -> Origin:
-    """Add the zones that no taint or cordon closes to a pod that selects another."""
+    """Return `origin` with the zones that the pod could select instead, if the pod's choice of zone is the obstacle.
+
+    A zone counts if one of its nodes has neither a cordon nor an untolerated taint.
+    """
     if attempt.main.cause.code not in SELECTING_CAUSES or attempt.main.cause.key != ZONE:
         return origin
-    closing = (CauseCode.UNTOLERATED_TAINT, CauseCode.CORDONED)
-    closed = {node for reason in attempt.reasons if reason.cause.code in closing for node in reason.nodes}
-    zones = {attempt.node(node).metadata.labels.get(ZONE, "") for node in attempt.nodes if node not in closed}
+    blocking_codes = (CauseCode.UNTOLERATED_TAINT, CauseCode.CORDONED)
+    blocked_nodes = {
+        node for reason in attempt.reasons if reason.cause.code in blocking_codes for node in reason.nodes
+    }
+    zones = {attempt.node(node).metadata.labels.get(ZONE, "") for node in attempt.nodes if node not in blocked_nodes}
     return replace(origin, zones=tuple(sorted(zones - {""})))
 
 
 def shared_fault(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Quote the reason for which all of the pod's nodes are NotReady."""
+    """Yield a remark that quotes the kubelet, if the pod's nodes are all NotReady with a fault that nodes share."""
     nodes = attempt.nodes
-    faults = shared_faults(attempt.cluster.nodes.objects) if attempt.main.cause.key == NOT_READY_TAINT else {}
-    if all(node in faults for node in nodes):
-        message = shorten(faults[nodes[0]], _MAX_QUOTE_LENGTH, placeholder="...")
-        subject = NamedNodes(nodes, attempt.origins.scope)
-        remark = Remark(
+    is_not_ready = attempt.main.cause.key == NOT_READY_TAINT
+    message_by_node = shared_faults(attempt.cluster.nodes.objects) if is_not_ready else {}
+    if not all(node in message_by_node for node in nodes):
+        return
+    message = message_by_node[nodes[0]]
+    quote = shorten(message, _MAX_QUOTE_LENGTH, placeholder="...")
+    if NETWORK_FAULT not in message:
+        yield Remark(
             "SharedFault",
-            f'{"their kubelets report" if nodes[1:] else "its kubelet reports"} "{message}"',
-            "Repair that fault, which would make a new node NotReady too",
+            f'{"their kubelets report" if len(nodes) > 1 else "its kubelet reports"} "{quote}"',
+            hint="Repair that fault, which would make a new node NotReady too",
             commands=(kubectl_command("describe", "node", nodes[0]),),
         )
-        if NETWORK_FAULT in faults[nodes[0]]:
-            quote = shorten(faults[nodes[0]].rpartition(": ")[2], _MAX_QUOTE_LENGTH, placeholder="...")
-            report = f'"{message}"' if NETWORK_FAULT in quote else f'{NETWORK_FAULT}, "{quote}"'
-            remark = Remark(
-                "SharedFault",
-                f"{subject.are} NotReady with {report}",
-                "Install or repair the cluster's network plugin (CNI). A new node would be NotReady too",
-                reason=subject.lack("a working network plugin"),
-                covers_symptom=True,
-            )
-        yield remark
+        return
+    innermost_error = shorten(message.rpartition(": ")[2], _MAX_QUOTE_LENGTH, placeholder="...")
+    report = f'"{quote}"' if NETWORK_FAULT in innermost_error else f'{NETWORK_FAULT}, "{innermost_error}"'
+    subject = NamedNodes(nodes, attempt.origins.scope)
+    yield Remark(
+        "SharedFault",
+        f"{subject.are} NotReady with {report}",
+        hint="Install or repair the cluster's network plugin (CNI). A new node would be NotReady too",
+        reason=subject.lack("a working network plugin"),
+        covers_symptom=True,
+    )
 
 
 def labels_of_own_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Yield what the nodes have in place of a selected label, if another requirement leaves only those."""
+    """Yield a remark with the values that the pod's nodes have for a label on which the pod's selector fails.
+
+    The remark applies only if another requirement, such as a volume's zone, limits the pod to these nodes.
+    """
     key = attempt.main.cause.key
     if attempt.main.cause.code not in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY) or key == HOSTNAME:
         return
@@ -248,46 +277,56 @@ def labels_of_own_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
 
 
 def near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Yield the nodes that fail only one check, the likeliest oversight first."""
+    """Yield at most one remark about nodes that only a cordon, a label or a taint keeps the pod off."""
     if not attempt.origins.daemon_set:
-        yield from islice(_near_nodes(attempt), 1)
+        yield from islice(_near_node_remarks(attempt), 1)
 
 
-def _near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Only a cordon or a label counts on used nodes, unless nothing else explains a shortage."""
-    used = list[tuple[int, Remark]]()
+def _near_node_remarks(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Yield a remark for each group of nodes that fails just one check, the likeliest oversight first.
+
+    Empty nodes, cordons and misspelled labels suggest an oversight. Busy nodes that the pod does not select probably
+    belong to another pool. The largest such pool comes last, and only for a drain or an unexplained shortage.
+    """
+    busy_pools = list[tuple[int, Remark]]()
     main = attempt.main
-    for reason, fitting in _single_failures(attempt):
+    for reason, fitting in _nodes_by_only_reason(attempt):
         code = reason.cause.code
         idle = [node for node in fitting if _is_idle(node, attempt)]
-        check = attempt.origins.by_cause.get(reason.cause, Origin()).requirement or "node affinity"
+        requirement = attempt.origins.by_cause.get(reason.cause, Origin()).requirement or "node affinity"
         if code == CauseCode.NODE_SELECTOR:
-            yield from _mislabeled(reason, fitting, idle, attempt)
+            yield from _mislabeling_remark(reason, fitting, idle, attempt)
         if reason is main or attempt.origins.bystanders.issuperset(fitting):
             continue
         if code == CauseCode.CORDONED:
-            yield _cordoned(fitting, idle)
+            yield _cordon_remark(fitting, idle)
         elif idle and code == CauseCode.UNTOLERATED_TAINT:
             yield Remark(
                 "IdleNodes", f'the taint "{reason.cause.key}" reserves {_empty_nodes_text(idle)} for other pods'
             )
         elif idle:
-            yield Remark("IdleNodes", f"only {check} keeps it off {_empty_nodes_text(idle)}", requirement=check)
+            yield Remark(
+                "IdleNodes", f"only {requirement} keeps it off {_empty_nodes_text(idle)}", requirement=requirement
+            )
         elif code in SELECTING_CAUSES and main.cause.code not in SELECTING_CAUSES:
-            text = f"the {check} rules out {plural(len(fitting), 'other node')} with enough free capacity"
-            hint = f"Change {check} to allow nodes that stay, before draining" * attempt.is_drained
-            used.append((len(fitting), Remark("OtherPool", text, hint, requirement=check)))
-    if used and (attempt.is_drained or (attempt.is_shortage and not attempt.remarks)):
-        yield max(used, key=lambda usage: usage[0])[1]
+            text = f"the {requirement} rules out {plural(len(fitting), 'other node')} with enough free capacity"
+            hint = f"Change {requirement} to allow nodes that stay, before draining" if attempt.is_drained else ""
+            busy_pools.append((len(fitting), Remark("OtherPool", text, hint, requirement=requirement)))
+    if busy_pools and (attempt.is_drained or (attempt.is_shortage and not attempt.remarks)):
+        _, largest_pool_remark = max(busy_pools, key=lambda size_and_remark: size_and_remark[0])
+        yield largest_pool_remark
 
 
-def _single_failures(attempt: FailedAttempt) -> Iterator[tuple[ReasonGroup, list[str]]]:
-    """Yield each reason with the nodes that stay and fail only on it."""
+def _nodes_by_only_reason(attempt: FailedAttempt) -> Iterator[tuple[ReasonGroup, list[str]]]:
+    """Yield each cordon, selector or taint reason with the names of the nodes that have no other reason.
+
+    Nodes that the simulation drains are left out. So is a selector on the hostname, which excludes nodes on purpose.
+    """
     failure_counts = Counter(node for reason in attempt.reasons for node in reason.nodes)
     for code in (CauseCode.CORDONED, *_NODE_CHECKS):
-        for reason in (
-            reason for reason in attempt.reasons if reason.cause.code == code and reason.cause.key != HOSTNAME
-        ):
+        for reason in attempt.reasons:
+            if reason.cause.code != code or reason.cause.key == HOSTNAME:
+                continue
             fitting = [node for node in reason.nodes if failure_counts[node] == 1 and not attempt.is_departing(node)]
             if fitting and not _is_never_spare(reason):
                 yield reason, fitting
@@ -299,17 +338,25 @@ def _is_never_spare(reason: ReasonGroup) -> bool:
     return reason.cause.code == CauseCode.UNTOLERATED_TAINT and (is_status_taint(key) or is_system_taint(key))
 
 
-def _is_idle(node: str, attempt: FailedAttempt) -> bool:
-    """If the pod's own nodes are drained, a node counts as empty although other replacement pods have moved there."""
-    sources = (record.pod.source for record in attempt.pods_on([node]) if is_movable(record))
-    return all(source and not source.spec.node_name and attempt.is_drained for source in sources)
+def _is_idle(node_name: str, attempt: FailedAttempt) -> bool:
+    """Return whether a node runs only DaemonSet pods and static pods.
+
+    If the pod's own nodes are being drained, pods that only the simulation has put on the node do not count either.
+    """
+    for record in filter(is_movable, attempt.pods_on([node_name])):
+        pod = record.pod.source
+        is_placed_by_simulation = pod is not None and not pod.spec.node_name
+        if not (is_placed_by_simulation and attempt.is_drained):
+            return False
+    return True
 
 
 def _empty_nodes_text(nodes: Sequence[str]) -> str:
     return f"{len(nodes)} empty nodes such as {nodes[0]}" if nodes[1:] else f"the empty node {nodes[0]}"
 
 
-def _cordoned(nodes: Sequence[str], idle: Sequence[str]) -> Remark:
+def _cordon_remark(nodes: Sequence[str], idle: Sequence[str]) -> Remark:
+    """Say that only a cordon keeps the pod off `nodes`. Advise uncordoning only the empty ones, which are `idle`."""
     return Remark(
         "CordonedNodes",
         f"only a cordon keeps it off {_empty_nodes_text(idle) if idle else NamedNodes(nodes)}",
@@ -319,42 +366,55 @@ def _cordoned(nodes: Sequence[str], idle: Sequence[str]) -> Remark:
     )
 
 
-def _mislabeled(
-    reason: ReasonGroup, fitting: Sequence[str], idle: Sequence[str], attempt: FailedAttempt
+def _mislabeling_remark(
+    reason: ReasonGroup, fitting_nodes: Sequence[str], idle_nodes: Sequence[str], attempt: FailedAttempt
 ) -> Iterator[Remark]:
-    """Describe the nodes that have nearly the selected label. A used node with a similar value is another pool."""
+    """Yield a remark if some nodes seem to have a misspelling of the label that the nodeSelector asks for.
+
+    `fitting_nodes` fail only on that label, and `idle_nodes` are the empty ones among them. A busy node with the right
+    key and a similar value is not suspected, because it probably belongs to another pool.
+    """
     key = reason.cause.key
-    value = (attempt.decision.pod.pod.spec.node_selector or {}).get(key, "")
-    candidates = dict.fromkeys([*idle, *(node for node in fitting if key not in attempt.node(node).metadata.labels)])
-    near_labels = {node: _near_label(key, value, attempt.node(node).metadata.labels) for node in candidates}
-    if label := next(filter(None, near_labels.values()), ""):
-        nodes = [node for node in candidates if near_labels[node] == label]
-        subject = NamedNodes(nodes)
-        origin = attempt.origins.by_cause[reason.cause]
-        demand = origin.demand
-        other_key, _, other_value = label.partition("=")
-        if other_key == key:
-            found = found_label(key, [other_value])
-        elif "/" not in key:
-            found = label
-        else:  # the keys are long, and the values equal
-            demand = f"its {title(origin.owner)} selects {key}" if origin.owner else f"its nodeSelector asks for {key}"
-            found = other_key
-        yield Remark(
-            "MislabeledNodes",
-            f"only that label keeps it off {_empty_nodes_text(nodes)}" if set(idle).issuperset(nodes) else "",
-            f"Set {key}={value} on {subject} and in the node pool's labels, or change the nodeSelector to {label}",
-            reason=f"{demand}, but {subject.have} {found}",
-            covers_symptom=reason is attempt.main,
-            is_detail=reason is attempt.main,
-        )
+    value = (attempt.spec.node_selector or {}).get(key, "")
+    nodes_without_key = [node for node in fitting_nodes if key not in attempt.node(node).metadata.labels]
+    label_by_node = {
+        node: _similar_label(key, value, attempt.node(node).metadata.labels)
+        for node in (*idle_nodes, *nodes_without_key)
+    }
+    label = next(filter(None, label_by_node.values()), "")
+    if not label:
+        return
+    nodes = [node for node, node_label in label_by_node.items() if node_label == label]
+    subject = NamedNodes(nodes)
+    origin = attempt.origins.by_cause[reason.cause]
+    demand = origin.demand
+    actual_key, _, actual_value = label.partition("=")
+    if actual_key == key:
+        actual_text = found_label(key, [actual_value])
+    elif "/" not in key:
+        actual_text = label
+    else:  # The keys are long and the values are equal, so the sentence leaves out the values.
+        demand = f"its {title(origin.owner)} selects {key}" if origin.owner else f"its nodeSelector asks for {key}"
+        actual_text = actual_key
+    yield Remark(
+        "MislabeledNodes",
+        f"only that label keeps it off {_empty_nodes_text(nodes)}" if set(idle_nodes).issuperset(nodes) else "",
+        hint=f"Set {key}={value} on {subject} and in the node pool's labels, or change the nodeSelector to {label}",
+        reason=f"{demand}, but {subject.have} {actual_text}",
+        covers_symptom=reason is attempt.main,
+        is_detail=reason is attempt.main,
+    )
 
 
-def _near_label(key: str, value: str, labels: Mapping[str, str]) -> str:
-    if key in labels:
-        return f"{key}={labels[key]}" if closest_name(labels[key], [value]) else ""
+def _similar_label(key: str, value: str, node_labels: Mapping[str, str]) -> str:
+    """Return the node's label that resembles `key=value`, in that same form, or else an empty string.
+
+    Either the key is equal and the value similar, or the value is equal and the key similar apart from its prefix.
+    """
+    if key in node_labels:
+        return f"{key}={node_labels[key]}" if closest_name(node_labels[key], [value]) else ""
     name = key.rpartition("/")[2].lower()
-    for other_key in (label for label in labels if labels[label] == value):
+    for other_key in (label for label in node_labels if node_labels[label] == value):
         other_name = other_key.rpartition("/")[2].lower()
         if name in other_name or other_name in name or closest_name(other_name, [name]):
             return f"{other_key}={value}"
@@ -362,13 +422,16 @@ def _near_label(key: str, value: str, labels: Mapping[str, str]) -> str:
 
 
 def with_mislabeled_nodes(cause: FilterRejection) -> FilterRejection:
-    """Blame the label of nodes that would take the pod, if the selector works for other nodes."""
+    """Return `cause` with the code MislabeledNodes, if one of its remarks has found a misspelled node label.
+
+    A cause that already blames the nodeSelector is unchanged, because the selector may be the side with the typo.
+    """
     if cause.code == CauseCode.NODE_SELECTOR or all(remark.code != "MislabeledNodes" for remark in cause.surroundings):
         return cause
     return replace(
         cause,
         code="MislabeledNodes",
         is_decisive=True,
-        rules_out=_HIDE_MISLABELING,
+        rules_out=_FIXES_THAT_HIDE_MISLABELING,
         after_hint=cause.origins.after_template_change,
     )

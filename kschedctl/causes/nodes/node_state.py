@@ -1,4 +1,7 @@
-"""What a node's conditions and taints say about it: it has a fault, or something is about to remove it."""
+"""Read from a node's conditions and taints whether the node is faulty, still starting, or about to be removed.
+
+For example, DiskPressure=True becomes "it is low on disk space", with the advice to free disk space on the node.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +49,7 @@ def is_being_removed(node: Node) -> bool:
 
 
 def is_starting(node: Node, records: Records) -> bool:
-    """Return whether a node's fault may only mean that it is new. It is NotReady or tainted until its agents run."""
+    """Return whether a node's fault may only mean that the node is new and its agents do not run yet."""
     age = records.age(node.metadata.creation_timestamp)
     if not records.time.is_known or age is None or age > SILENT_GRACE:
         return False
@@ -76,6 +79,7 @@ def node_fault(node: Node, records: Records) -> Wording | None:
 
 
 def _condition_evidence(condition: Record, records: Records) -> tuple[str, ...]:
+    """Return sentences with a node condition's message, and with its duration once that exceeds a minute."""
     sentences = []
     if condition.message:
         sentences.append(as_sentence(f"Its status says: {condition.message}"))

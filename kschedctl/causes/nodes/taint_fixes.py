@@ -1,4 +1,11 @@
-"""Fixes for nodeName, cordons and taints."""
+"""Propose fixes for a pod that `spec.nodeName`, a cordon or a taint keeps off nodes.
+
+A toleration always satisfies the scheduler, so the work is to decide whether it is right. A pod that selects pool=gpu
+has probably just forgotten to tolerate that pool's taint. For a web server, the same toleration would take reserved
+capacity, and is marked as disruptive.
+
+The caller tests the candidates and ranks them by risk and cost. A "row" is the index of a node in the node table.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +42,7 @@ from kschedctl.workloads.controllers import is_daemon_set_pod
 _DRAINED_COST_FACTOR = 1.75
 _DRAINING_COST_FACTOR = 2
 _MAX_NODES: Final = 3
-_MAX_TAINTS: Final = 8
+_MAX_TAINT_SETS: Final = 8
 _SYSTEM_COST_FACTOR: Final = 2
 """Even among disruptive fixes, those that put an application on system nodes come last."""
 
@@ -55,7 +62,10 @@ def node_name_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateS
 
 
 def uncordon_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
-    """Uncordon one of the closest nodes. In a pool that is being replaced, that ranks below a new node."""
+    """Yield an uncordon for each of the few nodes that come closest to fitting the pod.
+
+    In a pool that is being replaced, an uncordon costs more than a new node.
+    """
     retired = retired_pools(context.cluster.nodes.objects)
     for node_row in context.closest_rows(node_rows, _MAX_NODES).tolist():
         node = context.cluster.nodes.objects[node_row]
@@ -71,28 +81,32 @@ def uncordon_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSt
 
 
 def _uncordon_cost_factor(context: FixContext, node_row: int) -> float:
-    """Rank an uncordon lower if it undoes a drain.
+    """Return the cost multiplier for uncordoning a node, which is higher if the uncordon undoes a drain.
 
-    While pods are still leaving the node, even a new node comes first. An empty node may have been forgotten after
-    its maintenance, so only the fixes that are cheaper than a new node do.
+    While pods are still terminating on the node, even a new node ranks better. An empty node may have been forgotten
+    after its maintenance, so its uncordon still ranks better than a new node.
     """
     pods = context.cluster.pods
-    movable = [pod_id for pod_id in context.cluster.usage.pods[node_row] if is_movable(pods.records[pod_id])]
-    if not movable:
+    movable_pod_ids = [pod_id for pod_id in context.cluster.usage.pods[node_row] if is_movable(pods.records[pod_id])]
+    if not movable_pod_ids:
         return _DRAINED_COST_FACTOR
-    return _DRAINING_COST_FACTOR if pods.terminating[movable].any() else 1
+    return _DRAINING_COST_FACTOR if pods.terminating[movable_pod_ids].any() else 1
 
 
 def taint_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
-    """Tolerate or remove taints, or repair the faults that they signal."""
+    """Yield, for each set of blocking taints, the tolerations for the pod and the removals from up to two nodes.
+
+    A taint that signals a fault is repaired and never tolerated. Nodes that are going away get no candidate.
+    """
     rows_by_taints: dict[tuple[Taint, ...], list[int]] = {}
     for node_row in node_rows.tolist():
         blocking_taints = untolerated_taints(context, context.cluster.nodes.objects[node_row])
         if not any(is_removal_taint(taint.key) or taint.key == OUT_OF_SERVICE_TAINT for taint in blocking_taints):
             rows_by_taints.setdefault(blocking_taints, []).append(node_row)
-    for blocking_taints, tainted_rows in sorted(
-        rows_by_taints.items(), key=lambda item: (len(item[0]), -len(item[1]))
-    )[:_MAX_TAINTS]:
+    # The most promising set has the fewest taints, and then the most nodes.
+    taint_sets = sorted(rows_by_taints, key=lambda taints: (len(taints), -len(rows_by_taints[taints])))
+    for blocking_taints in taint_sets[:_MAX_TAINT_SETS]:
+        tainted_rows = rows_by_taints[blocking_taints]
         if not any(taint.key in FAULT_REPAIRS for taint in blocking_taints):
             yield tuple(_toleration_steps(context, blocking_taints))
         for node_row in context.closest_rows(np.array(tainted_rows, np.int64), 2).tolist():
@@ -112,6 +126,10 @@ def untolerated_taints(context: FixContext, node: Node) -> tuple[Taint, ...]:
 
 
 def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -> Iterator[CandidateStep]:
+    """Yield one step for each taint, which adds a toleration or corrects a faulty one.
+
+    A step is disruptive if the taint announces maintenance, or reserves the nodes for other pods.
+    """
     for taint in blocking_taints:
         toleration = Toleration(
             key=taint.key, operator="Equal" if taint.value else "Exists", value=taint.value, effect=taint.effect
@@ -119,36 +137,39 @@ def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -
         operation = add_with_parents(context.document, msgspec.to_builtins(toleration), "spec", "tolerations", "-")
         step = CandidateStep(FixKind.TOLERATION, f"Tolerate {taint}", (PodPatch((operation,)),))
         for index, old in enumerate(context.pod.spec.tolerations):
-            if _is_meant_for(old, taint, context):
+            if _should_replace_toleration(old, taint, context):
                 patch = PodPatch((replace_op(msgspec.to_builtins(toleration), "spec", "tolerations", index),))
                 step = CandidateStep(FixKind.TOLERATION, f'Change the toleration of "{old.key}" to {taint}', (patch,))
         if is_maintenance_taint(taint):
             step = msgspec.structs.replace(
                 step, risk=Risk.DISRUPTIVE, consequence="The nodes may be about to go down."
             )
-        elif not _belongs_behind(context, taint):
-            note = RESERVED_NODES
+        elif not _is_meant_for_tainted_nodes(context, taint):
             step = msgspec.structs.replace(
-                step, risk=Risk.DISRUPTIVE, consequence=note, cost_factor=_cost_factor(taint)
+                step, risk=Risk.DISRUPTIVE, consequence=RESERVED_NODES, cost_factor=_taint_cost_factor(taint)
             )
         yield step
 
 
-def _is_meant_for(toleration: Toleration, taint: Taint, context: FixContext) -> bool:
-    """Return whether a toleration has the key of a taint, and is of no use as it is.
+def _should_replace_toleration(toleration: Toleration, taint: Taint, context: FixContext) -> bool:
+    """Return whether `toleration` is a failed attempt to tolerate `taint`: the key is right, but no taint matches.
 
-    An existing pod without a controller can only gain tolerations.
+    The result is false for a pod without a controller, because an existing pod can only gain tolerations.
     """
     if toleration.key != taint.key or context.pod.metadata.controller is None:
         return False
     pools = context.cluster.objects.all(NodePool).values()
     taints = chain(context.cluster.nodes.taints, *(pool.spec.template.spec.taints for pool in pools))
-    is_other_pool = toleration.value not in ("", taint.value)  # which may have no nodes at the moment
+    # Another value may be meant for another pool, which has no nodes at the moment.
+    is_other_pool = toleration.value not in ("", taint.value)
     return not is_other_pool and not any(tolerates(toleration, other) for other in taints)
 
 
-def _belongs_behind(context: FixContext, taint: Taint) -> bool:
-    """Return whether all nodes that the pod is likely meant for have a taint, so that it lacks only a toleration."""
+def _is_meant_for_tainted_nodes(context: FixContext, taint: Taint) -> bool:
+    """Return whether the pod seems to be meant for the nodes with `taint`, and only lacks the toleration.
+
+    That is so if the pod requests the device that the taint is named for, or if all its likely nodes have the taint.
+    """
     all_nodes = context.cluster.nodes.objects
     if taint.key in context.own.demands.extended_resources:
         return True
@@ -163,13 +184,20 @@ def _belongs_behind(context: FixContext, taint: Taint) -> bool:
 
 
 def _own_nodes_anywhere(context: FixContext) -> OwnNodes:
-    """Ignore the pod's selectors. One for a zone or a platform gives it no right to the reserved nodes there."""
+    """Return the nodes that the pod would be meant for without its nodeSelector and affinity.
+
+    Selecting a zone or a platform gives a pod no right to the reserved nodes there.
+    """
     spec = msgspec.structs.replace(context.spec, node_selector={}, affinity=None)
     return own_nodes(Pod(spec=spec, metadata=context.pod.metadata), context.nodes, context.cluster.objects.find)
 
 
 def _likeliest_nodes(context: FixContext, own: OwnNodes) -> list[Node]:
-    """Narrow down the nodes that the pod selects. Each condition applies only if it leaves a node."""
+    """Return the nodes that the pod is most likely meant for, among those that it selects regardless of taints.
+
+    Nodes that reach the pod's volumes are preferred. If the pod has no node or NodePool of its own, then non-system
+    nodes are preferred, and next the nodes that its namespace uses. A preference that would leave no node is skipped.
+    """
     row_of = context.cluster.nodes.row_of
     nodes = own.selected
     if (lacks_volume := context.rejected_by_plugin.get("VolumeBinding")) is not None:
@@ -178,16 +206,17 @@ def _likeliest_nodes(context: FixContext, own: OwnNodes) -> list[Node]:
     if own.nodes or any(is_own_node_pool(own.demands, pool, context.nodes) for pool in pools):
         return nodes
     nodes = [node for node in nodes if not is_system_node(node)] or nodes
-    return [node for node in nodes if _runs_neighbor(context, row_of[node.name])] or nodes
+    return [node for node in nodes if _runs_pod_of_same_namespace(context, row_of[node.name])] or nodes
 
 
-def _runs_neighbor(context: FixContext, row: int) -> bool:
+def _runs_pod_of_same_namespace(context: FixContext, row: int) -> bool:
     """Return whether a node runs a pod of the same namespace, other than a DaemonSet's."""
     records = (context.cluster.pods.records[pod] for pod in context.cluster.usage.pods[row])
     return any(record.namespace == context.pod.namespace and not is_daemon_set_pod(record.pod) for record in records)
 
 
 def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_row: int) -> Iterator[CandidateStep]:
+    """Yield the steps that together clear one node's blocking taints: a repair for a fault, and else a removal."""
     for taint_key in dict.fromkeys(taint.key for taint in blocking_taints if taint.key in FAULT_REPAIRS):
         # A fault usually sets a NoSchedule and a NoExecute taint, and one repair removes both.
         edit = ObjectPatch(_node_reference(node), _taint_removals(node, taint_key))
@@ -203,10 +232,10 @@ def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_ro
             continue
         edit = ObjectPatch(_node_reference(node), (remove_op("spec", "taints", taint_index),))
         text = f"Remove taint {taint} from {node.name}"
-        yield CandidateStep(FixKind.TAINT, text, (edit,), node_row=node_row, cost_factor=_cost_factor(taint))
+        yield CandidateStep(FixKind.TAINT, text, (edit,), node_row=node_row, cost_factor=_taint_cost_factor(taint))
 
 
-def _cost_factor(taint: Taint) -> int:
+def _taint_cost_factor(taint: Taint) -> int:
     return _SYSTEM_COST_FACTOR if is_system_taint(taint.key) else 1
 
 

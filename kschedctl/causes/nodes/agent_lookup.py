@@ -1,0 +1,76 @@
+"""Guess which DaemonSet, or "node agent", provides a node's resource or label.
+
+No Kubernetes object records that link, so the guess rests on names. For example, nvidia.com/gpu probably comes from
+the DaemonSet that has "nvidia" and "device-plugin" in its name or images.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
+from kschedctl.products.node_agents import NODE_LABELERS
+from kschedctl.scheduler.cache.state import ClusterState
+
+_COMMON_WORDS: Final = frozenset({"com", "csi", "driver", "io", "k8s", "kubernetes", "node", "storage", "topology"})
+
+
+def device_plugins(cluster: ClusterState, resource: str) -> list[DaemonSet]:
+    """Return the DaemonSets that seem to advertise an extended resource, such as nvidia.com/gpu."""
+    if named_plugins := agents_mentioning(cluster, "device-plugin", product_word(resource)):
+        return named_plugins
+    words = _distinctive_words(resource)
+    if not words:
+        return []
+    # A plugin with another name still has to mount the kubelet's device-plugins directory.
+    vendor = words[-1]
+    return [
+        agent
+        for agent in agents_mentioning(cluster, vendor)
+        if any("device-plugin" in volume.name for volume in agent.spec.template.spec.volumes)
+    ]
+
+
+def label_providers(cluster: ClusterState, label_key: str) -> list[DaemonSet]:
+    """Return the DaemonSets of the first installed product that is known to set a node label."""
+    for product in NODE_LABELERS:
+        if not label_key.startswith(product.prefixes):
+            continue
+        for name in product.names:
+            if agents := agents_mentioning(cluster, name):
+                return agents
+    return []
+
+
+def agents_mentioning(cluster: ClusterState, main_word: str, *other_words: str) -> list[DaemonSet]:
+    """Return the best matches among the DaemonSets that have all the words in their name or images.
+
+    A name that equals `main_word` is best, and then a name that contains it. So `cilium` wins over `cilium-envoy`.
+    """
+    daemon_sets = cluster.objects.all(DaemonSet).values()
+    matches = [agent for agent in daemon_sets if mentions_all(agent, main_word, *other_words)]
+    name_matches = [agent for agent in matches if main_word in agent.name]
+    exact_matches = [agent for agent in name_matches if agent.name == main_word]
+    return exact_matches or name_matches or matches
+
+
+def mentions_all(workload: Deployment | StatefulSet | DaemonSet, *words: str) -> bool:
+    """Return whether each of `words` starts a word in the workload's name or images. An empty word never matches."""
+    name_and_images = " ".join(
+        [workload.name, *(container.image for container in workload.spec.template.spec.containers)]
+    )
+    return all(word and re.search(rf"\b{re.escape(word)}", name_and_images) for word in words)
+
+
+def product_word(key: str) -> str:
+    """Return the word that names a product in a key, such as `ebs` in topology.ebs.csi.aws.com/zone."""
+    words = _distinctive_words(key)
+    return words[0] if words else ""
+
+
+def _distinctive_words(key: str) -> list[str]:
+    """Return the words in the domain of a label, taint or resource name, except those that many products use."""
+    domain = key.partition("/")[0]
+    return [word for word in domain.split(".") if word not in _COMMON_WORDS]
