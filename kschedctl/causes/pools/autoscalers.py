@@ -1,4 +1,8 @@
-"""Autoscalers that the cluster shows to be of no help: their node has come in vain, or they do not work."""
+"""Detect an autoscaler that does not help a pending pod, because its new node is unusable or it does not work.
+
+For example, Cluster Autoscaler adds a node for the pod, but the node registers with a taint that the group's template
+does not declare. The next node would have that taint too, so the advice is to correct the group.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.results import UnusableNode, pool_title
+from kschedctl.autoscaling.results import AutoscalerOutage, UnusableNode, pool_title
 from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import kubectl_command
@@ -73,12 +77,12 @@ class NewNodeUnusable(BlockCause, frozen=True, kw_only=True):
 
 
 def unusable_new_node(facts: PodFacts) -> NewNodeUnusable | None:
-    """Detect a scale-up that has not helped."""
+    """Return a cause if an autoscaler has already added a node for the pod, and the pod does not fit on that node."""
     for reason in facts.pool_reasons:
         if node := reason.unusable_node:
             # A pod that tolerates a startup taint would start before its node works.
-            kinds = NODE_CHANGES | {FixKind.TOLERATION} if node.obstacle == "startup" else NODE_CHANGES
-            return NewNodeUnusable(rules_out=kinds, autoscaler=reason.autoscaler, pool=reason.pool, node=node)
+            ruled_out = NODE_CHANGES | {FixKind.TOLERATION} if node.obstacle == "startup" else NODE_CHANGES
+            return NewNodeUnusable(rules_out=ruled_out, autoscaler=reason.autoscaler, pool=reason.pool, node=node)
     return None
 
 
@@ -90,34 +94,47 @@ class AutoscalerDown(Remark, frozen=True, kw_only=True):
 
 
 def with_outage(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Put the repair of an autoscaler first, since a node that is added by hand helps only once."""
-    for reason in () if cause.is_decisive else facts.pool_reasons:
-        if (outage := reason.outage) is None or (deployment := outage.deployment) == named(facts.workload):
+    """Return `cause` with the advice to repair the autoscaler, if a broken one could otherwise add a node.
+
+    That advice precedes all tested fixes, because a node that is added by hand helps only once. A decisive cause,
+    which already names the faulty setting, is returned unchanged.
+    """
+    if cause.is_decisive:
+        return cause
+    for reason in facts.pool_reasons:
+        # The autoscaler's own pending pod is the reason for the outage, and not a result of it.
+        if reason.outage is None or reason.outage.deployment == named(facts.workload):
             continue
-        hint = f"Get {reason.autoscaler} running again"
-        if outage.is_stuck_starting:
-            hint = f"Read the logs of {reason.autoscaler}, and check its version and its permissions"
-        state = "is not working"
-        if outage.has_no_groups:
-            state = "has found no node group"
-            hint = "Turn on autoscaling for the pod's node pool at the cloud provider"
-            if deployment:
-                hint = (
-                    "Give the node groups the cloud tags that --node-group-auto-discovery names, "
-                    "and check the autoscaler's region"
-                )
-        commands = []
-        if deployment:
-            verb = "logs" if outage.is_stuck_starting else "describe"
-            commands.append(kubectl_command(verb, f"deployment/{deployment.name}", namespace=deployment.namespace))
-        remark = AutoscalerDown(
-            "AutoscalerDown",
-            "",
-            hint,
-            commands=tuple(commands),
-            reason=f"it needs a new node, but {reason.autoscaler} {state}",
-            autoscaler=reason.autoscaler,
-            deployment=deployment,
-        )
+        remark = _outage_remark(reason.autoscaler, reason.outage)
         return replace(cause, fix_order=FixOrder.HINT_THEN_TESTED, after_hint="").with_remarks(remark)
     return cause
+
+
+def _outage_remark(autoscaler: str, outage: AutoscalerOutage) -> AutoscalerDown:
+    """Word the headline and the advice for an outage, with a command if the autoscaler runs in the cluster."""
+    deployment = outage.deployment
+    if outage.has_no_groups and deployment:
+        hint = (
+            "Give the node groups the cloud tags that --node-group-auto-discovery names, "
+            "and check the autoscaler's region"
+        )
+    elif outage.has_no_groups:
+        hint = "Turn on autoscaling for the pod's node pool at the cloud provider"
+    elif outage.is_stuck_starting:
+        hint = f"Read the logs of {autoscaler}, and check its version and its permissions"
+    else:
+        hint = f"Get {autoscaler} running again"
+    commands = []
+    if deployment:
+        verb = "logs" if outage.is_stuck_starting else "describe"
+        commands.append(kubectl_command(verb, f"deployment/{deployment.name}", namespace=deployment.namespace))
+    state = "has found no node group" if outage.has_no_groups else "is not working"
+    return AutoscalerDown(
+        "AutoscalerDown",
+        "",
+        hint=hint,
+        commands=tuple(commands),
+        reason=f"it needs a new node, but {autoscaler} {state}",
+        autoscaler=autoscaler,
+        deployment=deployment,
+    )

@@ -1,4 +1,11 @@
-"""New nodes that an autoscaler has tried to add for a pod, and that are unlikely to come."""
+"""Detect that an autoscaler has tried to add a node for a pod, and that the node is unlikely to come.
+
+For example, a NodePool suits the pod and is below its limits, but an Event shows that the cloud has no capacity for
+the instance type. A simulation cannot predict that, so this module reads the recorded Events and statuses (`Record`).
+
+Each `with_*` function takes the cause found so far, and returns a better cause or the same one. A "decisive" cause
+already names the faulty setting, and is never replaced.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +32,7 @@ from kschedctl.simulation.launch_failures import group_failure, node_pool_failur
 from kschedctl.simulation.records import Record, created_after, loaded_records
 from kschedctl.whatif.own_pools import is_own_node_pool
 
-_MAX_QUOTE: Final = 200
+_MAX_QUOTE_LENGTH: Final = 200
 
 
 class LaunchesIntoDeadZone(BlockCause, frozen=True, kw_only=True):
@@ -110,22 +117,27 @@ class GroupInBackoff(BlockCause, frozen=True, kw_only=True):
 
 
 def with_backoff(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Lead with a group in backoff that suits the pod, unless a limit of another pool can be raised instead."""
-    paused = [(reason.pool, reason.backoff) for reason in facts.pool_reasons if reason.backoff]
-    if cause.is_decisive or not paused:
+    """Return a cause that blames a node group which Cluster Autoscaler has paused after a failed scale-up.
+
+    The group is blamed only if its template shows that it suits the pod, and no pool has a limit that the user could
+    raise instead. Otherwise, `cause` only gains a remark with the group's error, if the error is known.
+    """
+    paused_groups = [(reason.pool, reason.backoff) for reason in facts.pool_reasons if reason.backoff]
+    if cause.is_decisive or not paused_groups:
         return cause
-    group, backoff = max(paused, key=lambda pair: pair[1].has_template)
-    events = (record.message for record in facts.records if record.reason == "FailedScaleUp")
-    warning = group_failure(loaded_records(facts.session.autoscaling.loaded), group)
-    error = backoff.error or next(events, warning.message if warning else "")
+    group, backoff = max(paused_groups, key=lambda pair: pair[1].has_template)
+    pod_event_messages = (record.message for record in facts.records if record.reason == "FailedScaleUp")
+    group_warning = group_failure(loaded_records(facts.session.autoscaling.loaded), group)
+    error = backoff.error or next(pod_event_messages, group_warning.message if group_warning else "")
     if backoff.has_template and all(reason.code is not NoScaleUpCode.LIMIT for reason in facts.pool_reasons):
         return GroupInBackoff(owner=NamedObject(kind="NodeGroup", name=group), group=group, error=error, symptom=cause)
     return cause.with_remarks(_failed_scale_up(f"node group {group}", error)) if error else cause
 
 
 def _failed_scale_up(group_title: str, error: str) -> Remark:
+    """Return the remark that a group's last scale-up failed, with a short quote of `error` unless that is empty."""
     text = f"Cluster Autoscaler's last scale-up of {group_title} failed"
-    quote = shorten(error, _MAX_QUOTE, placeholder=" [...]").removesuffix(".")
+    quote = shorten(error, _MAX_QUOTE_LENGTH, placeholder=" [...]").removesuffix(".")
     return Remark("ScaleUpFailed", f'{text} with "{quote}"' if quote else text)
 
 
@@ -142,14 +154,14 @@ class PoolLaunchFails(BlockCause, frozen=True, kw_only=True):
     symptom: BlockCause
 
     @property
-    def _pool(self) -> str:
+    def _pool_title(self) -> str:
         return pool_title(self.autoscaler, self.pool_name)
 
     def text(self) -> str:
         """See `BlockCause.text`."""
         if error := launch_error_of(self.failure.text):
-            return f"{self._pool} gets no new node, because {error.meaning}"
-        return f"{self.autoscaler} fails to launch a node in {self._pool}"
+            return f"{self._pool_title} gets no new node, because {error.meaning}"
+        return f"{self.autoscaler} fails to launch a node in {self._pool_title}"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
@@ -157,38 +169,43 @@ class PoolLaunchFails(BlockCause, frozen=True, kw_only=True):
         error = launch_error_of(self.failure.message)
         # The autoscaler wraps the cloud's error in several of its own.
         text = error.quoted_in(self.failure.message) if error else self.failure.text
-        quote = shorten(text, _MAX_QUOTE, placeholder=" [...]").removesuffix(".")
+        quote = shorten(text, _MAX_QUOTE_LENGTH, placeholder=" [...]").removesuffix(".")
         yield Remark("ScaleUpFailed", f'{self.autoscaler} recorded on {subject.kind} {subject.name}: "{quote}"')
         yield Remark(self.symptom.code, f"the pod needs a new node, because {self.symptom.text()}", is_aside=True)
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         if error := launch_error_of(self.failure.text):
-            return error.step.format(pool=self._pool)
+            return error.step.format(pool=self._pool_title)
         return (
-            f"Resolve that error in {self._pool} or in the cloud account. "
+            f"Resolve that error in {self._pool_title} or in the cloud account. "
             f"If capacity has run out, allow more instance types or zones"
         )
 
 
 def with_failed_launch(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Lead with a failed launch in the pod's own pool, unless the pool's settings explain why no node comes."""
+    """Return a cause that blames a recorded launch failure in a pool that is meant for the pod, or else `cause`.
+
+    A failure counts only if the pool's settings do not explain why no node comes.
+    """
     if cause.is_decisive or not facts.session.has_autoscaler:
         return cause
     if any(REFUSED_BEFORE_LAUNCH.targets(record.message) for record in facts.records):
         return cause
     records = loaded_records(facts.session.autoscaling.loaded)
-    failures = {name: record for name, record in node_pool_failures(records).items() if _is_unchanged(name, facts)}
-    names = [
+    failure_by_node_pool = {
+        name: record for name, record in node_pool_failures(records).items() if _has_unchanged_template(name, facts)
+    }
+    suspected_pools = [
         reason.pool
         for reason in facts.pools.own
-        if reason.is_recorded or (reason.lacks_types and reason.pool in failures)
+        if reason.is_recorded or (reason.lacks_types and reason.pool in failure_by_node_pool)
     ]
-    if failures and not facts.pool_reasons:
-        names = _pools_tried_in_vain(failures, facts)
-    for name in names:
-        if failure := failures.get(name) or group_failure(records, name):
-            is_node_pool = name in failures
+    if failure_by_node_pool and not facts.pool_reasons:
+        suspected_pools = _own_pools_if_all_failed(failure_by_node_pool, facts)
+    for name in suspected_pools:
+        if failure := failure_by_node_pool.get(name) or group_failure(records, name):
+            is_node_pool = name in failure_by_node_pool
             return PoolLaunchFails(
                 owner=NamedObject(kind="NodePool" if is_node_pool else "NodeGroup", name=name),
                 autoscaler=AutoscalerName.KARPENTER if is_node_pool else AutoscalerName.CLUSTER_AUTOSCALER,
@@ -199,15 +216,19 @@ def with_failed_launch(cause: BlockCause, facts: PodFacts) -> BlockCause:
     return cause
 
 
-def _is_unchanged(pool_name: str, facts: PodFacts) -> bool:
-    """Return whether the question leaves the template of a NodePool as it was."""
+def _has_unchanged_template(pool_name: str, facts: PodFacts) -> bool:
+    """Return whether the simulated changes leave a NodePool's template alone, so that past failures still apply."""
     pool = facts.session.cluster.objects.find(NodePool, pool_name)
     loaded_pool = facts.loaded.find(NodePool, pool_name)
     return pool is not None and loaded_pool is not None and pool.spec.template == loaded_pool.spec.template
 
 
-def _pools_tried_in_vain(failures: dict[str, Record], facts: PodFacts) -> list[str]:
-    """Return the own NodePools of an existing pod, if each has failed while it waited and has no node on its way."""
+def _own_pools_if_all_failed(failure_by_node_pool: dict[str, Record], facts: PodFacts) -> list[str]:
+    """Return the names of the NodePools that are meant for a real pending pod, if every one has a current failure.
+
+    A failure is outdated if the pod, or a launched NodeClaim of that pool, was created after the failure. If any pool
+    may still deliver a node, the list is empty.
+    """
     pod = facts.loaded.pod((facts.pod.namespace, facts.pod.pod.name))
     if pod is None or pod.spec.node_name:
         return []
@@ -217,6 +238,6 @@ def _pools_tried_in_vain(failures: dict[str, Record], facts: PodFacts) -> list[s
     launched_claims = [claim for claim in facts.loaded.all(NodeClaim) if claim.status.provider_id]
     for name in names:
         own_claims = [claim for claim in launched_claims if claim.metadata.labels.get(NODE_POOL) == name]
-        if name not in failures or created_after([pod, *own_claims], failures[name].seconds):
+        if name not in failure_by_node_pool or created_after([pod, *own_claims], failure_by_node_pool[name].seconds):
             return []
     return names

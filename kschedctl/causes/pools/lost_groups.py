@@ -1,4 +1,8 @@
-"""The zones and pools that the input shows to be failing or going away. No fix adds a node to them."""
+"""Find the zones and pools that are failing or going away, so that no fix or plan adds a node to them.
+
+For example, all nodes of pool workers-v1 are cordoned, and the nodes of workers-v2 are newer. The old pool is then
+"retired", and new nodes belong in the new pool.
+"""
 
 from __future__ import annotations
 
@@ -30,65 +34,81 @@ def zones_without_new_nodes(session: Session) -> set[str]:
 
 
 def nodes_of_failing_groups(session: Session) -> set[str]:
-    """Return the nodes of the groups that are in backoff. A resize by hand would fail as the autoscaler's has."""
+    """Return the names of the nodes whose groups are in backoff. Resizing such a group by hand would fail too."""
     status = autoscaler_objects(session.autoscaling).status
     groups = status.node_groups if status else ()
-    if not (failing := {group.name for group in groups if group.backoff}):
+    if not (failing_groups := {group.name for group in groups if group.backoff}):
         return set()
     from kschedctl.objects.node_group_members import GroupMatcher  # few clusters have a group in backoff
 
     matcher = GroupMatcher(group.name for group in groups)
-    return {node.name for node in session.cluster.nodes.objects if matcher.group_for_node(node) in failing}
+    return {node.name for node in session.cluster.nodes.objects if matcher.group_for_node(node) in failing_groups}
 
 
 def retired_pools(nodes: Sequence[Node]) -> dict[str, str]:
-    """Map each pool whose nodes are all cordoned, some already in the input, to the newer pool that replaces it.
+    """Map each fully cordoned pool to the newer pool that seems to replace it.
 
-    Without such a pool, the cordons may be left over from maintenance.
+    All nodes of the replacement must be newer than all nodes of the cordoned pool. Among several such pools, the most
+    similar name wins. A pool without a replacement is left out, because its cordons may be left over from maintenance.
     """
-    pools = _cordoned_pools(nodes)
-    pools &= {node_pool(node) for node in nodes if pools and not has_simulated_cordon(node)}
-    if not pools:
+    cordoned_pools = _cordoned_pools(nodes)
+    if cordoned_pools:
+        # A pool that only the simulation has cordoned shows nothing about the real cluster.
+        cordoned_pools &= {node_pool(node) for node in nodes if not has_simulated_cordon(node)}
+    if not cordoned_pools:
         return {}
-    created: dict[str, list[str]] = {}
+    creation_times = _creation_times_by_pool(nodes)
+    open_pools = sorted(creation_times.keys() - cordoned_pools)
+    replacements = {}
+    for old_pool in sorted(cordoned_pools & creation_times.keys()):
+        last_created = max(creation_times[old_pool])
+        newer_pools = [pool for pool in open_pools if min(creation_times[pool]) > last_created]
+        if newer_pools:
+            replacements[old_pool] = get_close_matches(old_pool, newer_pools, n=1, cutoff=0)[0]
+    return replacements
+
+
+def _creation_times_by_pool(nodes: Sequence[Node]) -> dict[str, list[str]]:
+    """Return the creation timestamps of each pool's nodes. Karpenter's nodes come and go, so they are left out."""
+    creation_times: dict[str, list[str]] = {}
     for node in nodes:
-        if (pool := node_pool(node)) and node.metadata.creation_timestamp and NODE_POOL not in node.metadata.labels:
-            created.setdefault(pool, []).append(node.metadata.creation_timestamp)
-    open_pools = [pool for pool in sorted(created) if pool not in pools]
-    successors = {}
-    for pool in sorted(pools & created.keys()):
-        newer = [other for other in open_pools if min(created[other]) > max(created[pool])]
-        for successor in get_close_matches(pool, newer, 1, 0):
-            successors[pool] = successor
-    return successors
+        pool = node_pool(node)
+        if pool and node.metadata.creation_timestamp and NODE_POOL not in node.metadata.labels:
+            creation_times.setdefault(pool, []).append(node.metadata.creation_timestamp)
+    return creation_times
 
 
 def lasting_node_types(nodes: Sequence[Node], pods: Iterable[Pod]) -> NodeTypeCatalog:
-    """Return the cluster's own node types outside such zones and pools. A pool gains the zones of one it replaces."""
-    failed = failed_zones(nodes)
+    """Return a catalog of the cluster's existing node types, without failed zones and retired pools.
+
+    A pool that replaces a retired pool is also offered in the retired pool's zones, where volumes may remain.
+    """
+    dead_zones = failed_zones(nodes)
     retired = retired_pools(nodes)
-    healthy = [node for node in nodes if node.metadata.labels.get(ZONE) not in failed]
-    catalog = own_node_types([node for node in healthy if node_pool(node) not in retired], pods)
-    pool_of = {node.name: node_pool(node) for node in healthy}
+    nodes_in_live_zones = [node for node in nodes if node.metadata.labels.get(ZONE) not in dead_zones]
+    catalog = own_node_types([node for node in nodes_in_live_zones if node_pool(node) not in retired], pods)
+    pool_by_node = {node.name: node_pool(node) for node in nodes_in_live_zones}
     node_types = []
     for node_type in catalog.shapes:
-        old_pools = {old for old, new in retired.items() if new == pool_of.get(node_type.like or "")}
-        zones = selectable_zones(node for node in healthy if pool_of[node.name] in old_pools)
-        node_types.append(replace(node_type, zones=tuple(sorted({*node_type.zones, *zones}))))
+        old_pools = {old for old, new in retired.items() if new == pool_by_node.get(node_type.like or "")}
+        inherited_zones = selectable_zones(
+            node for node in nodes_in_live_zones if pool_by_node[node.name] in old_pools
+        )
+        node_types.append(replace(node_type, zones=tuple(sorted({*node_type.zones, *inherited_zones}))))
     return replace(catalog, shapes=tuple(node_types))
 
 
 def launchable_types(catalog: NodeTypeCatalog, session: Session) -> NodeTypeCatalog:
     """Return a user's node types without the zones that are down, and without copies of groups in backoff."""
     dead_zones = zones_without_new_nodes(session)
-    failing = nodes_of_failing_groups(session)
-    nodes = {node.name: node for node in session.cluster.nodes.objects}
+    nodes_in_backoff = nodes_of_failing_groups(session)
+    node_by_name = {node.name: node for node in session.cluster.nodes.objects}
     node_types = []
     places = []
     for node_type, place in zip(catalog.shapes, catalog.places, strict=True):
-        model = node_type.template or nodes.get(node_type.like)
-        own_zone = model.metadata.labels.get(ZONE) if model else None
-        if node_type.like in failing or dead_zones.issuperset(node_type.zones or [own_zone]):
+        model_node = node_type.template or node_by_name.get(node_type.like)
+        own_zone = model_node.metadata.labels.get(ZONE) if model_node else None
+        if node_type.like in nodes_in_backoff or dead_zones.issuperset(node_type.zones or [own_zone]):
             continue
         node_types.append(replace(node_type, zones=tuple(zone for zone in node_type.zones if zone not in dead_zones)))
         places.append(place)
@@ -96,7 +116,11 @@ def launchable_types(catalog: NodeTypeCatalog, session: Session) -> NodeTypeCata
 
 
 def _cordoned_pools(nodes: Sequence[Node]) -> set[str]:
-    """Return the pools whose nodes are all cordoned. One node says nothing about its pool, and nor do all nodes."""
-    counts = Counter(node_pool(node) for node in nodes if node.spec.unschedulable)
-    open_pools = {node_pool(node) for node in nodes if not node.spec.unschedulable} if counts else set()
-    return {pool for pool, count in counts.items() if pool and count > 1 and open_pools and pool not in open_pools}
+    """Return the pools that have at least two nodes, all of them cordoned. One cordon says nothing about a pool."""
+    cordon_counts = Counter(node_pool(node) for node in nodes if node.spec.unschedulable)
+    if not cordon_counts:
+        return set()
+    open_pools = {node_pool(node) for node in nodes if not node.spec.unschedulable}
+    if not open_pools:
+        return set()  # The whole cluster is cordoned, which singles out no pool.
+    return {pool for pool, count in cordon_counts.items() if pool and count > 1 and pool not in open_pools}

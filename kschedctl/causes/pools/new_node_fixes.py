@@ -1,11 +1,17 @@
-"""Fixes that add copies of existing nodes."""
+"""Propose adding nodes for a pending pod, as copies of existing nodes that suit the pod.
+
+For example, the pod's volume is in zone b, where pool `general` has no node. The candidate copies a node of that pool
+with its DaemonSet pods, changes the zone label, and reads "Add 1 m5.large node to pool general in zone b".
+
+The caller tests each candidate. A "row" is the index of a node in the node table, and a mask has one boolean per row.
+"""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 from msgspec.structs import replace
@@ -48,57 +54,74 @@ _ZONE_SUFFIX: Final = re.compile(r"[a-z]{0,8}\d{0,3}$")
 _STORAGE_PLUGINS: Final = ("VolumeBinding", "VolumeZone")
 
 
-def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> Iterator[CandidateStep]:
-    """Add one node of each suitable type. Verification raises the count to cover all replicas.
+class _NodeCopy(NamedTuple):
+    """A new node's `template`, which is the existing node `source`, possibly with the labels of another location."""
 
-    None is added in a zone that has failed or is being evacuated: it has all the `closed_nodes` nodes, and no other
-    suitable one.
+    template: Node
+    source: Node
+
+
+def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> Iterator[CandidateStep]:
+    """Yield a candidate with one new node for each of a few suitable types. The search later raises the count.
+
+    `closed_nodes` names the nodes that the simulation takes out of service. No node is added in a zone that is
+    evacuated in this way, or that is down.
     """
     if is_daemon_set_pod(context.record.pod):
         return
     nodes = context.cluster.nodes.objects
-    spec = context.spec
     node_rows = _suitable_rows(context, np.arange(len(nodes)))
-    evacuated_zones = _evacuated_zones(nodes, node_rows, closed_nodes) | zones_without_new_nodes(context.session)
-    type_rows = _distinct_node_types(context, [row for row in node_rows if _zone(nodes[row]) not in evacuated_zones])
-    topology = _volume_topology(context)
+    excluded_zones = _evacuated_zones(nodes, node_rows, closed_nodes) | zones_without_new_nodes(context.session)
+    type_rows = _distinct_node_types(context, [row for row in node_rows if _zone(nodes[row]) not in excluded_zones])
+    volume_labels = _volume_topology(context)
     volume_conflict = _rejected_mask(context, *_STORAGE_PLUGINS)
     spreads_over_zones = _spreads_over_zones(context)
-    is_zonal = (
-        spreads_over_zones or bool(topology or evacuated_zones) or ZONE in str((spec.node_selector, spec.affinity))
-    )
+    mentions_zone = ZONE in str((context.spec.node_selector, context.spec.affinity))
+    names_location = bool(spreads_over_zones or volume_labels or excluded_zones or mentions_zone)
+
     for row in type_rows[:_MAX_NODE_TYPES]:
-        source_node = nodes[row]
-        needs_other_zone = volume_conflict[row] and topology
-        template = _with_topology(source_node, topology) if needs_other_zone else source_node
-        templates = {_zone(template): (template, source_node)}
-        for node in (nodes[other_row] for other_row in type_rows if spreads_over_zones and not needs_other_zone):
-            if (
-                len(
-                    {
-                        (node_pool(compared_node), compared_node.status.allocatable.get("cpu"))
-                        for compared_node in (node, source_node)
-                    }
-                )
-                == 1
-            ):
-                templates.setdefault(_zone(node), (node, node))
-        if _zone(template) not in evacuated_zones and _is_within_reach(source_node, template):
-            yield _add_nodes_step(context, list(templates.values()), is_zonal, 1)
+        source = nodes[row]
+        if volume_conflict[row] and volume_labels:
+            copies = [_NodeCopy(_with_topology(source, volume_labels), source)]
+        elif spreads_over_zones:
+            copies = _one_copy_per_zone(source, [nodes[type_row] for type_row in type_rows])
+        else:
+            copies = [_NodeCopy(source, source)]
+        template = copies[0].template
+        if _zone(template) not in excluded_zones and _pool_can_create(source, template):
+            yield _add_nodes_step(context, copies, names_location, new_node_count=1)
 
 
-def _is_within_reach(source: Node, template: Node) -> bool:
-    """Return whether a pool could create a node there. Its nodes gain no label, and stay in their region."""
+def _one_copy_per_zone(source: Node, nodes: Iterable[Node]) -> list[_NodeCopy]:
+    """Return a copy of `source`, and then for each other zone a copy of a node with the same pool and cpu."""
+    node_by_zone = {_zone(source): source}
+    for node in nodes:
+        has_same_cpu = node.status.allocatable.get("cpu") == source.status.allocatable.get("cpu")
+        if has_same_cpu and node_pool(node) == node_pool(source):
+            node_by_zone.setdefault(_zone(node), node)
+    return [_NodeCopy(node, node) for node in node_by_zone.values()]
+
+
+def _pool_can_create(source: Node, template: Node) -> bool:
+    """Return whether the pool of `source` could create `template`. A pool keeps its region and its label keys."""
     if template is source or node_pool(source) is None:
         return True
     regions = {_ZONE_SUFFIX.sub("", _zone(node) or "") for node in (source, template)}
     return template.metadata.labels.keys() == source.metadata.labels.keys() and len(regions) == 1
 
 
-def _evacuated_zones(nodes: Sequence[Node], suitable: Iterable[int], closed: Collection[str]) -> set[str | None]:
-    closed_zones = {_zone(node) for node in nodes if node.name in closed}
-    open_zones = {_zone(nodes[row]) for row in suitable if nodes[row].name not in closed}
-    return closed_zones - open_zones if open_zones and len(closed_zones) == 1 < len(closed) else set()
+def _evacuated_zones(
+    nodes: Sequence[Node], suitable_rows: Iterable[int], closed_nodes: Collection[str]
+) -> set[str | None]:
+    """Return the one zone that the user seems to be leaving, or an empty set.
+
+    That zone has all of two or more `closed_nodes`, and the suitable nodes that remain are all in other zones.
+    """
+    closed_zones = {_zone(node) for node in nodes if node.name in closed_nodes}
+    open_zones = {_zone(nodes[row]) for row in suitable_rows if nodes[row].name not in closed_nodes}
+    if len(closed_nodes) < 2 or len(closed_zones) != 1 or not open_zones:
+        return set()
+    return closed_zones - open_zones
 
 
 def _zone(node: Node) -> str | None:
@@ -122,9 +145,10 @@ def _spreads_over_zones(context: FixContext) -> bool:
 def add_nodes_text(
     source_node: Node, new_node_count: int, *, continues: bool = False, lacks_pool: bool = False
 ) -> str:
-    """Word the instruction to add copies of a node.
+    """Word the instruction to add copies of a node, such as "Add 2 m5.large nodes to pool general".
 
-    It `continues` a sentence that adds others. `lacks_pool` says that the input has no NodePool for the node.
+    With `continues`, the text follows another such instruction, so it has no capital letter and no second "Add".
+    `lacks_pool` means that the node's Karpenter NodePool is not in the input.
     """
     add, check = ("", "check") if continues else ("Add ", "Check")
     pool = node_pool(source_node)
@@ -142,16 +166,17 @@ def add_nodes_text(
     return f"{add}{nodes_text} to pool {pool}{size}"
 
 
-def _lacks_pool(context: FixContext, node: Node) -> bool:
+def _lacks_node_pool_object(context: FixContext, node: Node) -> bool:
     return context.cluster.objects.find(NodePool, node.metadata.labels.get(NODE_POOL, "")) is None
 
 
 def zone_phrase(zone: str) -> str:
-    """Name a zone, with that word if a name such as `a` or `2` would not be understood alone."""
+    """Return a zone's name for a sentence. A short name such as `a` or `2` gets the prefix "zone"."""
     return zone if "-" in zone else f"zone {zone}"
 
 
 def _size_text(node: Node) -> str:
+    """Return a suffix such as " (4 cpu, 16Gi)", or an empty string if the node does not report both amounts."""
     amounts = node.status.capacity or node.status.allocatable
     if "cpu" not in amounts or "memory" not in amounts:
         return ""
@@ -160,25 +185,29 @@ def _size_text(node: Node) -> str:
 
 
 def _add_nodes_step(
-    context: FixContext, templates: list[tuple[Node, Node]], is_zonal: bool, new_node_count: int
+    context: FixContext, copies: list[_NodeCopy], names_location: bool, new_node_count: int
 ) -> CandidateStep:
-    """Add nodes round-robin from `templates`, each a new node and the existing node that it copies."""
+    """Return the candidate that adds `new_node_count` nodes, taking the `copies` in turn.
+
+    With `names_location`, the text also says where the nodes must be.
+    """
+    used_copies = copies[:new_node_count]
+    nodes_per_copy, remainder = divmod(new_node_count, len(copies))
     edits = []
     additions = []
     locations = []
-    for index, (template, source_node) in enumerate(templates[:new_node_count]):
-        node_count = len(range(index, new_node_count, len(templates)))
+    for index, (template, source) in enumerate(used_copies):
+        node_count = nodes_per_copy + 1 if index < remainder else nodes_per_copy
         labels = template.metadata.labels
-        edits.append(ObjectCreation(_new_node_objects(context, template, source_node, node_count)))
-        changed_labels = {key: value for key, value in labels.items() if source_node.metadata.labels.get(key) != value}
-        additions.append(AddNode(node_count, source_node.name, labels=changed_labels, first=True))
-        labels_text = " and ".join(f"{label_key}={label_value}" for label_key, label_value in changed_labels.items())
-        location = labels.get(ZONE) if ZONE in changed_labels or not changed_labels else labels_text
-        if location:
-            location = zone_phrase(location) if location == labels.get(ZONE) else location
+        changed_labels = {key: value for key, value in labels.items() if source.metadata.labels.get(key) != value}
+        edits.append(ObjectCreation(_new_node_objects(context, template, source, node_count)))
+        additions.append(AddNode(node_count, source.name, labels=changed_labels, first=True))
+        if location := _location_text(template, changed_labels):
             locations.append(location if node_count == new_node_count else f"{location} ({node_count})")
-    fix_text = add_nodes_text(templates[0][1], new_node_count, lacks_pool=_lacks_pool(context, templates[0][1]))
-    if is_zonal and locations:
+
+    first_source = copies[0].source
+    fix_text = add_nodes_text(first_source, new_node_count, lacks_pool=_lacks_node_pool_object(context, first_source))
+    if names_location and locations:
         fix_text += f" in {', '.join(locations)}"
     step = CandidateStep(
         FixKind.NEW_NODE,
@@ -186,27 +215,35 @@ def _add_nodes_step(
         tuple(edits),
         explicit_changes=tuple(additions),
         dedup_key="shape",
-        with_node_count=partial(_add_nodes_step, context, templates, is_zonal),
+        with_node_count=partial(_add_nodes_step, context, copies, names_location),
     )
-    healthy_zones = _healthy_zones(context)
-    zones = [_zone(template) for template, _ in templates[:new_node_count]]
-    if doubtful_zones := [zone for zone in zones if zone and zone not in healthy_zones]:
-        return replace(
-            step,
-            cost_factor=2,
-            risk=Risk.TRADE_OFF,
-            consequence=f"That works only if zone {doubtful_zones[0]} is available.",
-        )
-    if _needs_devices(context):
-        return replace(
-            step, cost_factor=2, risk=Risk.TRADE_OFF, consequence="Nodes with these devices can be expensive."
-        )
+    if warning := _trade_off_warning(context, used_copies):
+        return replace(step, cost_factor=2, risk=Risk.TRADE_OFF, consequence=warning)
     if locations and _volume_topology(context):
         return replace(step, consequence="That adds cost. The pod's volumes require that location.")
     return step
 
 
+def _location_text(template: Node, changed_labels: Mapping[str, str]) -> str:
+    """Say where a new node must be: in its zone, or with other labels if only these differ from the copied node."""
+    if changed_labels and ZONE not in changed_labels:
+        return " and ".join(f"{key}={value}" for key, value in changed_labels.items())
+    zone = _zone(template)
+    return zone_phrase(zone) if zone else ""
+
+
+def _trade_off_warning(context: FixContext, copies: Sequence[_NodeCopy]) -> str:
+    """Return a warning if the new nodes may be unavailable or expensive, or else an empty string."""
+    healthy_zones = _healthy_zones(context)
+    for copy in copies:
+        zone = _zone(copy.template)
+        if zone and zone not in healthy_zones:
+            return f"That works only if zone {zone} is available."
+    return "Nodes with these devices can be expensive." if _needs_devices(context) else ""
+
+
 def _healthy_zones(context: FixContext) -> set[str | None]:
+    """Return the zones that have at least one reachable node."""
     return {_zone(node) for node in context.nodes if all(taint.key != UNREACHABLE_TAINT for taint in node.spec.taints)}
 
 
@@ -217,7 +254,7 @@ def _needs_devices(context: FixContext) -> bool:
 def add_nodes_like(
     context: FixContext, node_rows: Ints, new_node_count: int, text_suffix: str
 ) -> CandidateStep | None:
-    """Add nodes of the smallest suitable type among `node_rows`. `text_suffix` is appended to the text."""
+    """Return the candidate that adds copies of the best node type among `node_rows`, or None if no type suits."""
     type_rows = _distinct_node_types(context, _suitable_rows(context, node_rows))
     if not type_rows:
         return None
@@ -225,7 +262,8 @@ def add_nodes_like(
     node_creation = ObjectCreation(_new_node_objects(context, source_node, source_node, new_node_count))
     return CandidateStep(
         FixKind.NEW_NODE,
-        add_nodes_text(source_node, new_node_count, lacks_pool=_lacks_pool(context, source_node)) + text_suffix,
+        add_nodes_text(source_node, new_node_count, lacks_pool=_lacks_node_pool_object(context, source_node))
+        + text_suffix,
         (node_creation,),
         cost_factor=new_node_count,
         explicit_changes=(AddNode(new_node_count, source_node.name, first=True),),
@@ -234,38 +272,57 @@ def add_nodes_like(
 
 
 def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
-    """Return the worker nodes whose copies the pod could use without wasting a GPU, closest first."""
-    cluster = context.cluster
+    """Return the `node_rows` that are worth copying for the pod, starting with the nodes that it nearly fits.
+
+    Such a node is meant for the pod, is large enough, has no accelerator that the pod would waste, and is in a pool
+    that the user can grow.
+    """
     nodes = context.cluster.nodes.objects
-    own_workers = {node.name for node in _own_workers(context)}
-    suitable_mask = np.array([node.name in own_workers for node in nodes], bool)
-    for name, requested_amount in context.requests.items():
-        suitable_mask &= context.allocatable(name) >= requested_amount
+    names = {node.name for node in _own_workers(context)} - _nodes_not_to_copy(context)
+    suitable_mask = np.array([node.name in names for node in nodes], bool)
+    for resource, requested_amount in context.requests.items():
+        suitable_mask &= context.allocatable(resource) >= requested_amount
     if not _needs_devices(context):
-        for name in filter(names_accelerator, {name for node in nodes for name in node.status.allocatable}):
-            suitable_mask &= context.allocatable(name) == 0
-        slice_specs = (resource_slice.spec for resource_slice in cluster.objects.all(ResourceSlice).values())
-        gpu_node_names = {spec.node_name for spec in slice_specs if names_accelerator(spec.driver)}
-        suitable_mask &= np.array([node.name not in gpu_node_names for node in nodes], bool)
-    if cluster.objects.has_any(NodePool):  # a trial with the autoscaler shows what those pools would create
-        suitable_mask &= np.array([NODE_POOL not in node.metadata.labels for node in nodes], bool)
+        suitable_mask &= ~_accelerator_mask(context)
+    suitable_rows = node_rows[suitable_mask[node_rows]]
+
+    # Each failed filter counts 1. A shortage counts less, because a new node starts empty.
+    filter_masks = [mask for plugin, mask in context.rejected_by_plugin.items() if plugin != "NodeResourcesFit"]
+    distance_from_fit = sum(filter_masks) + context.shortfall() / 2
+    closest_first = distance_from_fit[suitable_rows].argsort(kind="stable")
+    return [int(row) for row in suitable_rows[closest_first]]
+
+
+def _nodes_not_to_copy(context: FixContext) -> set[str]:
+    """Return the names of the nodes whose copies would fail, or whose pool is retired or is Karpenter's to grow."""
+    nodes = context.cluster.nodes.objects
+    names = nodes_of_failing_groups(context.session).union(shared_faults(nodes))
+    if context.cluster.objects.has_any(NodePool):  # A trial with the autoscaler shows what a NodePool would create.
+        names.update(node.name for node in nodes if NODE_POOL in node.metadata.labels)
     if retired := retired_pools(nodes):
-        suitable_mask &= np.array([node_pool(node) not in retired for node in nodes], bool)
-    if failing := nodes_of_failing_groups(context.session).union(shared_faults(nodes)):
-        suitable_mask &= np.array([node.name not in failing for node in nodes], bool)
-    constraint_masks = [mask for name, mask in context.rejected_by_plugin.items() if name != "NodeResourcesFit"]
-    node_rows = node_rows[suitable_mask[node_rows]]
-    distance_from_fit = sum(constraint_masks) + context.shortfall() / 2
-    return [int(row) for row in node_rows[distance_from_fit[node_rows].argsort(kind="stable")]]
+        names.update(node.name for node in nodes if node_pool(node) in retired)
+    return names
+
+
+def _accelerator_mask(context: FixContext) -> Mask:
+    """Return the mask of nodes that offer an accelerator, in a ResourceSlice or as an extended resource."""
+    nodes = context.cluster.nodes.objects
+    slice_specs = (resource_slice.spec for resource_slice in context.cluster.objects.all(ResourceSlice).values())
+    names_with_slice = {spec.node_name for spec in slice_specs if names_accelerator(spec.driver)}
+    mask = np.array([node.name in names_with_slice for node in nodes], bool)
+    resources = {resource for node in nodes for resource in node.status.allocatable}
+    for resource in filter(names_accelerator, resources):
+        mask |= context.allocatable(resource) != 0
+    return mask
 
 
 def _own_workers(context: FixContext) -> list[Node]:
-    """Return the pod's own nodes in any zone, since a copy can be created where its volumes are.
+    """Return the worker nodes that the pod is meant for. Volumes are ignored, because a copy can go to their zone.
 
     A control plane node counts only if it is open to all pods, and the pod has no other nodes.
     """
-    pod = Pod(metadata=context.pod.metadata, spec=replace(context.spec, volumes=()))
-    nodes = own_nodes(pod, context.nodes, context.cluster.objects.find).nodes
+    pod_without_volumes = Pod(metadata=context.pod.metadata, spec=replace(context.spec, volumes=()))
+    nodes = own_nodes(pod_without_volumes, context.nodes, context.cluster.objects.find).nodes
     # A copy loses only the taints of the node controller, and not one that a faulty agent has left.
     nodes = [
         node
@@ -277,20 +334,25 @@ def _own_workers(context: FixContext) -> list[Node]:
 
 
 def _distinct_node_types(context: FixContext, node_rows: list[int]) -> list[int]:
-    """Return one row per node type: first those in a suitable location, then the smallest."""
+    """Return one of `node_rows` for each node type. Types in a suitable location come first, and then small types.
+
+    Nodes are of one type if they have the same allocatable amounts and fail the same placement rules. If the replicas
+    spread over zones, the zone must be the same too.
+    """
     volume_conflict = _rejected_mask(context, *_STORAGE_PLUGINS)
     affinity_mismatch = _rejected_mask(context, "NodeAffinity")
     spread_conflict = _rejected_mask(context, "PodTopologySpread", "InterPodAffinity")
     spreads_over_zones = _spreads_over_zones(context)
-    type_rows = dict[object, int]()
+    first_row_by_type = dict[object, int]()
     for row in node_rows:
         node = context.cluster.nodes.objects[row]
         allocatable_amounts = tuple(sorted(node.status.allocatable.items(), key=str))
         conflicts = (affinity_mismatch[row], volume_conflict[row], spread_conflict[row])
-        type_rows.setdefault((allocatable_amounts, spreads_over_zones and _zone(node), conflicts), row)
+        zone = _zone(node) if spreads_over_zones else None
+        first_row_by_type.setdefault((allocatable_amounts, zone, conflicts), row)
     allocatable_cpu = context.allocatable("cpu")
     ordered_rows = sorted(
-        type_rows.values(), key=lambda row: (volume_conflict[row], spread_conflict[row], allocatable_cpu[row])
+        first_row_by_type.values(), key=lambda row: (volume_conflict[row], spread_conflict[row], allocatable_cpu[row])
     )
     # DaemonSet pods may leave too little on the small types, so the largest is always among those tried.
     largest_type_row = sorted(ordered_rows, key=lambda row: -allocatable_cpu[row])[:1]
@@ -304,7 +366,10 @@ def _rejected_mask(context: FixContext, *plugins: str) -> Mask:
 
 
 def _volume_topology(context: FixContext) -> Mapping[str, str]:
-    """Return the node labels that the pod's bound volumes require, if a new node can have them."""
+    """Return the labels that a new node needs to reach the pod's bound volumes, from the first term of each PV.
+
+    The result is empty if a volume is on one host, uses an operator other than In, or contradicts another volume.
+    """
     catalog = ClusterStorage.of(context.cluster).catalog
     labels: dict[str, str] = {}
     for claim_use in claim_uses(context.pod):
@@ -315,13 +380,17 @@ def _volume_topology(context: FixContext) -> Mapping[str, str]:
         for requirement in terms[0] if terms else ():
             if requirement.operator != "In" or requirement.key == HOSTNAME:
                 return {}
-            if labels.setdefault(requirement.key, requirement.values[0]) not in requirement.values:
+            chosen_value = labels.setdefault(requirement.key, requirement.values[0])
+            if chosen_value not in requirement.values:
                 return {}
     return labels
 
 
 def _with_topology(node: Node, topology: Mapping[str, str]) -> Node:
-    """Copy a node to another location, keeping its zone and region consistent with the driver's labels."""
+    """Return a copy of `node` with the labels in `topology`.
+
+    A CSI driver may have its own zone label. If that label changes, a standard label with the same value follows.
+    """
     old_labels = node.metadata.labels
     new_value_by_old = {old_labels[key]: value for key, value in topology.items() if key in old_labels}
     labels = {
@@ -334,14 +403,17 @@ def _with_topology(node: Node, topology: Mapping[str, str]) -> Node:
 def _new_node_objects(
     context: FixContext, template: Node, source_node: Node, new_node_count: int
 ) -> tuple[Node | Pod | CsiNode | ResourceSlice, ...]:
-    """Build new nodes with the DaemonSet pods, CSI drivers and devices of `source_node`."""
+    """Return new nodes like `template`, with the DaemonSet pods, CSINodes and ResourceSlices of `source_node`.
+
+    The nodes are added to a scratch cluster, so the cluster of `context` does not change.
+    """
     cluster = context.cluster
     row = cluster.nodes.row_of[source_node.name]
     node_pods = [cluster.pods.records[pod_id].pod.source for pod_id in cluster.usage.pods[row]]
     nodes = list(cluster.nodes.objects)
     related_objects = [*cluster.objects.all(DaemonSet).values(), *cluster.objects.all(ResourceSlice).values()]
     csi_node = cluster.objects.find(CsiNode, source_node.name)
-    api_state = ApiState([*nodes, *filter(None, node_pods), *related_objects, *filter(None, [csi_node])])
-    existing_ids = {id(obj) for obj in api_state.objects}
-    add_nodes(api_state, template, new_node_count, source_node)
-    return tuple(obj for obj in api_state.objects if id(obj) not in existing_ids)  # type: ignore[misc]
+    scratch_cluster = ApiState([*nodes, *filter(None, node_pods), *related_objects, *filter(None, [csi_node])])
+    existing_ids = {id(obj) for obj in scratch_cluster.objects}
+    add_nodes(scratch_cluster, template, new_node_count, source_node)
+    return tuple(obj for obj in scratch_cluster.objects if id(obj) not in existing_ids)  # type: ignore[misc]

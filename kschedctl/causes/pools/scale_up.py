@@ -1,7 +1,16 @@
-"""Node pools that an autoscaler does not grow for a pod."""
+"""Explain why an autoscaler does not grow a pool for a pending pod.
+
+For example, the existing nodes lack cpu, and the pod's NodePool has reached `limits.cpu`. The limit is the cause, and
+the shortage is only its symptom. Each pool's refusal is a `NoScaleUpReason`. `OwnPools` sorts the refusals by whether
+the pool is meant for the pod (`own`), is one change away from that (`near`), or cannot be evaluated (`unknown`).
+
+Each `with_*` function takes the cause found so far, and returns a better cause or the same one. A "decisive" cause
+already names the faulty setting.
+"""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -37,8 +46,8 @@ NODE_CHANGES: Final = frozenset(
     {FixKind.LABEL_NODE, FixKind.NEW_NODE, FixKind.TAINT, FixKind.SELECTOR_DROP, FixKind.SELECTOR_RELAX}
 )
 """The kinds of fix that put a pod on other nodes than those that are meant for it."""
-_NEARLY: Final = 0.95
-_SELECTIONS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
+_NEARLY_EQUAL_RATIO: Final = 0.95
+_SELECTOR_CODES: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
 
 
 class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
@@ -56,6 +65,7 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
         return self.symptom.text() if _has_faulty_nodes(self.symptom) else self._pool_text()
 
     def _pool_text(self) -> str:
+        """Say why the pool adds no node. If the pool has reached limits, name the first."""
         reason = self.reason
         pool = pool_title(reason.autoscaler, reason.pool)
         if not reason.limits:
@@ -77,22 +87,23 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
         if _has_faulty_nodes(self.symptom):
             yield Remark("NoScaleUp", self._pool_text())
         if reason.limits and reason.autoscaler == AutoscalerName.KARPENTER:
-            first, *others = reason.limits
-            yield Remark("PoolLimit", f"the NodePool already uses {first.used} {first.resource}")
-            for limit in others:
+            main_limit, *other_limits = reason.limits
+            yield Remark("PoolLimit", f"the NodePool already uses {main_limit.used} {main_limit.resource}")
+            for limit in other_limits:
                 maximum = format_quantity(limit.resource, limit.maximum)
                 yield Remark(
                     "PoolLimit",
                     f"its limits.{limit.resource} of {maximum} is too low as well, with {limit.used} in use",
                 )
-        facts = self.symptom.facts()
-        if self.is_pool_empty and self.symptom.code in _SELECTIONS:  # the labels of other pools do not matter
+        symptom_facts = self.symptom.facts()
+        if self.is_pool_empty and self.symptom.code in _SELECTOR_CODES:  # the labels of other pools do not matter
             yield Remark("EmptyPool", f"{pool_title(reason.autoscaler, reason.pool)} has no nodes yet")
-            yield from (replace(fact, is_aside=True) for fact in facts)
+            yield from (replace(fact, is_aside=True) for fact in symptom_facts)
             return
-        # One sentence says why the pod needs a new node.
-        need = next((fact for fact in facts[1:2] if fact.code == self.symptom.code), facts[0])
-        yield from (replace(fact, is_aside=fact is not need) for fact in facts)
+        # The default view shows only one fact about why the pod needs a new node.
+        has_elaboration = len(symptom_facts) > 1 and symptom_facts[1].code == self.symptom.code
+        shown_fact = symptom_facts[1] if has_elaboration else symptom_facts[0]
+        yield from (replace(fact, is_aside=fact is not shown_fact) for fact in symptom_facts)
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -112,7 +123,10 @@ def _refusal_text(reason: NoScaleUpReason) -> str:
 
 
 def with_pool_reasons(cause: BlockCause, pod: Pod, reasons: Sequence[NoScaleUpReason]) -> BlockCause:
-    """Name the pool that does not grow for a pod whose cluster is gone, as that of a trial is. Only `reasons` tell."""
+    """Return `cause` with the pool that does not grow, using only the pod and the pools' `reasons`.
+
+    Callers use this in place of `with_scale_up` when the simulated cluster no longer exists, as after a trial run.
+    """
     if not reasons:
         return cause
     find = Store(()).find
@@ -120,49 +134,64 @@ def with_pool_reasons(cause: BlockCause, pod: Pod, reasons: Sequence[NoScaleUpRe
 
 
 def _with_own_pool(cause: BlockCause, pools: OwnPools) -> BlockCause:
-    """Name the setting that keeps the pod's own pool from growing."""
+    """Return a cause that blames the pod's pool, if a known change would let the pool grow.
+
+    A refusal without a known remedy is only added to `cause` as a remark, so that the advice of `cause` remains.
+    """
     if cause.is_decisive:
         return cause
-    if (reason := next(_telling_refusals(cause, pools), None)) is None:
+    reason = next(_informative_refusals(cause, pools), None)
+    if reason is None:
         return _with_unknown_pools(cause, pools)
     is_karpenter = reason.autoscaler == AutoscalerName.KARPENTER
-    field = "spec.template.spec.requirements" if reason.requirement else ""
     pool_cause = PoolDoesNotGrow(
         owner=NamedObject(kind="NodePool", name=reason.pool) if is_karpenter and reason.pool else None,
-        field=("spec.limits" if reason.limits else field) if is_karpenter else "",
+        field=_node_pool_field(reason) if is_karpenter else "",
         reason=reason,
         symptom=cause,
     )
     if pool_cause.hint():
         return pool_cause
-    if not reason.pool or cause.code not in (*SHORTAGES, *_SELECTIONS) or _has_faulty_nodes(cause):
-        return cause.with_remarks(Remark("NoScaleUp", _refusal_text(reason)))
-    return cause.with_remarks(Remark("NoScaleUp", "", reason=_refusal_text(reason)))
+    belongs_in_headline = reason.pool and cause.code in (*SHORTAGES, *_SELECTOR_CODES) and not _has_faulty_nodes(cause)
+    if belongs_in_headline:
+        return cause.with_remarks(Remark("NoScaleUp", "", reason=_refusal_text(reason)))
+    return cause.with_remarks(Remark("NoScaleUp", _refusal_text(reason)))
 
 
-def _telling_refusals(cause: BlockCause, pools: OwnPools) -> Iterator[NoScaleUpReason]:
+def _node_pool_field(reason: NoScaleUpReason) -> str:
+    """Return the dotted path of the NodePool field behind Karpenter's refusal, or an empty string if it is unknown."""
+    if reason.limits:
+        return "spec.limits"
+    return "spec.template.spec.requirements" if reason.requirement else ""
+
+
+def _informative_refusals(cause: BlockCause, pools: OwnPools) -> Iterator[NoScaleUpReason]:
     """Yield the refusals that say more than the existing nodes do, those with a known remedy first."""
     yield from (reason for reason in (*pools.own, *pools.near) if is_at_limit(reason) or reason.remedy)
     yield from (reason for reason in pools.own if reason.code in (NoScaleUpCode.LIMIT, NoScaleUpCode.UNAVAILABLE))
     for reason in pools.own:
-        if reason.is_too_small and cause.code in _SELECTIONS:  # a selector that matches an empty pool is correct
+        if reason.is_too_small and cause.code in _SELECTOR_CODES:  # a selector that matches an empty pool is correct
             pool = pool_title(reason.autoscaler, reason.pool)
             yield replace(reason, remedy=f"Lower the pod's requests, or give {pool} an instance type that fits them")
 
 
 def _has_faulty_nodes(symptom: BlockCause) -> bool:
-    """Return whether the pod needs a new node only because its own are down, which is then said first."""
+    """Return whether the pod needs a new node only because its nodes are down. The headline then names that fault."""
     return isinstance(symptom, FilterRejection) and any(remark.code == NODES_DOWN for remark in symptom.surroundings)
 
 
 def _with_unknown_pools(cause: BlockCause, pools: OwnPools) -> BlockCause:
-    """Warn that a selector which matches no node may be right, and meant for a pool of which too little is known."""
+    """Return `cause` with the advice to check a pool first, if a failing selector may be meant for that pool.
+
+    A selector that matches no node can be right for an empty pool whose future nodes the input does not describe.
+    """
     reasons = [reason for reason in (*pools.own, *pools.unknown) if reason.code == NoScaleUpCode.UNKNOWN]
-    if cause.code not in _SELECTIONS or not (names := [reason.pool for reason in reasons if reason.pool]):
+    pool_names = [reason.pool for reason in reasons if reason.pool]
+    if cause.code not in _SELECTOR_CODES or not pool_names:
         return cause
     hint = (
-        f"If the pod is meant for NodePool {format_names(names, 2)}, check that its requirements allow an instance "
-        "type that fits the pod"
+        f"If the pod is meant for NodePool {format_names(pool_names, 2)}, "
+        "check that its requirements allow an instance type that fits the pod"
     )
     if groups := [reason.pool for reason in pools.unknown if reason.autoscaler != AutoscalerName.KARPENTER]:
         hint = (
@@ -186,7 +215,7 @@ class NewNodeTooSmall(PoolDoesNotGrow, frozen=True, kw_only=True):
     def text(self) -> str:
         """See `BlockCause.text`."""
         pool = pool_title(self.reason.autoscaler, self.reason.pool)
-        return f"it requests {self.requests}, but even a new node of {pool} has only {self._amounts} free"
+        return f"it requests {self.requests}, but even a new node of {pool} has only {self._free_text} free"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`. What holds the resources of the existing nodes does not matter."""
@@ -195,13 +224,15 @@ class NewNodeTooSmall(PoolDoesNotGrow, frozen=True, kw_only=True):
         yield Remark("ExistingNodes", "no existing node has enough either, even if other pods moved away")
 
     @property
-    def _amounts(self) -> str:
-        return format_names([f"{format_resource_amount(*pair)} {pair[0]}" for pair in self.reason.shortages])
+    def _free_text(self) -> str:
+        """What a new node has free of each resource that is too scarce for the pod, such as "3500m cpu"."""
+        shortages = self.reason.shortages
+        return format_names([f"{format_resource_amount(resource, free)} {resource}" for resource, free in shortages])
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         pool = pool_title(self.reason.autoscaler, self.reason.pool)
-        return f"Give {pool} a larger instance type, or request at most {self._amounts}"
+        return f"Give {pool} a larger instance type, or request at most {self._free_text}"
 
     def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
@@ -213,11 +244,14 @@ class NewNodeTooSmall(PoolDoesNotGrow, frozen=True, kw_only=True):
 
 
 def _too_small_for_new_nodes(cause: BlockCause, facts: PodFacts) -> NewNodeTooSmall | None:
-    """Detect a shortage that freeing existing nodes would not end. A request beyond every node says that itself."""
-    pools = [reason for reason in facts.pools.own if reason.shortages and all(free for _, free in reason.shortages)]
-    if cause.is_decisive or cause.code != CauseCode.INSUFFICIENT_RESOURCE or not pools:
+    """Return a cause if the pod fits neither on a new node nor on an existing node that other pods have left.
+
+    Return None if the request exceeds the allocatable amount of the existing nodes, because `cause` says so already.
+    """
+    refusals = [reason for reason in facts.pools.own if reason.shortages and all(free for _, free in reason.shortages)]
+    if cause.is_decisive or cause.code != CauseCode.INSUFFICIENT_RESOURCE or not refusals:
         return None
-    reason = min(pools, key=lambda reason: len(reason.shortages))
+    reason = min(refusals, key=lambda reason: len(reason.shortages))
     if (facts.main.too_large and facts.main.cause.key in dict(reason.shortages)) or _fits_emptied_node(facts):
         return None
     is_karpenter = reason.autoscaler == AutoscalerName.KARPENTER
@@ -228,40 +262,54 @@ def _too_small_for_new_nodes(cause: BlockCause, facts: PodFacts) -> NewNodeTooSm
         reason=reason,
         symptom=cause,
         requests=listed(
-            [amount_phrase(name, facts.pod.pod_class.requests.get(name, 0)) for name, _ in reason.shortages]
+            [
+                amount_phrase(resource, facts.pod.pod_class.requests.get(resource, 0))
+                for resource, _ in reason.shortages
+            ]
         ),
         request=_reducible_request(facts, reason),
     )
 
 
 def _fits_emptied_node(facts: PodFacts) -> bool:
+    """Return whether the pod's requests would fit on one of its nodes with only DaemonSet pods and static pods."""
     cluster = facts.session.cluster
-    requests = facts.pod.pod_class.requests
-
-    def fits(row: int) -> bool:
-        records = (cluster.pods.records[pod] for pod in cluster.usage.pods[row])
-        taken = [record.pod_class.requests for record in records if not is_movable(record)]
+    for node_name in facts.narrowing.nodes:
+        row = cluster.nodes.row_of.get(node_name)
+        if row is None:
+            continue
         node = cluster.nodes.objects[row]
-        return all(
-            amount + sum(other.get(name, 0) for other in taken) <= allocatable_amount(node, name)
-            for name, amount in requests.items()
-        )
-
-    rows = map(cluster.nodes.row_of.get, facts.narrowing.nodes)
-    return any(fits(row) for row in rows if row is not None)
+        records = (cluster.pods.records[pod_id] for pod_id in cluster.usage.pods[row])
+        staying_requests = Counter[str]()
+        for record in records:
+            if not is_movable(record):
+                staying_requests.update(record.pod_class.requests)
+        if all(
+            amount + staying_requests[resource] <= allocatable_amount(node, resource)
+            for resource, amount in facts.pod.pod_class.requests.items()
+        ):
+            return True
+    return False
 
 
 def _reducible_request(facts: PodFacts, reason: NoScaleUpReason) -> Setting | None:
-    """Return the only cpu request, if a modest cut is all that it takes. Less memory could kill the pod."""
-    (resource, free), *others = reason.shortages
-    objects = facts.session.cluster.objects
-    fields = request_fields(facts.pod.pod, resource, objects)
-    if others or resource != CPU or len(fields) != 1 or 2 * free < facts.pod.pod_class.requests[CPU]:
+    """Return the workload's cpu request field, if cutting it by at most half lets the pod fit on a new node.
+
+    No other resource is cut, because less memory could kill the pod.
+    """
+    resource, free_on_new_node = reason.shortages[0]
+    if len(reason.shortages) > 1 or resource != CPU:
         return None
-    if (facts.main.cause.key == CPU) and (facts.main.closest_free or 0) >= _NEARLY * free:
-        return None  # the general fix has nearly the same value, and needs no new node
-    is_written = FieldSources(facts.pod.pod, objects).source_of(fields[0]) == fields[0]
-    request = in_workload(fields[0], named(facts.workload)) if is_written else None
+    objects = facts.session.cluster.objects
+    fields = request_fields(facts.pod.pod, CPU, objects)
+    if len(fields) != 1 or 2 * free_on_new_node < facts.pod.pod_class.requests[CPU]:
+        return None
+    if facts.main.cause.key == CPU and (facts.main.closest_free or 0) >= _NEARLY_EQUAL_RATIO * free_on_new_node:
+        return None  # Nearly the same cut fits an existing node, and the general fixes propose that.
+    field = fields[0]
+    if FieldSources(facts.pod.pod, objects).source_of(field) != field:
+        return None  # The value comes from elsewhere, such as a LimitRange.
+    request = in_workload(field, named(facts.workload))
     return request if request and request.path else None
 
 
@@ -302,38 +350,51 @@ class GroupHasOtherLabel(PoolDoesNotGrow, frozen=True, kw_only=True):
 
 
 def _with_group_label(cause: BlockCause, facts: PodFacts) -> BlockCause:
+    """Return the more precise `GroupHasOtherLabel` if the nodeSelector contradicts a label of the blamed group."""
     if type(cause) is not PoolDoesNotGrow:
         return cause
-    labels = dict(cause.reason.template_labels)
+    group_labels = dict(cause.reason.template_labels)
     for key, value in (facts.written_spec.node_selector or {}).items():
-        if labels.get(key, value) != value:
-            return GroupHasOtherLabel(**asdict(cause), label=key, selected=value, offered=labels[key])
+        if group_labels.get(key, value) != value:
+            return GroupHasOtherLabel(**asdict(cause), label=key, selected=value, offered=group_labels[key])
     return cause
 
 
 def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Add what the autoscalers decide, and a recorded refusal that the simulation cannot explain."""
-    cause = _with_group_label(_with_own_pool(cause, facts.pools), facts)
+    """Return `cause` with why no node comes: first from the simulated autoscalers, then from the pod's Events."""
+    cause = _with_own_pool(cause, facts.pools)
+    cause = _with_group_label(cause, facts)
     cause = _too_small_for_new_nodes(cause, facts) or cause
     if type(cause) is PoolDoesNotGrow and cause.owner and cause.reason in facts.pools.own:
         used_pools = {node.metadata.labels.get(NODE_POOL) for node in facts.session.cluster.nodes.objects}
         cause = replace(cause, is_pool_empty=cause.reason.pool not in used_pools)
-    refusal = next((record for record in facts.records if record.reason == "NotTriggerScaleUp"), None)
-    if cause.is_decisive or refusal is None:
+    return _with_recorded_refusal(cause, facts)
+
+
+def _with_recorded_refusal(cause: BlockCause, facts: PodFacts) -> BlockCause:
+    """Return `cause` with Cluster Autoscaler's NotTriggerScaleUp Event, if the pod has one.
+
+    If the pod may be meant for an empty node group, the Event becomes the cause. The autoscaler probably does not know
+    which labels and resources that group's nodes would have.
+    """
+    event = next((record for record in facts.records if record.reason == "NotTriggerScaleUp"), None)
+    if cause.is_decisive or event is None:
         return cause
-    remark = Remark("ScaleUpDeclined", "Cluster Autoscaler declined to add a node")
-    if any(other.code == "NoScaleUp" and other.reason for other in cause.remarks):
-        return cause.with_remarks(replace(remark, is_detail=True))
-    quote = f"Cluster Autoscaler reports {refusal.text}" if refusal.message else ""
-    if NO_GROUP_CONSIDERED.targets(refusal.message):
+    declined = "Cluster Autoscaler declined to add a node"
+    headline_has_refusal = any(remark.code == "NoScaleUp" and remark.reason for remark in cause.remarks)
+    if headline_has_refusal:
+        return cause.with_remarks(Remark("ScaleUpDeclined", declined, is_detail=True))
+
+    quote = f"Cluster Autoscaler reports {event.text}" if event.message else ""
+    if NO_GROUP_CONSIDERED.targets(event.message):
         quote = "Cluster Autoscaler considered no node group for the pod"
-    if not (groups := [reason.pool for reason in facts.pools.unknown]):
-        return cause.with_remarks(replace(remark, text=quote or remark.text))
+    groups = [reason.pool for reason in facts.pools.unknown]
+    if not groups:
+        return cause.with_remarks(Remark("ScaleUpDeclined", quote or declined))
     hint = (
         f"Check that the cloud tags or template of node group {format_names(groups, 2)} declare every label and "
         "resource that the pod needs. Cluster Autoscaler knows an empty group only from those"
     )
+    remark = Remark("ScaleUpDeclined", quote, hint=hint, reason=f"{declined}, although a node group is empty")
     cause = replace(cause, code="NodePool", is_decisive=True, rules_out=NODE_CHANGES, after_hint="")
-    return cause.with_remarks(
-        replace(remark, text=quote, hint=hint, reason=remark.text + ", although a node group is empty")
-    )
+    return cause.with_remarks(remark)
