@@ -1,4 +1,8 @@
-"""Required pod affinity that is correct, but selects the pods of a workload that lacks them."""
+"""Detect a required pod affinity that is correct, but waits for the missing pods of another workload.
+
+For example, `web` must run next to a pod of `cache`, and the pods of `cache` are pending. The advice is to get `cache`
+running, and not to weaken the affinity of `web`.
+"""
 
 from __future__ import annotations
 
@@ -39,66 +43,79 @@ def lasting_workloads(objects: ObjectStore) -> Iterator[Deployment | StatefulSet
 
 
 def with_awaited_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Name the workloads that an affinity waits for. Weakening it would only hide their fault."""
+    """Return `cause` with a headline that names the workloads for which the pod's affinity waits, if there are any.
+
+    Fixes that weaken the affinity are then normally ruled out, because they would hide the other workload's fault.
+    """
     affinity = next((reason for reason in facts.reasons if reason.cause.code == CauseCode.POD_AFFINITY), None)
     if affinity is None or cause.is_decisive:
         return cause
-    bound, pending = _matching_pods(facts)
-    if bound:
-        # With one replica beside each matching pod, the last one waits for the last of those.
-        is_paired = facts.main.cause.code in _ONE_PER_DOMAIN and only_rejected_by(affinity, facts.reasons)
-        awaited = pending if is_paired else {}
+    has_bound_match, pending_matches = _matching_pods(facts)
+    main_code = facts.main.cause.code
+    if has_bound_match and main_code in _ONE_PER_DOMAIN and only_rejected_by(affinity, facts.reasons):
+        # Each matching pod can have only one replica next to it, so this replica needs one more matching pod.
+        awaited = pending_matches
+    elif not has_bound_match and main_code == CauseCode.POD_AFFINITY:
+        awaited = pending_matches | _matching_templates(facts)
     else:
-        awaited = pending | _matching_templates(facts) if facts.main.cause.code == CauseCode.POD_AFFINITY else {}
+        return cause
     awaited.pop(facts.workload, None)
     if not awaited:
         return cause
-    running = [key for key in awaited if not is_scaled_to_zero(facts.ownership.workload(key))]
-    keys = tuple(running or awaited)
-    names = titles(keys)
+    wanting_pods = [key for key in awaited if not is_scaled_to_zero(facts.ownership.workload(key))]
+    workloads = tuple(wanting_pods or awaited)
+    names = titles(workloads)
     reason = f"its pod affinity waits for the missing pods of {names}"
     remark = AwaitedPods(
         "AwaitedPods",
         "",
         f"Get the pods of {names} running first",
         reason=reason,
-        covers_symptom=not bound,
-        workloads=keys,
+        covers_symptom=not has_bound_match,
+        workloads=workloads,
     )
     # Only a weaker rule breaks a cycle, or does without a workload that is retired.
-    may_weaken = not running or any(map(_has_pod_affinity, awaited.values()))
+    may_weaken = not wanting_pods or any(map(_has_pod_affinity, awaited.values()))
     rules_out = cause.rules_out if may_weaken else cause.rules_out | _WEAKER_AFFINITY
     cause = replace(cause, is_decisive=True, after_hint="", rules_out=rules_out)
     return cause.with_remarks(remark)
 
 
-def _selects(facts: PodFacts, namespace: str, labels: Mapping[str, str]) -> bool:
-    """kube-scheduler counts only the pods that match all terms."""
+def _affinity_matches(facts: PodFacts, namespace: str, labels: Mapping[str, str]) -> bool:
+    """Return whether a pod with this namespace and these labels satisfies the pending pod's required affinity.
+
+    kube-scheduler counts only the pods that match all terms.
+    """
     namespace_object = facts.session.cluster.objects.find(Namespace, namespace)
     namespace_labels = namespace_object.metadata.labels if namespace_object else {}
     return all(term.matches(namespace, namespace_labels, labels) for term in facts.pod.pod_class.terms.required)
 
 
 def _matching_pods(facts: PodFacts) -> tuple[bool, dict[WorkloadKey, PodSpec]]:
-    """Return whether a matching pod is bound, and the workloads of those that never were."""
+    """Return whether the affinity matches a bound pod, and the spec of a matching pending pod for each workload."""
     cluster = facts.session.cluster
     is_match_by_class: dict[int, bool] = {}
-    is_bound = False
-    pending = {}
+    has_bound_match = False
+    pending_matches = {}
     for record in cluster.pods.records:
-        if (index := record.pod_class.index) not in is_match_by_class:
-            is_match_by_class[index] = _selects(facts, record.namespace, record.pod.labels)
-        if not is_match_by_class[index]:
+        class_index = record.pod_class.index  # The pods of one class are equivalent, so one check is enough.
+        if class_index not in is_match_by_class:
+            is_match_by_class[class_index] = _affinity_matches(facts, record.namespace, record.pod.labels)
+        if not is_match_by_class[class_index]:
             continue
         if cluster.pods.node[record.id] >= 0:
-            is_bound = True
+            has_bound_match = True
         elif not record.pod.node_name:
-            pending[root_owner(record.pod, cluster.objects)] = record.pod.spec
-    return is_bound, pending
+            pending_matches[root_owner(record.pod, cluster.objects)] = record.pod.spec
+    return has_bound_match, pending_matches
 
 
 def _matching_templates(facts: PodFacts) -> dict[WorkloadKey, PodSpec]:
-    later = (
+    """Return the pod spec of each workload whose template the affinity matches, even if the workload has no pods.
+
+    Workloads that a later step of the same release will create count too.
+    """
+    not_yet_applied = (
         obj
         for step in facts.later_steps
         for obj in step.objects
@@ -106,8 +123,8 @@ def _matching_templates(facts: PodFacts) -> dict[WorkloadKey, PodSpec]:
     )
     return {
         key_of(workload): workload.spec.template.spec
-        for workload in (*lasting_workloads(facts.session.cluster.objects), *later)
-        if _selects(facts, workload.namespace, workload.spec.template.metadata.labels)
+        for workload in (*lasting_workloads(facts.session.cluster.objects), *not_yet_applied)
+        if _affinity_matches(facts, workload.namespace, workload.spec.template.metadata.labels)
     }
 
 

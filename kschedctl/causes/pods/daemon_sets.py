@@ -1,4 +1,8 @@
-"""A DaemonSet pod that its own node rejects. No other node, and no new one, can take it."""
+"""Explain why a DaemonSet pod does not fit on its node. No other node can take the pod, so new nodes do not help.
+
+For example, a log agent needs 200m cpu on a node that has 50m free. The advice is to free 150m on that node. The
+diagnosis starts from one pod, and the `with_other_*` functions add the other nodes that have the same problem.
+"""
 
 from __future__ import annotations
 
@@ -55,28 +59,31 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
 
 
 def low_priority(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Lead with the fact that a DaemonSet pod's priority is too low to free its node."""
+    """Yield a headline if a DaemonSet pod has the default priority, and so can preempt no pod on its full node."""
     pod = attempt.decision.pod
     if not attempt.origins.daemon_set or attempt.main.cause.code not in SHORTAGES or attempt.main.too_large:
         return
-    priorities = [record.priority for record in attempt.pods_on(attempt.nodes) if is_movable(record)]
+    other_priorities = [record.priority for record in attempt.pods_on(attempt.nodes) if is_movable(record)]
     # Any other priority was chosen on purpose.
-    if pod.priority == 0 and priorities and min(priorities) >= pod.priority:
-        lack = "pod slots" if attempt.main.cause.code == CauseCode.TOO_MANY_PODS else attempt.main.cause.key
-        reason = f"other pods hold the {lack} it needs, and its priority of {pod.priority} is too low to preempt them"
+    if pod.priority == 0 and other_priorities and min(other_priorities) >= pod.priority:
+        resource = "pod slots" if attempt.main.cause.code == CauseCode.TOO_MANY_PODS else attempt.main.cause.key
+        reason = (
+            f"other pods hold the {resource} it needs, and its priority of {pod.priority} is too low to preempt them"
+        )
         yield Remark("LowPriority", "", reason=reason)
 
 
 def with_other_short_nodes(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Name all nodes on which pending pods of the DaemonSet lack the same resource."""
+    """Return `cause` extended to all nodes on which a pending pod of the DaemonSet lacks the same resource."""
     if not isinstance(cause, DaemonSetRejection) or cause.code != CauseCode.INSUFFICIENT_RESOURCE:
         return cause
     cluster = facts.session.cluster
     main = cause.main
-    if main.too_large or (column := cluster.resources.column(main.cause.key)) is None:
+    column = cluster.resources.column(main.cause.key)
+    if main.too_large or column is None:
         return cause
-    pending = (pod for pod in facts.loaded.descendant_pods(facts.workload) if not pod.spec.node_name)
-    waiting_nodes = {pinned_node(pod) for pod in pending} - facts.sibling_nodes
+    pending_pods = (pod for pod in facts.loaded.descendant_pods(facts.workload) if not pod.spec.node_name)
+    waiting_nodes = {pinned_node(pod) for pod in pending_pods} - facts.sibling_nodes
     free = cluster.nodes.allocatable[:, column] - cluster.usage.requested[:, column]
     free_by_node = {}
     for name in sorted(waiting_nodes.union(cause.nodes.names)):
@@ -91,7 +98,10 @@ def with_other_short_nodes(cause: BlockCause, facts: PodFacts) -> BlockCause:
 
 
 def with_other_port_conflicts(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Name all of the DaemonSet's nodes on which the host port is taken, and the workloads that hold it."""
+    """Return `cause` with a headline that names every node where the host port is taken, and the port's holders.
+
+    Nodes that the DaemonSet does not select, or where the DaemonSet already has a pod, are left out.
+    """
     if not isinstance(cause, DaemonSetRejection) or cause.code != CauseCode.HOST_PORT:
         return cause
     cluster = facts.session.cluster
@@ -99,17 +109,17 @@ def with_other_port_conflicts(cause: BlockCause, facts: PodFacts) -> BlockCause:
     if daemon_set is None:
         return cause
     spec = daemon_pod_spec(daemon_set)
-    key = cause.main.cause.key
+    taken_port = cause.main.cause.key
     holders = []
-    for records in facts.bound_pods:
-        if any(f"{port}/{protocol}" == key for _, protocol, port in host_ports(records[0].pod.spec)):
-            holders += [record for record in records if should_run_on(spec, facts.node_of(record))]
+    for equivalent_pods in facts.bound_pods:
+        if any(f"{port}/{protocol}" == taken_port for _, protocol, port in host_ports(equivalent_pods[0].pod.spec)):
+            holders += [record for record in equivalent_pods if should_run_on(spec, facts.node_of(record))]
     holders = [record for record in holders if facts.node_of(record).name not in facts.sibling_nodes]
     if not holders:
         return cause
     nodes = NamedNodes(sorted({facts.node_of(record).name for record in holders}))
-    reason = f"its host port {key} is taken by {titles(sorted(pods_by_owner(holders, cluster)))} on {nodes}"
-    # A remark outlasts the merging of the pods' reasons, which an origin does not.
+    reason = f"its host port {taken_port} is taken by {titles(sorted(pods_by_owner(holders, cluster)))} on {nodes}"
+    # Merging the causes of several pods drops the origin, so the origin's hint and facts are copied into remarks.
     hint = cause.origin.hint
     return cause.with_remarks(
         Remark("PortHolder", "", hint, reason=reason, covers_symptom=True), *cause.origin.remarks

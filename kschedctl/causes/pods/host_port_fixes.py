@@ -1,4 +1,8 @@
-"""Fixes for host port conflicts."""
+"""Propose fixes for a pod whose host ports are taken.
+
+For example, a pod binds ports 80 and 443. One node has only port 80 in use, and another has both. The candidates are
+to remove hostPort 80, and to remove both. The caller tests each candidate.
+"""
 
 from __future__ import annotations
 
@@ -17,30 +21,32 @@ _MAX_SETS: Final = 4
 
 
 def host_port_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateStep]:
-    """Remove each set of ports that conflicts on some node."""
-    conflicts = {port: context.rows.port_conflicts(port)[node_rows] for port in context.record.pod_class.ports}
-    if not conflicts:
+    """Yield a removal for each distinct set of ports that is taken on a node at `node_rows`, the smallest first."""
+    conflict_masks = {port: context.rows.port_conflicts(port) for port in context.record.pod_class.ports}
+    if not conflict_masks:
         return
-    conflict_sets = dict.fromkeys(
-        tuple(port for port, in_use in conflicts.items() if in_use[index]) for index in range(len(node_rows))
-    )
-    for ports in sorted(conflict_sets, key=len)[:_MAX_SETS]:
+    port_sets = []
+    for row in node_rows.tolist():
+        taken_ports = frozenset(port for port, is_taken in conflict_masks.items() if is_taken[row])
+        port_sets.append(taken_ports)
+    distinct_sets = dict.fromkeys(port_sets)
+    for ports in sorted(distinct_sets, key=len)[:_MAX_SETS]:
         yield _remove_ports_step(context, set(ports))
 
 
 def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> CandidateStep:
-    """Remove hostPorts, or hostNetwork if it implies them."""
+    """Return the step that gives up host ports. A port without a written hostPort requires removing hostNetwork."""
     operations: list[Operation] = []
-    needs_host_network = False
+    drops_host_network = False
     for containers_field, container_index, port_index in _port_locations(context, ports):
         has_host_port = "hostPort" in context.document["spec"][containers_field][container_index]["ports"][port_index]
-        needs_host_network |= not has_host_port
+        drops_host_network |= not has_host_port
         if has_host_port:
             operations.append(remove_op("spec", containers_field, container_index, "ports", port_index, "hostPort"))
-    if needs_host_network:
+    if drops_host_network:
         operations.append(remove_op("spec", "hostNetwork"))
     ports_text = " and ".join(f"{number}/{protocol}" for _, protocol, number in sorted(ports))
-    fix_text = f"Remove hostNetwork (port {ports_text})" if needs_host_network else f"Remove hostPort {ports_text}"
+    fix_text = f"Remove hostNetwork (port {ports_text})" if drops_host_network else f"Remove hostPort {ports_text}"
     return CandidateStep(FixKind.HOST_PORT, fix_text, (PodPatch(tuple(operations)),), cost_factor=len(ports))
 
 

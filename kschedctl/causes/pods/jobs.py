@@ -1,9 +1,16 @@
-"""Jobs whose running pods hold the capacity that their own pending pods need."""
+"""Detect jobs whose running pods hold the capacity that their own pending pods need.
+
+For example, two training jobs need 6 GPUs each, and each has got 4 of the cluster's 8. Neither can finish, so waiting
+does not help (`JobDeadlock`). A single job that needs 10 GPUs is stuck in the same way (`WholeJob`).
+
+In the pod table, `pods.node[record.id]` is the row of the pod's node, or -1 if the pod has no node.
+"""
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
@@ -36,7 +43,7 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
 
     @property
     def is_certain(self) -> bool:
-        """Whether the jobs need all their pods at once. Only its program knows that of a plain Job."""
+        """Whether all the jobs are known to need their pending pods. For a plain Job, that depends on its program."""
         return all(job.kind != "Job" for job in self.amounts)
 
     @property
@@ -91,50 +98,60 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
 
 
 def job_deadlock(facts: PodFacts) -> JobDeadlock | None:
-    """Detect jobs that wait for each other."""
-    cluster = facts.session.cluster
-    pod = facts.pod
-    resource = facts.main.cause.key
+    """Return a cause if the pod's job is one of several partly started jobs that hold the resource it lacks."""
     is_shortage = facts.main.cause.code == CauseCode.INSUFFICIENT_RESOURCE and not facts.main.too_large
-    if (
-        not (is_shortage and facts.has_one_obstacle)
-        or HASH_LABEL in pod.pod.labels
-        or (own_job := _job(facts, pod)) is None
-    ):
+    is_deployment_pod = HASH_LABEL in facts.pod.pod.labels
+    if not is_shortage or not facts.has_one_obstacle or is_deployment_pod:
         return None
-    jobs = _waiting_jobs(facts)
-    nodes = facts.nodes
-    if own_job not in jobs.values() or not nodes or not _needs_their_pods(facts, jobs):
+    own_job = _job_of(facts, facts.pod)
+    if own_job is None:
         return None
-    rows = {cluster.nodes.row_of[node.name] for node in nodes}
-    holders = [
-        record for record in cluster.pods.records if record.id in jobs and int(cluster.pods.node[record.id]) in rows
-    ]
-    amounts = Counter[WorkloadKey]()
-    for holder in holders:
-        amounts[jobs[holder.id]] += holder.pod_class.requests.get(resource, 0)
-    cause = JobDeadlock(resource=resource, job=own_job, amounts=amounts)
-    return cause if len(amounts) > 1 and (cause.is_certain or amounts[cause.rival]) else None
+    job_by_pod_id = _waiting_jobs(facts)
+    if own_job not in job_by_pod_id.values() or not _only_waiting_jobs_can_free_enough(facts, job_by_pod_id):
+        return None
+
+    cluster = facts.session.cluster
+    resource = facts.main.cause.key
+    rows = {cluster.nodes.row_of[node.name] for node in facts.nodes}
+    held_by_job = Counter[WorkloadKey]()
+    for record in cluster.pods.records:
+        if record.id in job_by_pod_id and int(cluster.pods.node[record.id]) in rows:
+            held_by_job[job_by_pod_id[record.id]] += record.pod_class.requests.get(resource, 0)
+    if len(held_by_job) < 2:
+        return None
+    cause = JobDeadlock(resource=resource, job=own_job, amounts=held_by_job)
+    return cause if cause.is_certain or held_by_job[cause.rival] else None
 
 
 def _waiting_jobs(facts: PodFacts) -> dict[int, WorkloadKey]:
-    """Return the job of each running pod that makes no progress until a pending one starts."""
+    """Map the ID of each running pod that makes no progress until a pending pod starts to the job of both pods."""
     pods = facts.session.cluster.pods
-    members = defaultdict[WorkloadKey | None, list[PodRecord]](list)
-    bound = [record for record in pods.records if pods.node[record.id] >= 0]
-    for member in bound:
-        members[_job(facts, member)].append(member)
-    waiting = {_job(facts, record) for record in pods.records if pods.node[record.id] < 0 and not record.pod.node_name}
-    # A driver makes progress with one of its pods. A distributed job needs all of them.
-    jobs = {record.id: job for job in waiting if job and job.kind != "Pod" for record in members[job]}
-    for member in bound:
-        if (key := WorkloadKey("Pod", member.namespace, member.name)) in waiting and not members[key]:
-            jobs[member.id] = key
-    return jobs
+    running = [record for record in pods.records if pods.node[record.id] >= 0]
+    pending = [record for record in pods.records if pods.node[record.id] < 0 and not record.pod.node_name]
+    running_by_job = defaultdict[WorkloadKey | None, list[PodRecord]](list)
+    for record in running:
+        running_by_job[_job_of(facts, record)].append(record)
+    incomplete_jobs = {_job_of(facts, record) for record in pending}
+
+    job_by_pod_id = {}
+    # A distributed job needs all its pods, so each running pod waits.
+    for job in incomplete_jobs:
+        if job and job.kind != "Pod":
+            for record in running_by_job[job]:
+                job_by_pod_id[record.id] = job
+    # A driver pod, such as Spark's, waits only while none of its executors runs.
+    for record in running:
+        driver = WorkloadKey("Pod", record.namespace, record.name)
+        if driver in incomplete_jobs and not running_by_job[driver]:
+            job_by_pod_id[record.id] = driver
+    return job_by_pod_id
 
 
-def _needs_their_pods(facts: PodFacts, jobs: Mapping[int, WorkloadKey]) -> bool:
-    """Return whether the pod fits on some node without the waiting jobs, but on none once other pods finish."""
+def _only_waiting_jobs_can_free_enough(facts: PodFacts, job_by_pod_id: Mapping[int, WorkloadKey]) -> bool:
+    """Return whether the pod would fit on some node only if the waiting jobs gave up their pods there.
+
+    The result is false if pods that finish or terminate by themselves free enough on any node. Waiting then helps.
+    """
     cluster = facts.session.cluster
     resource = facts.main.cause.key
     if (column := cluster.resources.column(resource)) is None:
@@ -143,40 +160,60 @@ def _needs_their_pods(facts: PodFacts, jobs: Mapping[int, WorkloadKey]) -> bool:
     free = (cluster.nodes.allocatable - cluster.usage.requested)[:, column]
     for row in (cluster.nodes.row_of[node.name] for node in facts.nodes):
         missing = facts.pod.pod_class.requests[resource] - int(free[row])
-        held = 0
-        for record in (cluster.pods.records[pod] for pod in cluster.usage.pods[row]):
-            finishes = record.id not in jobs and record.pod.spec.restart_policy in ("Never", "OnFailure")
-            if finishes or cluster.pods.terminating[record.id]:
+        held_by_waiting_jobs = 0
+        for record in (cluster.pods.records[pod_id] for pod_id in cluster.usage.pods[row]):
+            will_finish = record.id not in job_by_pod_id and record.pod.spec.restart_policy in ("Never", "OnFailure")
+            if will_finish or cluster.pods.terminating[record.id]:
                 missing -= record.pod_class.requests.get(resource, 0)
-            elif record.id in jobs:
-                held += record.pod_class.requests.get(resource, 0)
+            elif record.id in job_by_pod_id:
+                held_by_waiting_jobs += record.pod_class.requests.get(resource, 0)
         if missing <= 0:
             return False
-        has_fitting_node = has_fitting_node or held >= missing
+        has_fitting_node = has_fitting_node or held_by_waiting_jobs >= missing
     return has_fitting_node
 
 
-def _job(facts: PodFacts, record: PodRecord) -> WorkloadKey | None:
-    """Return the pod or distributed job that waits for a pod."""
+def _job_of(facts: PodFacts, record: PodRecord) -> WorkloadKey | None:
+    """Return the job that needs a pod in order to make progress, or None if the pod is independent.
+
+    The job is the driver pod that owns the pod, a kind that starts its pods together, or a fully parallel Indexed Job.
+    """
     owners = record.pod.metadata.owner_references
     if driver := next((owner for owner in owners if owner.kind == "Pod"), None):
         return WorkloadKey("Pod", record.namespace, driver.name)
-    job = facts.ownership.top_owner(record.pod.source) if owners and record.pod.source else None
-    if job and any(job.kind in row.kinds for row in GANG_KINDS):
-        return job
+    top_owner = facts.ownership.top_owner(record.pod.source) if owners and record.pod.source else None
+    if top_owner and any(top_owner.kind in gang_kind.kinds for gang_kind in GANG_KINDS):
+        return top_owner
     owner = record.pod.metadata.controller
     objects = facts.session.cluster.objects
-    plain = objects.find(Job, owner.name, record.namespace) if owner and owner.kind == "Job" else None
-    return WorkloadKey("Job", record.namespace, plain.name) if plain and _may_be_distributed(plain) else None
+    plain_job = objects.find(Job, owner.name, record.namespace) if owner and owner.kind == "Job" else None
+    return (
+        WorkloadKey("Job", record.namespace, plain_job.name) if plain_job and _may_be_distributed(plain_job) else None
+    )
 
 
 def _may_be_distributed(job: Job) -> bool:
-    """Return whether a Job starts all its indexes at once. Only its program knows whether it needs them all."""
-    return job.spec.completion_mode == "Indexed" and (job.spec.parallelism or 1) >= (job.spec.completions or 1) > 1
+    """Return whether an Indexed Job runs all of several indexes at once, so that its pods may depend on each other."""
+    completions = job.spec.completions or 1
+    parallelism = job.spec.parallelism or 1
+    return job.spec.completion_mode == "Indexed" and completions > 1 and parallelism >= completions
+
+
+class _AmountTexts(NamedTuple):
+    """The amounts of a `WholeJob` as text. `by_role` is in the order of the job's roles."""
+
+    needed: str
+    available: str
+    missing: str
+    by_role: Sequence[str]
 
 
 class WholeJob(BlockCause, frozen=True, kw_only=True):
-    """A distributed `job` requests more, by role, than is `available` to it. Its own pods never finish first."""
+    """A distributed `job` needs more of a `resource` at once than its nodes can give it.
+
+    `by_role` has the total request of each role, such as the workers. `available` is what is free on the nodes, plus
+    what the job's running pods already hold.
+    """
 
     code: str = "WholeJob"
     is_decisive: bool = True
@@ -185,22 +222,26 @@ class WholeJob(BlockCause, frozen=True, kw_only=True):
     by_role: Mapping[str, int]
     available: int
 
-    def _amounts(self) -> Sequence[str]:
+    def _amount_texts(self) -> _AmountTexts:
+        """Format all amounts together, so that rounding does not make different amounts look equal."""
         total = sum(self.by_role.values())
         amounts = (total, self.available, total - self.available, *self.by_role.values())
-        return format_distinct_amounts(self.resource, amounts)
+        needed, available, missing, *by_role = format_distinct_amounts(self.resource, amounts)
+        return _AmountTexts(needed, available, missing, by_role)
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        needs, available, *_ = self._amounts()
+        amounts = self._amount_texts()
         return (
-            f"the whole {self.job.kind} needs {needs} {self.resource} at once, "
-            f"but its nodes can give it only {available}"
+            f"the whole {self.job.kind} needs {amounts.needed} {self.resource} at once, "
+            f"but its nodes can give it only {amounts.available}"
         )
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
-        roles = [f"{amount} for {role}" for role, amount in zip(self.by_role, self._amounts()[3:], strict=True)]
+        roles = [
+            f"{amount} for {role}" for role, amount in zip(self.by_role, self._amount_texts().by_role, strict=True)
+        ]
         yield Remark("Roles", f"it requests {listed(roles, len(roles))}")
         yield Remark("Deadlock", "its running pods wait for this one, so they free nothing")
 
@@ -210,53 +251,66 @@ class WholeJob(BlockCause, frozen=True, kw_only=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        missing = self._amounts()[2]
+        missing = self._amount_texts().missing
         return f"Add nodes with {missing} more {self.resource}. Or {lower_first(self.alternative())}"
 
     def alternative(self) -> str:
         """See `BlockCause.alternative`."""
-        needs, available, *_ = self._amounts()
-        return f"Lower the job's total from {needs} to {available}"
+        amounts = self._amount_texts()
+        return f"Lower the job's total from {amounts.needed} to {amounts.available}"
 
 
 def whole_job(facts: PodFacts) -> WholeJob | None:
-    """Compare what all pods of a distributed job request with what its nodes have."""
+    """Return a cause if a partly started distributed job requests more in total than its nodes can give it."""
+    if facts.main.cause.code != CauseCode.INSUFFICIENT_RESOURCE:
+        return None
+    job_pods = _job_pods_with_roles(facts)
+    if not job_pods:
+        return None
     cluster = facts.session.cluster
     job = facts.workload
-    if facts.main.cause.code != CauseCode.INSUFFICIENT_RESOURCE or not (roles := _roles(facts)):
-        return None
     rows = [cluster.nodes.row_of[node.name] for node in facts.nodes]
-    # A member that runs on a node that this pod cannot use does not compete with it.
-    rivals = [(record, role) for record, role in roles if cluster.pods.node[record.id] in (-1, *rows)]
-    shortages = (
-        reason for reason in facts.reasons if reason.cause.code == facts.main.cause.code and not reason.too_large
-    )
-    for resource in sorted((shortage.cause.key for shortage in shortages), key=lambda name: "/" not in name):
+    # Only the job's pods that are pending or run on this pod's nodes compete with this pod.
+    competitors = [(record, role) for record, role in job_pods if cluster.pods.node[record.id] in (-1, *rows)]
+    scarce_resources = [
+        reason.cause.key
+        for reason in facts.reasons
+        if reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE and not reason.too_large
+    ]
+    scarce_resources.sort(key=lambda name: "/" not in name)  # Extended resources, such as GPUs, come first.
+    for resource in scarce_resources:
         by_role = Counter[str]()
         held = 0
+        for record, role in competitors:
+            amount = record.pod_class.requests.get(resource, 0)
+            by_role[role] += amount
+            if cluster.pods.node[record.id] >= 0:
+                held += amount
         column = cluster.resources.names.index(resource)
-        for member, role in rivals:
-            by_role[role] += (amount := member.pod_class.requests.get(resource, 0))
-            held += amount * bool(cluster.pods.node[member.id] >= 0)
-        free = int((cluster.nodes.allocatable[rows, column] - cluster.usage.requested[rows, column]).clip(0).sum())
-        if held and by_role.total() > held + free:
-            return WholeJob(owner=named(job), job=job, resource=resource, by_role=by_role, available=held + free)
+        free_by_node = cluster.nodes.allocatable[rows, column] - cluster.usage.requested[rows, column]
+        available = held + int(free_by_node.clip(0).sum())
+        if held and by_role.total() > available:
+            return WholeJob(owner=named(job), job=job, resource=resource, by_role=by_role, available=available)
     return None
 
 
-def _roles(facts: PodFacts) -> list[tuple[PodRecord, str]]:
-    """Return the pods of the pod's distributed job, if it has one, each with its role."""
+def _job_pods_with_roles(facts: PodFacts) -> list[tuple[PodRecord, str]]:
+    """Return all pods of the pod's distributed job, each with a role such as "worker". Without such a job, return [].
+
+    The role comes from the operator's role label, or else from the name of the pod's direct owner.
+    """
     job = facts.workload
     controller = facts.pod.pod.metadata.controller
-    kind = next((row for row in GANG_KINDS if job.kind in row.kinds), None)
+    gang_kind = next((row for row in GANG_KINDS if job.kind in row.kinds), None)
     is_service = controller is None or controller.kind in ("StatefulSet", "DaemonSet")
-    if kind is None or is_service or HASH_LABEL in facts.pod.pod.labels:
+    if gang_kind is None or is_service or HASH_LABEL in facts.pod.pod.labels:
         return []
-    members = {}
-    for record in (record for record in facts.session.cluster.pods.records if record.namespace == job.namespace):
-        if record.pod.source and (chain := facts.ownership.owner_chain(record.pod.source))[-1:] == (job,):
-            members[record.name] = (
-                record,
-                (record.pod.labels.get(kind.role_label) or chain[0].name).removeprefix(f"{job.name}-"),
-            )
-    return list(members.values())
+    pod_and_role_by_name = {}
+    for record in facts.session.cluster.pods.records:
+        if record.namespace != job.namespace or not record.pod.source:
+            continue
+        owners = facts.ownership.owner_chain(record.pod.source)
+        if owners and owners[-1] == job:
+            role = record.pod.labels.get(gang_kind.role_label) or owners[0].name
+            pod_and_role_by_name[record.name] = (record, role.removeprefix(f"{job.name}-"))
+    return list(pod_and_role_by_name.values())

@@ -1,4 +1,11 @@
-"""Rules about other pods: topology spread, pod affinity and anti-affinity, and host ports."""
+"""Explain rejections that depend on other pods: topology spread, pod affinity, anti-affinity and host ports.
+
+For example, kube-scheduler says that the nodes in zones a and b violate a spread constraint. The useful fact is that
+the next pod must go to zone c, where too little cpu is free.
+
+A "domain" is one value of a topology key, such as one zone. `attempt.main` is the main reason for which the pod's
+nodes reject it. Most functions yield a `Remark` only if they apply. A remark's `reason` becomes the headline.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +18,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import ComparisonCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
 from kschedctl.causes.naming import alternatives, domain_noun, listed, titles
-from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.reasons import ReasonGroup
 from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.apps import Deployment, StatefulSet
@@ -28,7 +35,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.plugins.explanations.formatting import selector_text, term_text
 from kschedctl.scheduler.plugins.explanations.spread import domain_name
-from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME
+from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME, HardConstraintCounts
 from kschedctl.whatif.own_nodes import marks_out_of_service
 from kschedctl.workloads import WorkloadKey, replica_count
 from kschedctl.workloads.controllers import is_daemon_set_pod
@@ -79,10 +86,9 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        new_node = (
-            f"a node with another {self.topology_key}"
-            + " in a zone with the fewest replicas" * self.spreads_over_zones
-        )
+        new_node = f"a node with another {self.topology_key}"
+        if self.spreads_over_zones:
+            new_node += " in a zone with the fewest replicas"
         if self._is_spread:
             return f"Add {new_node}"
         change = f"set the topologyKey to {HOSTNAME}" if self.node_count >= self.needed else "make the rule preferred"
@@ -94,50 +100,58 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
 
 
 def too_few_domains(facts: PodFacts) -> TooFewDomains | None:
-    """Detect a rule that the eligible nodes cannot satisfy, whatever runs on them."""
+    """Return a cause if the pod's nodes span fewer domains than its minDomains or its anti-affinity needs."""
     code = facts.main.cause.code
     key = facts.main.cause.key
     spec = facts.pod.pod.spec
     if code not in (CauseCode.POD_ANTI_AFFINITY, CauseCode.SPREAD_MIN_DOMAINS) or key == HOSTNAME:
         return None
     workload = _replicated_owner(facts)
-    values = sorted({node.metadata.labels.get(key, "") for node in facts.nodes})
-    if workload is None or not facts.has_one_obstacle or "" in values:
+    domains = sorted({node.metadata.labels.get(key, "") for node in facts.nodes})
+    if workload is None or not facts.has_one_obstacle or "" in domains:
         return None
-    hard = [
+    hard_constraints = [
         constraint
         for constraint in spec.topology_spread_constraints
         if constraint.when_unsatisfiable == "DoNotSchedule"
     ]
-    if is_spread := code == CauseCode.SPREAD_MIN_DOMAINS:
-        needed = max((constraint.min_domains or 1 for constraint in hard if constraint.topology_key == key), default=0)
+    is_spread = code == CauseCode.SPREAD_MIN_DOMAINS
+    if is_spread:
+        needed = max(
+            (constraint.min_domains or 1 for constraint in hard_constraints if constraint.topology_key == key),
+            default=0,
+        )
+    elif _repels_itself(workload, spec, key):
+        needed = workload.spec.replicas or 1
     else:
-        needed = (workload.spec.replicas or 1) * _repels_itself(workload, spec, key)
-    if needed <= len(values):
+        return None
+    if needed <= len(domains):
         return None
     return TooFewDomains(
         code=code,
         owner=named(workload),
         field=f"spec.template.spec.{'topologySpreadConstraints' if is_spread else 'affinity.podAntiAffinity'}",
         topology_key=key,
-        values=values,
+        values=domains,
         node_count=len(facts.nodes),
         needed=needed,
-        spreads_over_zones=ZONE in {constraint.topology_key for constraint in hard} - {key},
+        spreads_over_zones=key != ZONE and any(constraint.topology_key == ZONE for constraint in hard_constraints),
     )
 
 
 def _replicated_owner(facts: PodFacts) -> Deployment | StatefulSet | None:
+    """Return the nearest Deployment or StatefulSet among the pod's owners, if there is one."""
     chain = facts.ownership.owner_chain(facts.pod.pod.source) if facts.pod.pod.source else ()
     owners = map(facts.ownership.workload, chain)
     return next((owner for owner in owners if isinstance(owner, Deployment | StatefulSet)), None)
 
 
-def _repels_itself(workload: Deployment | StatefulSet, spec: PodSpec, key: str) -> bool:
+def _repels_itself(workload: Deployment | StatefulSet, spec: PodSpec, topology_key: str) -> bool:
+    """Return whether a required anti-affinity term over `topology_key` matches the workload's own pods."""
     rules = spec.affinity.pod_anti_affinity if spec.affinity else None
     try:
         return any(
-            term.topology_key == key
+            term.topology_key == topology_key
             and parse_label_selector(term.label_selector).matches(workload.spec.template.metadata.labels)
             for term in (rules.required if rules else ())
         )
@@ -146,40 +160,57 @@ def _repels_itself(workload: Deployment | StatefulSet, spec: PodSpec, key: str) 
 
 
 def emptiest_domains(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Yield the domains with the fewest matching pods, if the main reason is the skew."""
-    main = attempt.main
-    reasons = attempt.reasons
-    decision = attempt.decision
-    if main.cause.code != CauseCode.SPREAD_SKEW or attempt.origins.daemon_set or decision.pre_filter_phase is None:
+    """Yield a headline that says in which domains maxSkew needs the next pod, and why the pod cannot run there."""
+    cause = attempt.main.cause
+    pre_filter_phase = attempt.decision.pre_filter_phase
+    if cause.code != CauseCode.SPREAD_SKEW or attempt.origins.daemon_set or pre_filter_phase is None:
         return
-    names = decision.cluster.nodes.names
-    for counts in decision.pre_filter_phase.states.get(PLUGIN_NAME) or ():
-        column = counts.constraint.column
-        if counts.constraint.topology_key != main.cause.key:
+    for spread in pre_filter_phase.states.get(PLUGIN_NAME) or ():
+        if spread.constraint.topology_key != cause.key:
             continue
-        is_emptiest = counts.eligible_domains & (counts.counts == counts.minimum)
-        rows = np.flatnonzero(counts.eligible & np.append(is_emptiest, False)[column.codes])
-        nodes = {names[row] for row in rows if row < len(names)}
-        obstacles = [reason for reason in reasons if reason.cause != main.cause and not nodes.isdisjoint(reason.nodes)]
-        if not obstacles:
-            continue
-        domains = sorted(domain_name(column.values[code]) for code in np.flatnonzero(is_emptiest))
-        noun = domain_noun(main.cause.key)
-        place = f"{noun}s {listed(domains, 2)}" if domains[1:] else f"{noun} {domains[0]}"
-        preposition = "on" if noun == "node" else "in"
-        verb = "each have" if domains[1:] else "has"
-        tally = f"{place} {verb} {plural(counts.minimum, 'matching pod')}"
-        rejected_codes = column.codes[[decision.cluster.nodes.row_of[node] for node in attempt.nodes]]
-        closest_code = rejected_codes[counts.counts[rejected_codes].argmin()]
-        closest = domain_name(column.values[closest_code])
-        problems = list(dict.fromkeys(_obstacle_text(reason, attempt) for reason in obstacles))
-        yield Remark(
-            "EmptiestDomain",
-            f"{tally} and {closest} has {counts.counts[closest_code]}, "
-            f"so one more {preposition} {closest} would exceed maxSkew {counts.constraint.max_skew}",
-            reason=f"its spread constraint needs the next pod {preposition} {place}, {' or '.join(problems[:2])}",
-            covers_symptom=True,
-        )
+        domains, nodes = _emptiest_domains_and_nodes(spread, attempt)
+        obstacles = [
+            reason for reason in attempt.reasons if reason.cause != cause and not nodes.isdisjoint(reason.nodes)
+        ]
+        if obstacles:
+            yield _skew_remark(spread, domains, obstacles, attempt)
+
+
+def _emptiest_domains_and_nodes(spread: HardConstraintCounts, attempt: FailedAttempt) -> tuple[list[str], set[str]]:
+    """Return the names of the domains with the fewest matching pods, and of the nodes that count in these domains."""
+    column = spread.constraint.column
+    is_emptiest_domain = spread.eligible_domains & (spread.counts == spread.minimum)
+    domains = sorted(domain_name(column.values[index]) for index in np.flatnonzero(is_emptiest_domain))
+    # `column.codes` has each node's domain index. A node without the label has -1, and so reads the appended False.
+    is_in_emptiest_domain = np.append(is_emptiest_domain, False)[column.codes]
+    rows = np.flatnonzero(spread.eligible & is_in_emptiest_domain)
+    node_names = attempt.cluster.nodes.names
+    return domains, {node_names[row] for row in rows if row < len(node_names)}
+
+
+def _skew_remark(
+    spread: HardConstraintCounts, emptiest: list[str], obstacles: list[ReasonGroup], attempt: FailedAttempt
+) -> Remark:
+    """Word the `obstacles` in the `emptiest` domains, and show that even the next best domain would exceed maxSkew."""
+    column = spread.constraint.column
+    rejected_rows = [attempt.cluster.nodes.row_of[node] for node in attempt.nodes]
+    rejected_domain_indexes = column.codes[rejected_rows]
+    next_best_index = rejected_domain_indexes[spread.counts[rejected_domain_indexes].argmin()]
+    next_best = domain_name(column.values[next_best_index])
+
+    noun = domain_noun(attempt.main.cause.key)
+    place = f"{noun}s {listed(emptiest, 2)}" if len(emptiest) > 1 else f"{noun} {emptiest[0]}"
+    verb = "each have" if len(emptiest) > 1 else "has"
+    preposition = "on" if noun == "node" else "in"
+    tally = f"{place} {verb} {plural(spread.minimum, 'matching pod')}"
+    problems = list(dict.fromkeys(_obstacle_text(reason, attempt) for reason in obstacles))
+    return Remark(
+        "EmptiestDomain",
+        f"{tally} and {next_best} has {spread.counts[next_best_index]}, "
+        f"so one more {preposition} {next_best} would exceed maxSkew {spread.constraint.max_skew}",
+        reason=f"its spread constraint needs the next pod {preposition} {place}, {' or '.join(problems[:2])}",
+        covers_symptom=True,
+    )
 
 
 def _obstacle_text(reason: ReasonGroup, attempt: FailedAttempt) -> str:
@@ -205,14 +236,13 @@ def repelled_workloads(attempt: FailedAttempt) -> list[WorkloadKey]:
     terms = [term for term in attempt.decision.pod.pod_class.terms.required_anti if term.topology_key == key]
     domains = {attempt.node(name).metadata.labels.get(key) for name in attempt.nodes}
     nodes = (node.name for node in attempt.cluster.nodes.objects if node.metadata.labels.get(key) in domains)
-    records = {record.pod_class.index: record for record in attempt.pods_on(nodes)}.values()
-    return sorted(
-        {attempt.owner_of(record) for record in records if any(selects(term, record, attempt) for term in terms)}
-    )
+    one_pod_per_class = {record.pod_class.index: record for record in attempt.pods_on(nodes)}.values()
+    avoided_pods = (record for record in one_pod_per_class if any(selects(term, record, attempt) for term in terms))
+    return sorted({attempt.owner_of(record) for record in avoided_pods})
 
 
 def too_few_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Compare the replicas with the nodes, if the workload's anti-affinity gives each replica its own node."""
+    """Yield a headline if an anti-affinity allows one replica per node, and there are more replicas than nodes."""
     cause = attempt.main.cause
     if (cause.code, cause.key) != (CauseCode.POD_ANTI_AFFINITY, HOSTNAME):
         return
@@ -221,31 +251,40 @@ def too_few_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
         return
     # A volume restricts only one replica to some nodes.
     has_volume = any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in attempt.reasons)
-    if not has_volume and (replicas := replica_count(workload) or 0) > len(attempt.eligible_nodes):
-        nodes = plural(len(attempt.eligible_nodes), "usable node")
-        reason = f"its anti-affinity allows one pod per node, but its {replicas} replicas have only {nodes}"
-        count = len(attempt.eligible_nodes)
-        hint = f"Add {plural(replicas - count, 'node')} like {attempt.nodes[0]}, or set replicas to {count}"
-        candidates = tuple(_fewer_replicas(attempt, count))
-        yield Remark("TooFewNodes", "", hint, candidates=candidates, reason=reason, covers_symptom=True)
+    replicas = replica_count(workload) or 0
+    node_count = len(attempt.eligible_nodes)
+    if has_volume or replicas <= node_count:
+        return
+    nodes_text = plural(node_count, "usable node")
+    yield Remark(
+        "TooFewNodes",
+        "",
+        hint=f"Add {plural(replicas - node_count, 'node')} like {attempt.nodes[0]}, or set replicas to {node_count}",
+        candidates=tuple(_fewer_replicas(attempt, node_count)),
+        reason=f"its anti-affinity allows one pod per node, but its {replicas} replicas have only {nodes_text}",
+        covers_symptom=True,
+    )
 
 
 def _fewer_replicas(attempt: FailedAttempt, count: int) -> Iterator[CandidateStep]:
-    """Scale a Deployment to its nodes, unless that leaves one replica or a node is only out of service.
+    """Yield the step that scales a Deployment down to `count` replicas, one for each usable node.
 
-    A StatefulSet is left out, because its replicas may hold data or form a quorum.
+    Yield nothing if that leaves a single replica, or if a node is only out of service. A StatefulSet is never scaled
+    down, because its replicas may hold data or form a quorum.
     """
-    has_closed_node = any(marks_out_of_service(reason.cause) for reason in attempt.reasons)
-    if attempt.workload.kind != "Deployment" or count < 2 or has_closed_node:
+    node_may_return = any(marks_out_of_service(reason.cause) for reason in attempt.reasons)
+    if attempt.workload.kind != "Deployment" or count < 2 or node_may_return:
         return
     operation = add_op(count, "spec", "replicas")
-    price = "Do so only if that many can carry the load."
-    step = patch_candidate(FixKind.SCALE_DOWN, f"Lower replicas to {count}", named(attempt.workload), operation, price)
+    warning = "Do so only if that many can carry the load."
+    step = patch_candidate(
+        FixKind.SCALE_DOWN, f"Lower replicas to {count}", named(attempt.workload), operation, warning
+    )
     yield replace(step, risk=Risk.TRADE_OFF)
 
 
 def host_port_origin(cause: Cause, pod: AdmittedPod, _objects: ObjectStore) -> Iterator[Origin]:
-    """Yield the setting that makes a host port of a port that does not look like one."""
+    """Yield an explanation if the pod has hostNetwork, which binds host ports although the spec shows no hostPort."""
     if pod.spec.host_network:
         yield Origin(
             hint=f"Make the program listen on another port than {cause.key} and change its containerPort, or turn off "
@@ -255,7 +294,7 @@ def host_port_origin(cause: Cause, pod: AdmittedPod, _objects: ObjectStore) -> I
 
 
 def port_daemon_set(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Yield the DaemonSet that holds a host port, unless the pod belongs to one too."""
+    """Yield a remark that new nodes do not help, if a DaemonSet holds the host port that an ordinary pod needs."""
     cause = attempt.main.cause
     if cause.code != CauseCode.HOST_PORT or cause.name or is_daemon_set_pod(attempt.decision.pod.pod):
         return
@@ -277,25 +316,25 @@ def selects(term: AffinityTerm, record: PodRecord, attempt: FailedAttempt) -> bo
 
 
 def repelling_workloads(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Yield the other workloads whose anti-affinity selects the pod."""
+    """Yield a headline that names the other workloads whose anti-affinity selects the pod, and the labels it uses."""
     if attempt.main.cause.code != CauseCode.EXISTING_POD_ANTI_AFFINITY:
         return
     pod = attempt.decision.pod
     owners = set[WorkloadKey]()
-    keys = set[str]()
+    label_keys = set[str]()
     for record in attempt.pods_on(attempt.cluster.nodes.names):
         for term in record.pod_class.terms.required_anti:
             if selects(term, pod, attempt):
                 owners.add(attempt.owner_of(record))
-                keys.update(requirement.key for requirement in term.selector.requirements)
-    if others := sorted(owners - {attempt.owner_of(pod)}, key=str):
-        names = titles(others)
+                label_keys.update(requirement.key for requirement in term.selector.requirements)
+    if other_workloads := sorted(owners - {attempt.owner_of(pod)}, key=str):
+        names = titles(other_workloads)
         nodes = attempt.origins.named_nodes(attempt.nodes, attempt.narrowing)
         labels = pod.pod.labels
-        selected = ", ".join(f"{key}={labels[key]}" for key in sorted(keys) if key in labels)
+        labels_text = ", ".join(f"{key}={labels[key]}" for key in sorted(label_keys) if key in labels)
         yield Remark(
             "RepellingWorkload",
-            f"that podAntiAffinity selects this pod by its label {selected}" if selected else "",
+            f"that podAntiAffinity selects this pod by its label {labels_text}" if labels_text else "",
             f"Add a node, or narrow the podAntiAffinity of {names} if it is not meant for this pod",
             reason=f"the anti-affinity of {names} keeps it off {nodes}",
             covers_symptom=True,
@@ -303,13 +342,16 @@ def repelling_workloads(attempt: FailedAttempt) -> Iterator[Remark]:
 
 
 def terms_met_separately(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Say that one pod must match all terms of an affinity, if each has a match but no pod matches all."""
+    """Yield a headline if each affinity term matches some pod, but no single pod matches all terms as it must."""
     terms = attempt.decision.pod.pod_class.terms.required if attempt.main.cause.code == CauseCode.POD_AFFINITY else ()
     if len(terms) < 2:
         return
-    records = {record.pod_class.index: record for record in attempt.pods_on(attempt.cluster.nodes.names)}
-    matches = [{index for index, record in records.items() if selects(term, record, attempt)} for term in terms]
-    if all(matches) and not set.intersection(*matches):
+    pod_by_class = {record.pod_class.index: record for record in attempt.pods_on(attempt.cluster.nodes.names)}
+    classes_per_term = []
+    for term in terms:
+        matching_classes = {index for index, record in pod_by_class.items() if selects(term, record, attempt)}
+        classes_per_term.append(matching_classes)
+    if all(classes_per_term) and not set.intersection(*classes_per_term):
         yield Remark(
             "SeparateMatches",
             "",
@@ -320,22 +362,25 @@ def terms_met_separately(attempt: FailedAttempt) -> Iterator[Remark]:
         )
 
 
-def _unselected_namespace(term: AffinityTerm, names: list[str], attempt: FailedAttempt) -> str:
-    """Name the label for which a namespaceSelector misses the only namespace with matching pods."""
-    namespace = attempt.cluster.objects.find(Namespace, names[0])
-    if namespace is None or names[1:]:
+def _namespace_mismatch_text(term: AffinityTerm, namespaces: list[str], attempt: FailedAttempt) -> str:
+    """Say on which label the term's namespaceSelector misses the namespace of the matching pods.
+
+    Return an empty string if the pods are in several `namespaces`, or if no required label explains the miss.
+    """
+    namespace = attempt.cluster.objects.find(Namespace, namespaces[0])
+    if namespace is None or namespaces[1:]:
         return ""
     for rule in term.namespace_selector.requirements:
         value = namespace.metadata.labels.get(rule.key)
         if rule.operator in ("In", "=") and not rule.accepts(value):
             wanted = f"{rule.key}={alternatives(sorted(rule.values))}"
             actual = "no such label" if value is None else f"{rule.key}={value}"
-            return f"its pod affinity selects namespaces with {wanted}, but namespace {names[0]} has {actual}"
+            return f"its pod affinity selects namespaces with {wanted}, but namespace {namespaces[0]} has {actual}"
     return ""
 
 
 def matches_in_other_namespaces(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Yield the namespaces of the pods that an affinity would match, if it searched there."""
+    """Yield a headline if the pods that an affinity term asks for run only in namespaces that it does not search."""
     terms = attempt.decision.pod.pod_class.terms.required if attempt.main.cause.code == CauseCode.POD_AFFINITY else ()
     for term in terms:
         records = attempt.pods_on(attempt.cluster.nodes.names)
@@ -343,17 +388,17 @@ def matches_in_other_namespaces(attempt: FailedAttempt) -> Iterator[Remark]:
         if matches and not any(selects(term, record, attempt) for record in matches):
             namespaces = sorted({record.namespace for record in matches})
             names = format_names(namespaces, 3)
-            unselected = _unselected_namespace(term, namespaces, attempt)
+            selector_mismatch = _namespace_mismatch_text(term, namespaces, attempt)
             evidence = (
                 f"the required pods with {selector_text(term.selector)} run only in that namespace"
-                if unselected
+                if selector_mismatch
                 else f"the pod affinity requires a pod with {term_text(term)}"
             )
             yield Remark(
                 "OtherNamespace",
                 evidence,
                 f"Add {names} to the namespaces of the podAffinity term",
-                reason=unselected
+                reason=selector_mismatch
                 or f"its pod affinity does not search namespace {names}, where the matching pods run",
                 covers_symptom=True,
             )

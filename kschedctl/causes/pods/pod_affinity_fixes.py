@@ -1,4 +1,9 @@
-"""Fixes for the pod's own inter-pod affinity and anti-affinity."""
+"""Propose fixes for the pod's own required pod affinity and anti-affinity.
+
+For example, an anti-affinity allows one replica per zone, and the fourth replica finds only three zones. The
+candidates are to make the term preferred, and to allow one replica per node. The caller tests each tuple of steps as a
+whole.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,6 @@ from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.constraints import PodAffinityTerm
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.selectors import SelectorError, lenient_selector, parse_label_selector
 from kschedctl.objects.similar_names import closest_name, is_similar
 from kschedctl.objects.well_known import HOSTNAME, REGION, ZONE
@@ -23,12 +27,12 @@ from kschedctl.scheduler.plugins.explanations.formatting import selector_text
 
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
-_KINDS: Final = (("podAffinity", "pod affinity"), ("podAntiAffinity", "pod anti-affinity"))
+_RULE_NAMES: Final = {"podAffinity": "pod affinity", "podAntiAffinity": "pod anti-affinity"}
 _MAX_COMBINATIONS: Final = 12
 
 
 def pod_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
-    """Make required terms preferred or change their topology key, fewest terms first."""
+    """Yield the fixes that change one required term, then the combinations that change two terms, and so on."""
     term_fixes = list(_fixes_per_term(context))
     for term_count in range(1, len(term_fixes) + 1):
         for chosen_term_fixes in combinations(term_fixes, term_count):
@@ -36,49 +40,52 @@ def pod_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[Candida
 
 
 def _fixes_per_term(context: FixContext) -> Iterator[list[CandidateSteps]]:
-    """Yield the candidates for each required term."""
+    """Yield one list of alternative fixes for each required affinity or anti-affinity term."""
     affinity = context.spec.affinity
     if affinity is None:
         return
-    for (affinity_field, rule_name), affinity_rules in zip(
-        _KINDS, (affinity.pod_affinity, affinity.pod_anti_affinity), strict=True
-    ):
-        for term_index, term in enumerate(affinity_rules.required if affinity_rules else ()):
-            term_path = ("spec", "affinity", affinity_field, _REQUIRED, term_index)
-            rule_text = f"{rule_name} {_selector_phrase(term)}"
-            current_key = term.topology_key
-            fix_text = f"Make the {rule_text} over {current_key} preferred"
-            preferred_term = {
-                "weight": 100,
-                "podAffinityTerm": context.document["spec"]["affinity"][affinity_field][_REQUIRED][term_index],
-            }
-            add_preferred = add_with_parents(context.document, preferred_term, *term_path[:3], _PREFERRED, "-")
-            make_preferred = CandidateStep(
-                FixKind.AFFINITY_DROP, fix_text, (PodPatch((remove_op(*term_path), add_preferred)),)
-            )
-            term_fixes: list[CandidateSteps] = [(make_preferred,)]
-            if affinity_field == "podAffinity" and (namespaces := _namespaces_with_matches(context, term)):
-                patch = PodPatch((add_op([*term.namespaces, *namespaces], *term_path, "namespaces"),))
-                fix_text = f"Add namespace {format_names(namespaces)} to the {rule_text}"
-                # Correcting a namespaceSelector, or the label that it reads, comes first.
-                kind = FixKind.TYPO if term.namespace_selector is None else FixKind.SETTING
-                term_fixes.append(
-                    (
-                        CandidateStep(
-                            kind, fix_text, (patch,), consequence="Pods in that namespace then count as matches."
-                        ),
-                    )
-                )
-                term_fixes.extend(_label_namespace(context, term, namespaces[0]))
-            for other_key in _other_topology_keys(term.topology_key, wider=affinity_field == "podAffinity"):
-                patch = PodPatch((add_op(other_key, *term_path, "topologyKey"),))
-                fix_text = f"Change the {rule_text} from {current_key} to {other_key}"
-                term_fixes.append((CandidateStep(FixKind.AFFINITY_RELAX, fix_text, (patch,)),))
-            yield term_fixes
+    rules_by_field = {"podAffinity": affinity.pod_affinity, "podAntiAffinity": affinity.pod_anti_affinity}
+    for field, rules in rules_by_field.items():
+        for term_index, term in enumerate(rules.required if rules else ()):
+            yield [(step,) for step in _term_fixes(context, field, term_index, term)]
 
 
-def _label_namespace(context: FixContext, term: PodAffinityTerm, name: str) -> Iterator[CandidateSteps]:
-    """Give the namespace of the matching pods the label of a namespaceSelector that selects no namespace at all."""
+def _term_fixes(context: FixContext, field: str, term_index: int, term: PodAffinityTerm) -> Iterator[CandidateStep]:
+    """Yield the alternatives for one term: make it preferred, search another namespace, or change its topology key.
+
+    `field` is "podAffinity" or "podAntiAffinity".
+    """
+    is_affinity = field == "podAffinity"
+    rules_path = ("spec", "affinity", field)
+    term_path = (*rules_path, _REQUIRED, term_index)
+    rule_text = f"{_RULE_NAMES[field]} {_selector_phrase(term)}"
+
+    written_term = context.document["spec"]["affinity"][field][_REQUIRED][term_index]
+    preferred_term = {"weight": 100, "podAffinityTerm": written_term}
+    add_preferred = add_with_parents(context.document, preferred_term, *rules_path, _PREFERRED, "-")
+    patch = PodPatch((remove_op(*term_path), add_preferred))
+    yield CandidateStep(FixKind.AFFINITY_DROP, f"Make the {rule_text} over {term.topology_key} preferred", (patch,))
+
+    namespace = _unsearched_namespace(context, term) if is_affinity else None
+    if namespace is not None:
+        patch = PodPatch((add_op([*term.namespaces, namespace], *term_path, "namespaces"),))
+        fix_text = f"Add namespace {namespace} to the {rule_text}"
+        # If the term has a namespaceSelector, correcting that selector or the namespace's label ranks better.
+        kind = FixKind.TYPO if term.namespace_selector is None else FixKind.SETTING
+        yield CandidateStep(kind, fix_text, (patch,), consequence="Pods in that namespace then count as matches.")
+        yield from _label_namespace(context, term, namespace)
+
+    for other_key in _other_topology_keys(term.topology_key, wider=is_affinity):
+        patch = PodPatch((add_op(other_key, *term_path, "topologyKey"),))
+        fix_text = f"Change the {rule_text} from {term.topology_key} to {other_key}"
+        yield CandidateStep(FixKind.AFFINITY_RELAX, fix_text, (patch,))
+
+
+def _label_namespace(context: FixContext, term: PodAffinityTerm, name: str) -> Iterator[CandidateStep]:
+    """Yield steps that give namespace `name` a label for which the term's namespaceSelector asks.
+
+    The label may have been lost if the selector matches no namespace at all. A likely typo is left to other fixes.
+    """
     objects = context.cluster.objects
     namespace = objects.find(Namespace, name)
     if namespace is None or term.namespace_selector is None:
@@ -88,7 +95,7 @@ def _label_namespace(context: FixContext, term: PodAffinityTerm, name: str) -> I
         return
     labels = namespace.metadata.labels
     if len(labels) == 1 and namespace.metadata.is_handwritten:
-        return  # it has only the default label, so the file does not show the labels of the real namespace
+        return  # The manifest has only the default label, so the real namespace's labels are unknown.
     for key, value in term.namespace_selector.match_labels.items():
         is_typo = is_similar(value, labels[key]) if key in labels else closest_name(key, labels)
         if labels.get(key) == value or is_typo or "kubernetes.io/" in key:
@@ -96,18 +103,18 @@ def _label_namespace(context: FixContext, term: PodAffinityTerm, name: str) -> I
         text = f"If namespace {name} had the label {key}={value}, restore that label"
         patch = ObjectPatch(Reference("Namespace", "", name), add_labels(namespace, {key: value}))
         note = "NetworkPolicies and webhooks may also select namespaces by that label."
-        yield (CandidateStep(FixKind.SETTING, text, (patch,), consequence=note, cost_factor=0.9),)
+        yield CandidateStep(FixKind.SETTING, text, (patch,), consequence=note, cost_factor=0.9)
 
 
-def _namespaces_with_matches(context: FixContext, term: PodAffinityTerm) -> list[str]:
-    """Return the only namespace whose pods a term's selector matches, if the term does not name it."""
+def _unsearched_namespace(context: FixContext, term: PodAffinityTerm) -> str | None:
+    """Return the only namespace with pods that match the term's labelSelector, unless the term already names it."""
     classes = context.cluster.pods.classes
     selector = lenient_selector(term.label_selector)
     pods = (classes[index].pod for index in range(len(classes)))
     namespaces = {pod.namespace for pod in pods if selector.matches(pod.labels)}
-    default = [context.pod.namespace] if term.namespace_selector is None else []
-    is_searched = not namespaces.isdisjoint(term.namespaces or default)
-    return [] if is_searched or len(namespaces) > 1 else list(namespaces)
+    default_namespaces = [context.pod.namespace] if term.namespace_selector is None else []
+    is_searched = not namespaces.isdisjoint(term.namespaces or default_namespaces)
+    return namespaces.pop() if len(namespaces) == 1 and not is_searched else None
 
 
 def _other_topology_keys(topology_key: str, *, wider: bool) -> tuple[str, ...]:

@@ -1,4 +1,10 @@
-"""Fixes for a pod group as a whole."""
+"""Propose fixes for a pod group, whose pods are scheduled together or not at all.
+
+For example, a group needs 8 pods in one rack, and the best rack holds 6. The candidates are to lower minCount, to
+allow a whole zone, to add nodes to the rack, to evict other pods, or to lower a request. The caller tests them.
+
+A "domain" is one value of the topology key, such as one rack. A "row" is the index of a node in the node table.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +34,10 @@ _MAX_EVICTIONS: Final = 6
 
 
 def lower_min_count(cluster: ClusterState, group_summary: GroupSummary, min_count: int) -> CandidateStep | None:
-    """Lower the group's minCount. Return None if its object is not in the input."""
+    """Return the step that lowers the group's minimum size to `min_count`. A deeper cut has a higher cost.
+
+    Return None if a Workload object should define the group, but the input lacks that definition.
+    """
     namespace, group_name, *subgroup_names = group_summary.name.split("/")
     kind = group_summary.kind
     count_field = "minCount"
@@ -81,23 +90,20 @@ def topology_key_fixes(cluster: ClusterState, group_summary: GroupSummary) -> It
 
 
 def wider_keys(cluster: ClusterState, topology_key: str) -> list[str]:
-    """Return the labels whose domains are unions of the domains of `topology_key`, narrowest first."""
-    nodes = cluster.nodes.objects
-    key_values = [node.metadata.labels.get(topology_key) for node in nodes]
-    ranked_keys = []
-    for other_key in sorted({name for node in nodes for name in node.metadata.labels} - {topology_key}):
-        if other_key.startswith(_NODE_TYPE_LABELS):
+    """Return the node label keys that group whole domains of `topology_key`, as zones group racks, narrowest first."""
+    node_labels = [node.metadata.labels for node in cluster.nodes.objects if topology_key in node.metadata.labels]
+    domain_count = len({labels[topology_key] for labels in node_labels})
+    other_keys = {key for labels in node_labels for key in labels} - {topology_key}
+    domain_count_by_key = {}
+    for key in other_keys:
+        if key.startswith(_NODE_TYPE_LABELS) or any(key not in labels for labels in node_labels):
             continue
-        other_key_values = [node.metadata.labels.get(other_key) for node in nodes]
-        value_pairs = {
-            (key_value, value)
-            for key_value, value in zip(key_values, other_key_values, strict=True)
-            if key_value is not None
-        }
-        domains = {value for _, value in value_pairs}
-        if None not in domains and len(value_pairs) == len({key_value for key_value, _ in value_pairs}) > len(domains):
-            ranked_keys.append((-len(domains), other_key))
-    return [other_key for _, other_key in sorted(ranked_keys)][:_MAX_KEYS]
+        value_pairs = {(labels[topology_key], labels[key]) for labels in node_labels}
+        splits_a_domain = len(value_pairs) > domain_count
+        wider_domain_count = len({labels[key] for labels in node_labels})
+        if not splits_a_domain and wider_domain_count < domain_count:
+            domain_count_by_key[key] = wider_domain_count
+    return sorted(domain_count_by_key, key=lambda key: (-domain_count_by_key[key], key))[:_MAX_KEYS]
 
 
 def best_domains(context: FixContext, group_summary: GroupSummary) -> list[tuple[str, Ints]]:
@@ -117,10 +123,14 @@ def best_domains(context: FixContext, group_summary: GroupSummary) -> list[tuple
     feasible_mask = np.ones(node_count, bool)
     for mask in context.rejected_by_plugin.values():
         feasible_mask &= ~mask
-    ranked = sorted((-int(feasible_mask[rows].sum()), -len(rows), value) for value, rows in rows_by_domain.items())
-    return [
-        (f"{topology_key}={value}", np.array(rows_by_domain[value], np.int64)) for *_, value in ranked[:_MAX_DOMAINS]
-    ]
+
+    def rank(domain: str) -> tuple[int, int, str]:
+        rows = rows_by_domain[domain]
+        feasible_count = int(feasible_mask[rows].sum())
+        return -feasible_count, -len(rows), domain
+
+    domains = sorted(rows_by_domain, key=rank)[:_MAX_DOMAINS]
+    return [(f"{topology_key}={domain}", np.array(rows_by_domain[domain], np.int64)) for domain in domains]
 
 
 def new_nodes_in_domain(context: FixContext, node_rows: Ints, domain: str, max_nodes: int) -> list[CandidateStep]:
@@ -137,7 +147,11 @@ def evictions_in_domain(context: FixContext, node_rows: Ints) -> list[CandidateS
 
 
 def smaller_requests(context: FixContext, node_rows: Ints, member_count: int) -> list[CandidateStep]:
-    """Lower the only insufficient request to values that divide a node's free capacity, largest first."""
+    """Return steps that lower the pod's request, the smallest cut first, if exactly one resource is insufficient.
+
+    Only the values at which one more pod fits on a node are worth testing. For 12 free cpu, these are 12, 6, 4, and so
+    on, down to the share of each of `member_count` pods.
+    """
     requests = context.requests
     short_resources = [name for name, request in requests.items() if (context.free(name)[node_rows] < request).any()]
     if len(short_resources) != 1:
@@ -146,8 +160,5 @@ def smaller_requests(context: FixContext, node_rows: Ints, member_count: int) ->
     free_amounts = context.free_without_protected(resource_name)[node_rows].tolist()
     free_shares = {free // pods_per_node for free in free_amounts for pods_per_node in range(1, member_count + 1)}
     candidate_amounts = sorted((share for share in free_shares if 0 < share < requests[resource_name]), reverse=True)
-    return [
-        step
-        for max_request in candidate_amounts
-        if (step := lower_request_step(context, resource_name, max_request)) is not None
-    ]
+    steps = (lower_request_step(context, resource_name, max_request) for max_request in candidate_amounts)
+    return [step for step in steps if step is not None]

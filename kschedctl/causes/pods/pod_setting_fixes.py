@@ -1,4 +1,8 @@
-"""Fixes that are not tied to one filter: classes, profiles, gates and preferences."""
+"""Propose fixes that belong to no single filter: priority, scheduler profile, scheduling gates and preferences.
+
+For example, a higher PriorityClass lets a pod preempt others, whether they hold its cpu or its host port. The caller
+tests each candidate.
+"""
 
 from __future__ import annotations
 
@@ -24,12 +28,13 @@ _MAX_USER_PRIORITY = 1_000_000_000
 
 
 def priority_fixes(context: FixContext) -> Iterator[CandidateStep]:
-    """Use a higher PriorityClass, lowest first. System classes are never suggested.
+    """Yield steps that give the pod a PriorityClass that can preempt more, lowest first, but never a system class.
 
-    A DaemonSet pod cannot move, so for it this is the usual fix, with a new class if none exists.
+    A DaemonSet pod cannot move to another node, so this is its usual fix. It gets a new class if none is high enough.
     """
     record = context.record
     is_daemon = is_daemon_set_pod(record.pod)
+    # A pod that may not preempt also gains from a preempting class of its present priority.
     priority_floor = record.priority - 1 if record.pod.preemption_policy == "Never" else record.priority
     classes = context.cluster.objects.all(PriorityClass).values()
     higher_classes = [
@@ -44,10 +49,10 @@ def priority_fixes(context: FixContext) -> Iterator[CandidateStep]:
             api_version="scheduling.k8s.io/v1", kind="PriorityClass", metadata=metadata, value=_DAEMON_PRIORITY
         )
         higher_classes = [new_class]
-    for priority_class in sorted(
-        higher_classes, key=lambda priority_class: (priority_class.value, priority_class.name)
-    )[:_MAX_CLASSES]:
+    higher_classes.sort(key=lambda priority_class: (priority_class.value, priority_class.name))
+    for priority_class in higher_classes[:_MAX_CLASSES]:
         operations = [add_with_parents(context.document, priority_class.name, "spec", "priorityClassName")]
+        # Admission fills in these two fields from the class, and rejects a pod that has other values.
         operations += [
             remove_op("spec", key) for key in ("priority", "preemptionPolicy") if key in context.document["spec"]
         ]
@@ -71,7 +76,7 @@ def profile_fixes(context: FixContext) -> Iterator[CandidateStep]:
 
 
 def scheduling_gate_fixes(context: FixContext) -> Iterator[CandidateStep]:
-    """Remove the pod's scheduling gates."""
+    """Yield the advice to wait for the pod's scheduling gates. Its patch only tests that the pod then fits."""
     gates = context.spec.scheduling_gates
     if gates:
         fix_text = f"Wait for a controller to remove scheduling gate {' and '.join(gate.name for gate in gates)}"
@@ -86,7 +91,10 @@ def scheduling_gate_fixes(context: FixContext) -> Iterator[CandidateStep]:
 
 
 def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node]) -> Iterator[CandidateSteps]:
-    """Yield changes that might make a feasible node score highest."""
+    """Yield two ways to make a feasible `node` win the scoring: prefer it by name, or cordon `competing_nodes`.
+
+    `document` is the pod as JSON-like data.
+    """
     preferred_path = ("spec", "affinity", "nodeAffinity", "preferredDuringSchedulingIgnoredDuringExecution", "-")
     hostname = node.metadata.labels.get(HOSTNAME)
     if hostname is not None:

@@ -1,4 +1,9 @@
-"""Pods that stay pending because a pod of higher priority has taken the place of their predecessor."""
+"""Explain a pod that is pending because a pod of higher priority has preempted its predecessor.
+
+For example, a batch job preempts a replica of `web`, and the replacement pod gets "Insufficient cpu". The job is the
+cause. A past preemption alone does not show that, so the job is blamed only if a trial on a fork of the cluster
+schedules the pending pods of `web` without the job's pods.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +31,7 @@ from kschedctl.simulation.recorded_preemptions import MAX_USER_PRIORITY, Recorde
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod
 from kschedctl.workloads import WorkloadKey
 
-_PRIORITY_CLASS: Final = "/spec/priorityClassName"
+_PRIORITY_CLASS_PATH: Final = "/spec/priorityClassName"
 _MAX_SINGLE_TRIALS: Final = 3
 _MAX_TRIED_PODS: Final = 50
 
@@ -63,7 +68,7 @@ class Preempted(BlockCause, frozen=True, kw_only=True):
         yield Remark(self.symptom.code, f"the replacement does not fit, because {self.symptom.text()}")
         # That the preemptor's request is in the way goes without saying, but not that its anti-affinity or port is.
         is_obvious = all(
-            "/resources/" in setting.path or setting.path.endswith(_PRIORITY_CLASS)
+            "/resources/" in setting.path or setting.path.endswith(_PRIORITY_CLASS_PATH)
             for setting in self.preemption.settings
         )
         yield Remark("PreemptorConflict", self.preemption.conflict, is_detail=is_obvious)
@@ -90,7 +95,7 @@ class Preempted(BlockCause, frozen=True, kw_only=True):
 
 
 def with_recorded_preemptor(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Name the preemptor that an Event shows, if the pod is one that the cluster has left pending."""
+    """Return `cause` with the preemptor that the workload's Events name, if the pod is pending in the real cluster."""
     if facts.is_extra_replica:
         return cause
     session = facts.session
@@ -98,12 +103,13 @@ def with_recorded_preemptor(cause: BlockCause, facts: PodFacts) -> BlockCause:
     if not (events := preemptions.events(facts.workload)):
         return cause
     pods = preemptions.records.store.descendant_pods(facts.workload)
-    names = [pod.name for pod in pods if not (pod.spec.node_name or pod.is_terminal or pod.is_terminating)]
-    if facts.pod.name not in names:
+    pending_names = [pod.name for pod in pods if not (pod.spec.node_name or pod.is_terminal or pod.is_terminating)]
+    if facts.pod.name not in pending_names:
         return cause
-    others = (session.find(facts.pod.namespace, name) for name in names if name != facts.pod.name)
-    pending = [facts.pod, *(other for other in others if other and session.cluster.pods.node[other.id] < 0)]
-    return with_preemptor(cause, facts, filter(None, map(preemptions.preemptor, events)), pending, is_recorded=True)
+    siblings = (session.find(facts.pod.namespace, name) for name in pending_names if name != facts.pod.name)
+    pending = [facts.pod, *(other for other in siblings if other and session.cluster.pods.node[other.id] < 0)]
+    preemptors = filter(None, map(preemptions.preemptor, events))
+    return with_preemptor(cause, facts, preemptors, pending, is_recorded=True)
 
 
 def with_preemptor(
@@ -114,20 +120,31 @@ def with_preemptor(
     *,
     is_recorded: bool = False,
 ) -> BlockCause:
-    """Blame some of the `preemptors` of a workload, the latest first, if all its `pending` pods fit without them."""
+    """Return a cause that blames the preemptors without which all `pending` pods fit, or else `cause` unchanged.
+
+    `preemptors` lists the latest first. The first few are tried alone, and then all together. `is_recorded` means that
+    the preemption happened in the real cluster, and not in a simulation.
+    """
     if isinstance(cause, Preempted) or any(isinstance(remark, PreemptorsInTheWay) for remark in cause.remarks):
         return cause
-    keys = (key for key in dict.fromkeys(preemptors) if key != facts.workload)
-    pods_by_preemptor = _outranking_pods(facts, list(keys))
-    trials = [{key: pods} for key, pods in pods_by_preemptor.items()][:_MAX_SINGLE_TRIALS]
-    for trial in [*trials, pods_by_preemptor] if trials[1:] else trials:
-        if node := _node_without(facts, [pod for pods in trial.values() for pod in pods], pending):
-            return _blamed(cause, _preemption(facts, trial, node, is_recorded=is_recorded))
+    other_workloads = [workload for workload in dict.fromkeys(preemptors) if workload != facts.workload]
+    pods_by_preemptor = _outranking_pods(facts, other_workloads)
+    trials = [{preemptor: pods} for preemptor, pods in pods_by_preemptor.items()][:_MAX_SINGLE_TRIALS]
+    if len(pods_by_preemptor) > 1:
+        trials.append(pods_by_preemptor)
+    for trial in trials:
+        removed_pods = [pod for pods in trial.values() for pod in pods]
+        if node := _node_if_all_fit_without(facts, removed_pods, pending):
+            return _with_preemption(cause, _describe_preemption(facts, trial, node, is_recorded=is_recorded))
     return cause
 
 
-def _blamed(cause: BlockCause, preemption: PreemptorsInTheWay) -> BlockCause:
-    if cause.is_decisive:  # such as a pool at its limit, whose step is still the one to take
+def _with_preemption(cause: BlockCause, preemption: PreemptorsInTheWay) -> BlockCause:
+    """Return a `Preempted` cause that has `cause` as its symptom.
+
+    A decisive cause, such as a pool at its limit, keeps its advice and only gains the preemption as a remark.
+    """
+    if cause.is_decisive:
         return cause.with_remarks(replace(preemption, hint=""))
     keeps_hint = any(remark.hint for remark in cause.remarks)
     return Preempted(
@@ -140,26 +157,39 @@ def _blamed(cause: BlockCause, preemption: PreemptorsInTheWay) -> BlockCause:
     )
 
 
-def _outranking_pods(facts: PodFacts, keys: Sequence[WorkloadKey]) -> dict[WorkloadKey, list[PodRecord]]:
-    """Return the pods of some workloads or pod groups that hold a node, or are nominated to one."""
+def _outranking_pods(facts: PodFacts, preemptors: Sequence[WorkloadKey]) -> dict[WorkloadKey, list[PodRecord]]:
+    """Return each preemptor's pods that have a higher priority than the pending pod, and are bound or nominated.
+
+    A preemptor is a workload or a PodGroup. Preemptors without such pods are left out, and the rest keep their order.
+    """
     cluster = facts.session.cluster
-    table = cluster.pods
-    groups = table.classes.groups.in_namespaces({key.namespace for key in keys}.__contains__)
-    records = [
-        record
-        for record in map(table.records.__getitem__, groups[table.classes.group[table.pod_class]].nonzero()[0])
-        if record.pod.priority > facts.pod.pod.priority
-        if table.node[record.id] >= 0 or cluster.nominated_node(record.id)
-    ]
-    owned_pods = pods_by_owner(records, cluster)
-    for record in records:
-        if group := record.pod.spec.pod_group:
-            owned_pods.setdefault(WorkloadKey("PodGroup", record.namespace, group), []).append(record)
-    return {key: owned_pods[key] for key in keys if key in owned_pods}
+    pods = cluster.pods
+    namespaces = {preemptor.namespace for preemptor in preemptors}
+    # The pod table groups pods by namespace and labels, which spares a loop over every pod of the cluster.
+    is_group_in_namespaces = pods.classes.groups.in_namespaces(lambda namespace: namespace in namespaces)
+    group_by_pod_id = pods.classes.group[pods.pod_class]
+    outranking = []
+    for pod_id in is_group_in_namespaces[group_by_pod_id].nonzero()[0]:
+        record = pods.records[pod_id]
+        if record.pod.priority <= facts.pod.pod.priority:
+            continue
+        if pods.node[record.id] >= 0 or cluster.nominated_node(record.id):
+            outranking.append(record)
+
+    owned_pods = pods_by_owner(outranking, cluster)
+    for record in outranking:
+        if pod_group := record.pod.spec.pod_group:
+            owned_pods.setdefault(WorkloadKey("PodGroup", record.namespace, pod_group), []).append(record)
+    return {preemptor: owned_pods[preemptor] for preemptor in preemptors if preemptor in owned_pods}
 
 
-def _node_without(facts: PodFacts, removed: Sequence[PodRecord], pending: Sequence[PodRecord]) -> str | None:
-    """Return the node of the first pending pod, if all of them fit without some other pods."""
+def _node_if_all_fit_without(
+    facts: PodFacts, removed: Sequence[PodRecord], pending: Sequence[PodRecord]
+) -> str | None:
+    """Schedule the `pending` pods in turn on a fork of the cluster that lacks the `removed` pods.
+
+    Return the name of the first pod's node, or None if any tried pod is unschedulable. The cluster does not change.
+    """
     session = facts.session
     cluster = session.cluster
     nodes = []
@@ -177,46 +207,51 @@ def _node_without(facts: PodFacts, removed: Sequence[PodRecord], pending: Sequen
     return next(iter(nodes), None)
 
 
-def _preemption(
+def _describe_preemption(
     facts: PodFacts, pods_by_preemptor: dict[WorkloadKey, list[PodRecord]], node: str, *, is_recorded: bool
 ) -> PreemptorsInTheWay:
+    """Return the remark that names the preemptors, and what keeps the pod off `node`, where it would otherwise fit.
+
+    The remark's settings are the PriorityClass and the conflicting fields of each preemptor, and then of the pod.
+    """
     cluster = facts.session.cluster
     row = cluster.nodes.row_of[node]
     reasons = [reason for reason in facts.reasons if node in reason.nodes]
     settings: list[Setting | None] = []
     conflicts: list[str] = []
     priorities = []
-    for key, pods in pods_by_preemptor.items():
+    for preemptor, pods in pods_by_preemptor.items():
         pod = next((record for record in pods if cluster.pods.node[record.id] == row), pods[0])
         priorities.append(pod.pod.priority)
-        class_setting = Setting(path=_PRIORITY_CLASS, value=pod.pod.spec.priority_class_name)
-        settings.append(in_workload(class_setting, named(key)))
-        for text, setting in (conflict for reason in reasons for conflict in _conflicts(reason, pod, facts)):
-            conflicts.append(text)
-            settings.append(in_workload(setting, named(key)))
+        class_setting = Setting(path=_PRIORITY_CLASS_PATH, value=pod.pod.spec.priority_class_name)
+        settings.append(in_workload(class_setting, named(preemptor)))
+        for reason in reasons:
+            for text, setting in _conflicting_settings(reason, pod, facts):
+                conflicts.append(text)
+                settings.append(in_workload(setting, named(preemptor)))
     # The pod's own rule may be what conflicts, as its anti-affinity to the preemptor does.
     own_rules = (reason for reason in reasons if reason.cause.code != CauseCode.INSUFFICIENT_RESOURCE)
     settings += (Setting(path=pointer(*reason.field_path)) for reason in own_rules if reason.field_path)
-    settings.append(Setting(path=_PRIORITY_CLASS, value=facts.pod.pod.spec.priority_class_name))
+    settings.append(Setting(path=_PRIORITY_CLASS_PATH, value=facts.pod.pod.spec.priority_class_name))
     preemptors = tuple(pods_by_preemptor)
     names = titles(preemptors)
     tense = "was" if is_recorded else "would be"
     subject = f"the preemptor's {format_names(list(dict.fromkeys(conflicts)), 2)}" if conflicts else "the preemptor"
     hint = f"If {names} should wait instead of preempting, lower its priority to {facts.pod.pod.priority}"
     # A system component must keep its priority, and a negative one is chosen in order to be preempted.
-    is_meant = max(priorities) > MAX_USER_PRIORITY or facts.pod.pod.priority < 0
+    is_intended = max(priorities) > MAX_USER_PRIORITY or facts.pod.pod.priority < 0
     return PreemptorsInTheWay(
         "Preempted",
         f"a pod {tense} preempted by {names}, with priority {min(priorities)} against {facts.pod.pod.priority}",
-        "" if is_meant else hint,
+        "" if is_intended else hint,
         tuple(filter(None, settings)),
         preemptors=preemptors,
         conflict=f"without {subject}, it would fit on {node}",
     )
 
 
-def _conflicts(reason: ReasonGroup, preemptor: PodRecord, facts: PodFacts) -> Iterator[tuple[str, Setting]]:
-    """Yield the fields of a preemptor that give a reason, each with a noun phrase."""
+def _conflicting_settings(reason: ReasonGroup, preemptor: PodRecord, facts: PodFacts) -> Iterator[tuple[str, Setting]]:
+    """Yield a phrase such as "cpu request" and its field, for each setting of a preemptor that causes `reason`."""
     code = reason.cause.code
     key = reason.cause.key
     containers = containers_by_path(preemptor.pod.spec)

@@ -27,17 +27,23 @@ from kschedctl.workloads import Ownership, workload_key
 from kschedctl.workloads.deployment import is_rolling_update
 from kschedctl.workloads.replica_sets import HASH_LABEL
 
-_CONSTRAINTS: Final = ("spec", "template", "spec", "topologySpreadConstraints")
+_CONSTRAINTS_PATH: Final = ("spec", "template", "spec", "topologySpreadConstraints")
 _STRICT_FIELDS: Final = {"maxSkew": 1, "whenUnsatisfiable": DO_NOT_SCHEDULE, "nodeTaintsPolicy": "Honor"}
 
 
 def with_existing_constraint(entry: BlockedWorkload, ownership: Ownership) -> BlockedWorkload:
-    """Add to the cause why the constraint that a Deployment already has can leave its replicas together."""
+    """Return `entry` with a remark on why the Deployment's spread constraint has left the replicas together.
+
+    An entry with another cause, or without such a constraint, is returned unchanged.
+    """
     cause = entry.cause
     if not isinstance(cause, ReplicasTogether):
         return entry
     deployment = ownership.workload(entry.workload)
-    if not isinstance(deployment, Deployment) or (index := _constraint_index(deployment, cause.topology_key)) is None:
+    if not isinstance(deployment, Deployment):
+        return entry
+    index = _constraint_index(deployment, cause.topology_key)
+    if index is None:
         return entry
     constraint = deployment.spec.template.spec.topology_spread_constraints[index]
     if is_rolling_update(deployment) and HASH_LABEL not in constraint.match_label_keys:
@@ -61,7 +67,8 @@ def spread_candidates(workload: Deployment | StatefulSet, topology_key: str) -> 
     """
     document = to_document(workload)
     revision_keys = {"matchLabelKeys": [HASH_LABEL]} if isinstance(workload, Deployment) else {}
-    if (index := _constraint_index(workload, topology_key)) is None:
+    index = _constraint_index(workload, topology_key)
+    if index is None:
         new_constraint = {
             "topologyKey": topology_key,
             **_STRICT_FIELDS,
@@ -70,7 +77,7 @@ def spread_candidates(workload: Deployment | StatefulSet, topology_key: str) -> 
         }
         fields_text = _fields_text({**_STRICT_FIELDS, **revision_keys})
         text = f"Add a topology spread constraint on {topology_key} with {fields_text}"
-        yield _step(workload, text, [add_with_parents(document, new_constraint, *_CONSTRAINTS, "-")])
+        yield _patch_step(workload, text, [add_with_parents(document, new_constraint, *_CONSTRAINTS_PATH, "-")])
         return
     constraint = document["spec"]["template"]["spec"]["topologySpreadConstraints"][index]
     label_keys = constraint.get("matchLabelKeys", [])
@@ -86,7 +93,7 @@ def spread_candidates(workload: Deployment | StatefulSet, topology_key: str) -> 
 
 
 def _constraint_index(workload: Deployment | StatefulSet, topology_key: str) -> int | None:
-    """Return the position of the constraint on a key. Of two, take the one that is enforced."""
+    """Return the index of the spread constraint on a key, or None. DoNotSchedule wins over ScheduleAnyway."""
     constraints = workload.spec.template.spec.topology_spread_constraints
     indexes = (index for index, constraint in enumerate(constraints) if constraint.topology_key == topology_key)
     return max(indexes, key=lambda index: constraints[index].when_unsatisfiable == DO_NOT_SCHEDULE, default=None)
@@ -95,15 +102,16 @@ def _constraint_index(workload: Deployment | StatefulSet, topology_key: str) -> 
 def _edit_step(
     workload: Deployment | StatefulSet, index: int, topology_key: str, fields: dict[str, object]
 ) -> ChangeStep:
-    operations = [add_op(value, *_CONSTRAINTS, index, name) for name, value in fields.items()]
-    return _step(workload, f"Set {_fields_text(fields)} for the spread over {topology_key}", operations)
+    """Return the step that sets `fields` in the workload's existing spread constraint at `index`."""
+    operations = [add_op(value, *_CONSTRAINTS_PATH, index, name) for name, value in fields.items()]
+    return _patch_step(workload, f"Set {_fields_text(fields)} for the spread over {topology_key}", operations)
 
 
 def _fields_text(fields: dict[str, object]) -> str:
     return format_names([f"{name}: {value_text(value)}" for name, value in fields.items()], len(fields))
 
 
-def _step(workload: Deployment | StatefulSet, text: str, operations: Sequence[Operation]) -> ChangeStep:
+def _patch_step(workload: Deployment | StatefulSet, text: str, operations: Sequence[Operation]) -> ChangeStep:
     key = workload_key(workload)
     patch = JsonPatch(Reference(*key).path, tuple(operations))
     return ChangeStep(

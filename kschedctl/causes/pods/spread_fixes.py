@@ -1,4 +1,12 @@
-"""Fixes for topology spread constraints."""
+"""Propose fixes for a pod that a topology spread constraint keeps off nodes.
+
+For example, three zones have 2, 2 and 1 replicas, and the nodes of the third zone are tainted. The candidates are to
+raise maxSkew to 2, to set nodeTaintsPolicy: Honor, and to use ScheduleAnyway. The caller tests and ranks them.
+
+A "domain" is one value of the topology key, and a "row" is the index of a node in the node table.
+`HardConstraintCounts` has the matching pods per domain. `column.codes` has each node's domain index, or -1 if the node
+lacks the label.
+"""
 
 from __future__ import annotations
 
@@ -52,6 +60,7 @@ def spread_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateStep
 
 
 def _constraint_rejects_any(constraint_counts: HardConstraintCounts, context: FixContext, node_rows: Ints) -> bool:
+    """Return whether any node at `node_rows` lacks the topology key, or would exceed maxSkew with the pod."""
     domain_codes = constraint_counts.constraint.column.codes[node_rows]
     skew = constraint_counts.skew(context.rows, None)[node_rows]
     return bool(((domain_codes < 0) | (skew > constraint_counts.constraint.max_skew)).any())
@@ -64,6 +73,11 @@ def _relax_constraint(
     constraint_counts: HardConstraintCounts,
     node_rows: Ints,
 ) -> Iterator[CandidateStep]:
+    """Yield the alternative ways to weaken one constraint.
+
+    These are the two smallest values of maxSkew that admit more nodes, a lower minDomains, ignoring nodes that the pod
+    cannot use, counting each revision separately, and finally ScheduleAnyway.
+    """
     spread_description = f"the spread over {constraint.topology_key}"
     constraint_path = ("spec", _CONSTRAINTS_FIELD, constraint_index)
     domain_codes = constraint_counts.constraint.column.codes[node_rows]
@@ -79,11 +93,11 @@ def _relax_constraint(
             cost_factor=round(cost_factor, 2),
             dedup_key=spread_description,
         )
-    domain_count = int(constraint_counts.eligible_domains.sum())
-    if constraint.min_domains and constraint.min_domains > max(domain_count, 1):
-        fix_text = f"Lower minDomains to {max(domain_count, 1)} for {spread_description}"
+    domain_count = max(int(constraint_counts.eligible_domains.sum()), 1)
+    if constraint.min_domains and constraint.min_domains > domain_count:
+        fix_text = f"Lower minDomains to {domain_count} for {spread_description}"
         note = f"Replicas may then run in fewer than {constraint.min_domains} domains."
-        patch = PodPatch((add_op(max(domain_count, 1), *constraint_path, "minDomains"),))
+        patch = PodPatch((add_op(domain_count, *constraint_path, "minDomains"),))
         yield CandidateStep(FixKind.SPREAD_RELAX, fix_text, (patch,), consequence=note)
     for policy_field, current_policy in (
         ("nodeTaintsPolicy", constraint.node_taints_policy),
@@ -92,7 +106,7 @@ def _relax_constraint(
         if current_policy != "Honor":
             fix_text = f"Set {policy_field}: Honor for {spread_description}"
             patch = PodPatch((add_op("Honor", *constraint_path, policy_field),))
-            # It also holds in the next outage, so it ranks above the repair of a node.
+            # The policy also helps in the next outage, so this fix ranks above the repair of a node.
             yield CandidateStep(FixKind.SPREAD_RELAX, fix_text, (patch,), cost_factor=0.7)
     needs_hash_key = HASH_LABEL in context.record.pod.labels and HASH_LABEL not in constraint.match_label_keys
     if needs_hash_key and not _spreads_several_workloads(context, constraint):
@@ -103,7 +117,10 @@ def _relax_constraint(
 
 
 def _spreads_several_workloads(context: FixContext, constraint: TopologySpreadConstraint) -> bool:
-    """Return whether a constraint counts the pods of other workloads, which matchLabelKeys would end unnoticed."""
+    """Return whether a constraint also counts the pods of another Deployment or StatefulSet.
+
+    Adding pod-template-hash to matchLabelKeys would silently stop counting such pods.
+    """
     selector = lenient_selector(constraint.label_selector)
     workload = context.ownership.root_owner(context.pod)
     pods = (record.pod.source for record in context.cluster.pods.records if record.namespace == context.pod.namespace)
@@ -113,6 +130,7 @@ def _spreads_several_workloads(context: FixContext, constraint: TopologySpreadCo
 
 
 def _schedule_anyway(context: FixContext, constraint_indexes: list[int]) -> CandidateStep:
+    """Return the step that makes constraints ScheduleAnyway. It removes minDomains, which needs DoNotSchedule."""
     constraints = context.spec.topology_spread_constraints
     operations: list[Operation] = []
     for constraint_index in constraint_indexes:
@@ -145,7 +163,7 @@ def _override_defaults(context: FixContext) -> Iterator[CandidateStep]:
 def _label_fixes(
     context: FixContext, rejecting_constraints: list[HardConstraintCounts], node_rows: Ints
 ) -> Iterator[CandidateStep]:
-    """Label a node that lacks the topology key."""
+    """Yield steps that label a node which lacks a topology key. The test puts the node into the emptiest domain."""
     for constraint_counts in rejecting_constraints:
         constraint = constraint_counts.constraint
         if is_managed_label(constraint.topology_key):
