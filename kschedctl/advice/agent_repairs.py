@@ -1,4 +1,8 @@
-"""The trial of a node agent's repair, which a cause would otherwise advise even if it does not work."""
+"""Test the repair of a node agent by simulation, so that a report does not advise a repair that would not work.
+
+A node agent is a DaemonSet that other pods need, such as a CSI driver. For example, a toleration does not bring the
+agent to a node that is also full.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +17,9 @@ from kschedctl.workloads import WorkloadKey
 
 
 def repair_fails(agent: WorkloadKey, repair: Operation, session: Session) -> bool:
-    """Return whether a trial shows that a patched DaemonSet of the cluster still lacks pods."""
-    if session.scheduler.transport is not None or session.cluster.objects.ownership.workload(agent) is None:
+    """Return whether the DaemonSet `agent` still lacks pods after a patch. Return False if that cannot be tested."""
+    would_call_extenders = session.scheduler.transport is not None
+    if would_call_extenders or session.cluster.objects.ownership.workload(agent) is None:
         return False
     spec = SimulationSpec(changes=[JsonPatch(Reference(*agent).path, (repair,))], pending_of=frozenset([agent]))
     with candidate_errors():

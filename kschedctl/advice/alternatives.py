@@ -10,15 +10,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kschedctl.advice.admission_steps import limit_range_steps
 from kschedctl.advice.cause_steps import cause_steps
 from kschedctl.advice.fix import Fix, FixReach
+from kschedctl.advice.limit_range_steps import limit_range_steps
+from kschedctl.advice.new_node_steps import node_steps
 from kschedctl.advice.pdb_steps import pdb_steps
 from kschedctl.advice.question import FailedSimulation, Failures
-from kschedctl.advice.question_steps import (
-    node_steps,
-    surge_steps,
-)
+from kschedctl.advice.question_steps import surge_steps
 from kschedctl.advice.step_search import StepGenerator, fails_only_at_admission, proposals, with_observed_harms
 from kschedctl.advice.suspect_steps import undo_steps
 from kschedctl.advice.trials import Trials

@@ -1,4 +1,9 @@
-"""Prove and combine fixes by the answers of a command, where its question is more than one simulation."""
+"""Record how much a fix solves according to a whole command, and combine several fixes into one.
+
+A fix is usually found for one failure, but a command may check many things. For example, "add 1 node" lets the cluster
+survive the loss of a node, while the scenario also demands that it survive the loss of a zone. The command's answer
+with the fix applied decides whether the fix is reported as complete or as partial.
+"""
 
 from __future__ import annotations
 
@@ -22,9 +27,9 @@ class CommandAnswer(Struct, frozen=True):
     """What a command says with some changes.
 
     Attributes:
-        passes: Whether it finds no failure.
-        depends_on_order: Whether it does in some orders of events.
-        is_assumed: Whether it has taken for granted what it cannot simulate.
+        passes: Whether the command finds no failure.
+        depends_on_order: Whether the command finds a failure in some orders of events only.
+        is_assumed: Whether the command has taken for granted what it cannot simulate.
         remaining: The workloads that are known to stay blocked.
     """
 
@@ -50,7 +55,7 @@ def answered(
 
 
 def within(fix: Fix, answer: CommandAnswer) -> Fix:
-    """Limit a fix by the answer to a larger question than the one that it was found for."""
+    """Lower a fix's claims to what the whole command's `answer` with that fix supports. No claim is ever raised."""
     return replace(
         fix,
         reach=fix.reach if answer.passes else min(fix.reach, FixReach.CAUSE),
@@ -61,22 +66,32 @@ def within(fix: Fix, answer: CommandAnswer) -> Fix:
 
 
 def beside_other_failures(report: _Report, proof: Proof) -> _Report:
-    """Limit the report of a fix that has a `proof`, for a list in which other items fail too."""
+    """Mark the report of a fix as partial, because the fix appears in a list in which other items still fail.
+
+    `proof` is the report's current level. The level `one-pod` already claims less than `partial`, and is kept.
+    """
     return report if proof == "one-pod" else replace(report, proof="partial")
 
 
 def for_all_failures(
     fixes: Sequence[Fix], ask: Callable[[Sequence[Change]], CommandAnswer], max_alone: int = 0
 ) -> Fix:
-    """Combine one fix for each failure, with the fewest of them that pass. The first `max_alone` are tried alone."""
+    """Merge the fixes for separate failures into one fix, and leave out fixes that turn out to be unnecessary.
+
+    `ask` reruns the command with some changes. Small selections are tried first, starting with each of the first
+    `max_alone` fixes by itself. If no selection passes, the result has all the fixes and is marked as incomplete.
+    """
     # The nodes that make up for a zone usually make up for one node too.
-    largest = max(reversed(fixes), key=_added_nodes)
-    fewer = [fix for fix in fixes if not _added_nodes(fix) or fix is largest]
-    candidates = [_combined(chosen) for chosen in (*([fix] for fix in fixes[:max_alone]), fewer, fixes)]
+    largest_addition = max(reversed(fixes), key=_added_nodes)
+    without_smaller_additions = [fix for fix in fixes if not _added_nodes(fix) or fix is largest_addition]
+    candidates = [_combined([fix]) for fix in fixes[:max_alone]]
+    candidates += [_combined(without_smaller_additions), _combined(fixes)]
+    distinct_candidates = {repr(fix.changes): fix for fix in candidates}.values()
     best = candidates[-1]
-    for candidate in {repr(fix.changes): fix for fix in candidates}.values():
+    for candidate in distinct_candidates:
         with candidate_errors():
-            if (answer := ask(candidate.changes)).passes:
+            answer = ask(candidate.changes)
+            if answer.passes:
                 best = within(replace(candidate, reach=FixReach.QUESTION, helps=best.helps), answer)
         if best.is_complete and not best.depends_on_order:
             break
@@ -90,16 +105,18 @@ def _added_nodes(fix: Fix) -> int:
 
 
 def _combined(fixes: Sequence[Fix]) -> Fix:
-    """Leave out the changes that an earlier fix already makes."""
+    """Join fixes into one that makes each change only once. The result is not yet tested as a whole."""
     kept_fixes: list[Fix] = []
     for fix in fixes:
-        changes = changes_of(step for kept_fix in kept_fixes for step in kept_fix.steps)
-        steps = (
-            replace(step, changes=tuple(change for change in step.changes if change not in changes))
-            for step in fix.steps
-        )
-        if new_steps := tuple(step for step in steps if step.changes):
-            kept_fixes.append(replace(fix, steps=new_steps))
+        earlier_changes = changes_of(step for kept_fix in kept_fixes for step in kept_fix.steps)
+        new_steps = []
+        for step in fix.steps:
+            new_changes = tuple(change for change in step.changes if change not in earlier_changes)
+            if new_changes:
+                new_steps.append(replace(step, changes=new_changes))
+        if new_steps:
+            kept_fixes.append(replace(fix, steps=tuple(new_steps)))
+
     return Fix(
         tuple(step for kept_fix in kept_fixes for step in kept_fix.steps),
         trial_risk=max(fix.risk for fix in fixes),

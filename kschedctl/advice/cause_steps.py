@@ -1,4 +1,9 @@
-"""The steps for workloads whose pods do not reach the scheduler."""
+"""Propose steps for workloads whose pods the API server rejects, so that the pods never reach the scheduler.
+
+For example, shop/web names a ServiceAccount that does not exist. One source of steps is the suspects, which are
+settings that have recently changed or look misspelled: "change serviceAccountName back to web". The other is the
+diagnosed cause itself: "create the ServiceAccount". A step is proposed only if a simulation shows that it helps.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +51,10 @@ _MAX_WORKLOADS: Final = 6
 
 
 def refused_workloads(trials: Trials, failures: Failures) -> Mapping[WorkloadKey, BlockReason]:
-    """Return what admission refuses in the failing simulations. Without any, only the checks show a refusal."""
+    """Return the workloads that admission rejects, each with the reason.
+
+    If no simulation has failed, the rejections come from the command's other checks.
+    """
     if not failures.simulations:
         return trials.ask_question(failures.steps).refused
     return {pod.workload: pod.blocked for pod in failures.pods if pod.blocked and pod.is_denied}
@@ -62,28 +70,41 @@ def cause_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         yield from ((step,) for step in steps)
 
 
-def _helps(trials: Trials, failures: Failures, cause: StageCause, refused: Set[WorkloadKey], step: ChangeStep) -> bool:
+def _helps(
+    trials: Trials, failures: Failures, cause: StageCause, refused_before: Set[WorkloadKey], step: ChangeStep
+) -> bool:
+    """Return whether a step can be simulated within the budget, and then gets the workload past its rejection."""
     if trials.runs_left and failures.definitions.can_make(step.changes):
-        with suppress(UsageError):  # two values may be valid only together
-            return _gets_further(trials, failures, step, cause, refused)
+        with suppress(UsageError):  # Two values may be valid only together, so that changing one of them fails.
+            return _gets_further(trials, failures, step, cause, refused_before)
     return False
 
 
 def _gets_further(
-    trials: Trials, failures: Failures, step: ChangeStep, cause: StageCause, refused: Set[WorkloadKey]
+    trials: Trials, failures: Failures, step: ChangeStep, cause: StageCause, refused_before: Set[WorkloadKey]
 ) -> bool:
+    """Simulate a step, and return whether the rejection in `cause` ends without another workload being rejected."""
     steps = (*failures.steps, step)
-    if trials.refuses(steps) or (not failures.simulations and trials.ask_question(steps).simulations):
+    if trials.refuses(steps):
         return False
-    left = refused_workloads(trials, trials.failures(failures.simulations, steps))
-    if not left.keys() <= refused:
+    if not failures.simulations and trials.ask_question(steps).simulations:
+        return False  # The step breaks a simulation that used to pass.
+    still_refused = refused_workloads(trials, trials.failures(failures.simulations, steps))
+    if not still_refused.keys() <= refused_before:
         return False
-    if (reason := left.get(cause.workload)) is not None:  # what one rule demands may uncover the next rule
+    reason = still_refused.get(cause.workload)
+    if reason is not None:
+        # Meeting one rule may uncover the next rule, which is progress. But the correction of a suspect (a step with
+        # evidence) claims to have found the fault, and so must end the rejection altogether.
         return not step.evidence and reason.code != cause.reason.code
-    return _gets_pods(trials, steps, cause.workload)
+    return _admits_next_pod(trials, steps, cause.workload)
 
 
 def _corrections(trials: Trials, cause: StageCause, helps: Callable[[ChangeStep], bool]) -> Iterator[ChangeStep]:
+    """Return the corrections of a rejected workload's suspects that pass `helps`. Each is tested only on demand.
+
+    Proven suspects, and suspects next to a field that the rejection names, are tried first.
+    """
     question = trials.question
     key = cause.workload
     settings = cause.reason.settings
@@ -99,41 +120,54 @@ def _corrections(trials: Trials, cause: StageCause, helps: Callable[[ChangeStep]
 
 
 def _candidate_steps(question: WholeQuestion, cause: StageCause) -> Iterator[ChangeStep]:
+    """Yield the cause's own candidate fixes as untested steps, with edits of the pod moved to its template."""
     key = cause.workload
+    workload = Reference(*key)
     definitions = question.definitions
-    for step in cause.candidates():
-        added = (reference_key(change.reference) for change in step.explicit_changes if isinstance(change, AddObject))
-        if any(_is_managed(definitions, target) for target in added):
+    for candidate in cause.candidates():
+        additions = (change for change in candidate.explicit_changes if isinstance(change, AddObject))
+        if any(_is_managed_by_release(definitions, reference_key(addition.reference)) for addition in additions):
             continue
-        patches = {edit.target: edit.operations for edit in step.edits if isinstance(edit, ObjectPatch)}
-        if operations := _template_patch(question, key, chain(*pod_patches((step,)))):
-            patches[Reference(*key)] = tuple(operations)
-        changes = chain(step.explicit_changes, *(patch_changes(*patch, definitions) for patch in patches.items()))
-        places = (str(key),) if Reference(*key) in patches else ()
-        description = replace(step, workloads=frozenset([key])).description_fields()
+        patches = {edit.target: edit.operations for edit in candidate.edits if isinstance(edit, ObjectPatch)}
+        pod_operations = chain.from_iterable(pod_patches((candidate,)))
+        if template_operations := _template_patch(question, key, pod_operations):
+            patches[workload] = tuple(template_operations)
+        changes = list(candidate.explicit_changes)
+        for target, operations in patches.items():
+            changes += patch_changes(target, operations, definitions)
+        places = (str(key),) if workload in patches else ()
+        description = replace(candidate, workloads=frozenset([key])).description_fields()
         yield ChangeStep(changes=tuple(changes), places=places, **description)
 
 
-def _is_managed(definitions: Definitions, key: WorkloadKey) -> bool:
-    """Return whether a release creates an object too late, or prunes it. One made by hand would conflict with it."""
+def _is_managed_by_release(definitions: Definitions, key: WorkloadKey) -> bool:
+    """Return whether the release or its base revision lists an object among its skipped objects.
+
+    The release then creates that object too late, or prunes it. A copy made by hand would conflict with the release.
+    """
     revisions = filter(None, (definitions.release, definitions.base))
     records = (record for revision in revisions for record in names_of(revision.skipped_objects))
     return any(f"{key.kind}/{key.name}" in record.names for record in records)
 
 
 def _template_patch(question: WholeQuestion, key: WorkloadKey, pod_patch: Iterable[Operation]) -> list[Operation]:
-    """Set or remove fields of a pod template. Adding a parent that exists would overwrite its other fields."""
+    """Translate a pod's JSON Patch into one for its workload. The result is empty for a custom or unknown workload.
+
+    Only missing parent fields are added, because adding a parent that exists would overwrite its other fields.
+    """
     document = question.what_changed.document(key)
     definitions = question.definitions
     if definitions.file_of(Reference(*key)) is None and (live := definitions.live_object(Reference(*key))):
         document = known_document(live, {})
     is_built_in = key.kind in (kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
+    if not document or not is_built_in:
+        return []
     operations = []
-    for operation in pod_patch if document and is_built_in else ():
+    for operation in pod_patch:
         tokens = (*template_path(key.kind), *pointer_tokens(operation["path"]))
         if operation["op"] == "remove":
             if value_at(document, pointer(*tokens)) is None:
-                continue  # it is a default, such as the request that follows from a limit
+                continue  # The pod has the field only by default, like a request that follows from a limit.
             operations.append(remove_op(*tokens))
         else:
             value = operation["value"]
@@ -142,8 +176,12 @@ def _template_patch(question: WholeQuestion, key: WorkloadKey, pod_patch: Iterab
     return operations
 
 
-def _gets_pods(trials: Trials, steps: Steps, key: WorkloadKey) -> bool:
-    """Return whether a workload's next pod is admitted. Undoing an innocent change only avoids the rollout."""
+def _admits_next_pod(trials: Trials, steps: Steps, key: WorkloadKey) -> bool:
+    """Return whether admission would accept a new pod of a workload that is no longer reported as rejected.
+
+    Undoing an innocent change cancels the rollout, so that no pod is created and none is rejected. In that case, a pod
+    is built from the template and sent through admission here.
+    """
     result = trials.result(trials.question.main, steps)
     workload = result.api_state.ownership.workload(key)
     if workload is None or any(pod.workload == key for pod in result.tasks):
@@ -153,4 +191,5 @@ def _gets_pods(trials: Trials, steps: Steps, key: WorkloadKey) -> bool:
 
 
 def _is_near(suspect: Suspect, paths: Sequence[str]) -> bool:
+    """Return whether a suspect's field lies under the parent of one of the `paths` that a rejection names."""
     return any(path.rpartition("/")[0] in suspect.evidence[0].path for path in paths)

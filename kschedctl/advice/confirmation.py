@@ -1,4 +1,10 @@
-"""Confirm the candidates for one pod by asking the question with them, and report the result for its workload."""
+"""Check that a fix which works for one pod also works for the pod's whole workload.
+
+The search for one pod runs a single scheduling cycle (the one-pod test), and may find that "add 1 node" gets a pod of
+shop/web scheduled. But shop/web may have ten pending replicas, or a rollout that gets stuck halfway. So a trial
+repeats the user's whole simulation with the candidate fix. The candidate is then kept, extended (to "add 3 nodes"), or
+dropped.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +43,10 @@ _MAX_NODES_FOR_RIVALS: Final = 32
 
 
 class Confirmation:
-    """Tries fixes for one workload in the `simulation` where it is blocked, after some `earlier` steps."""
+    """Tests candidate fixes for one workload in the `simulation` in which that workload is blocked.
+
+    `earlier` holds the steps that the search has already chosen. Every trial applies them before the candidate.
+    """
 
     def __init__(self, trials: Trials, simulation: FailedSimulation, blocked: PodToFix, earlier: Steps = ()) -> None:
         self._trials = trials
@@ -55,18 +64,17 @@ class Confirmation:
         self._running_count = sum(bool(pod.spec.node_name) and not pod.is_terminating for pod in pods)
 
     def step(self, fix: CandidateFix) -> ChangeStep | None:
-        """Return a candidate as public changes, if `--changes` can make them."""
+        """Convert a candidate to a step that a trial can apply, or return None if `--changes` cannot express it."""
         step = change_step(fix, self.blocked.target, self._definitions)
         return step if self._definitions.can_make(step.changes) else None
 
     def own_candidates(self) -> list[CandidateFix]:
-        """Return the candidates that need no search: those of the cause, and the strategy for a stuck rollout."""
-        strategy = self._strategy_step() if self._is_rolling_out else None
-        steps = filter(None, (*self.blocked.own_steps, strategy))
-        return [
-            *(self.blocked.group_fixes or ()),
-            *(CandidateFix((step,), 0, placed_on([step.fits_on])) for step in steps),
-        ]
+        """Return the candidates that need no search: the pod group's, the cause's, and one for a stuck rollout."""
+        steps = list(self.blocked.own_steps)
+        if self._has_stuck_rollout and (no_surge := self._no_surge_step()):
+            steps.append(no_surge)
+        single_step_fixes = [CandidateFix((step,), verification=placed_on([step.fits_on])) for step in steps]
+        return [*(self.blocked.group_fixes or ()), *single_step_fixes]
 
     def confirm(self, fix: CandidateFix) -> CandidateFix | None:
         """Return the fix, with more nodes or another rollout strategy if it needs them.
@@ -80,95 +88,114 @@ class Confirmation:
         if self.blocked.is_in_group or fix.steps[0].kind == FixKind.GATE:
             return fix
         if fix.steps[0].kind is FixKind.NODE_AGENT:
-            return self._with_running_agent(fix)
-        evicts = any(step.kind in _EVICTING_KINDS for step in fix.steps)
+            return self._confirm_agent_repair(fix)
         if not self._can_try(fix):
-            return self._unconfirmed(fix, evicts=evicts)
-        if (tried := self._tried(fix)) is None or not tried.verification.unscheduled_replicas:
+            return self._without_trial(fix)
+        tried = self._run_trial(fix)
+        if tried is None or not tried.verification.unscheduled_replicas:
             return tried
-        if (
-            len(fix.steps) == 1
-            and fix.steps[0].with_node_count
-            and tried.verification.unscheduled_replicas < _MAX_PODS_TO_PLACE
-        ):
+
+        # Some replicas are still unscheduled, so try to extend the fix.
+        only_adds_nodes = len(fix.steps) == 1 and fix.steps[0].with_node_count is not None
+        if only_adds_nodes and tried.verification.unscheduled_replicas < _MAX_PODS_TO_PLACE:
             return self._with_enough_nodes(fix, tried)
-        if pod_patches(fix.steps) and self._running_count and (strategy := self._strategy_step()):
-            retried = self._tried(replace(fix, steps=(*fix.steps, strategy)))
+        if pod_patches(fix.steps) and self._running_count and (strategy := self._no_surge_step()):
+            retried = self._run_trial(replace(fix, steps=(*fix.steps, strategy)))
             if retried is not None and retried.verification.unscheduled_replicas == 0:
                 return retried
         if not fix.verification.node:
             return self._with_scale_up(fix)
-        return None if evicts or pod_patches(fix.steps) else tried
+        return None if _evicts_pods(fix) or pod_patches(fix.steps) else tried
 
-    def _with_running_agent(self, fix: CandidateFix) -> CandidateFix | None:
-        """Return the repair of a DaemonSet if it then gets all its pods. What those do to a node is not simulated."""
+    def _confirm_agent_repair(self, fix: CandidateFix) -> CandidateFix | None:
+        """Confirm the repair of a node agent, such as a CSI DaemonSet, if all its pods then fit without preemption.
+
+        The blocked pod itself cannot be checked, because what a running agent does to its node is not simulated.
+        """
         step = self.step(fix)
-        failures = (
-            self._trials.attempt([self.simulation], (*self._earlier, step)) if step and self._can_try(fix) else None
-        )
-        tasks = failures.results[0].tasks if failures else []
-        agent_pods = [pod for pod in tasks if pod.workload in fix.steps[0].workloads]
+        if step is None or not self._can_try(fix):
+            return None
+        result = self._simulate((*self._earlier, step))
+        if result is None:
+            return None
+        agent_pods = [pod for pod in result.tasks if pod.workload in fix.steps[0].workloads]
         if not agent_pods or not all(pod.placed and not pod.victims for pod in agent_pods):
             return None
         return replace(fix, verification=placed_on([], 0))
 
+    def _simulate(self, steps: Steps) -> SimulationResult | None:
+        """Run the workload's simulation with some steps. Return None if the steps cannot be applied."""
+        trial = self._trials.attempt([self.simulation], steps)
+        return trial.results[0] if trial else None
+
     def _with_scale_up(self, fix: CandidateFix) -> CandidateFix | None:
-        """Return a candidate of the cause with the nodes that an autoscaler adds after it, if those are enough."""
+        """Retry one of the cause's own candidates, this time counting the nodes that the autoscaler would add.
+
+        A corrected pod may fit only on a node that does not exist yet. Return the extended fix if all replicas are
+        then scheduled, and None otherwise.
+        """
         session = self._trials.question.session
         if session.autoscaling.enabled or not session.has_autoscaler or fix.steps[0] not in self.blocked.own_steps:
             return None
         step = CandidateStep(FixKind.AUTOSCALE, explicit_changes=(CountNewNodes(),))
-        retried = self._tried(replace(fix, steps=(*fix.steps, step)))
+        retried = self._run_trial(replace(fix, steps=(*fix.steps, step)))
         return retried if retried is not None and retried.verification.unscheduled_replicas == 0 else None
 
     def in_all_orders(self, fix: CandidateFix) -> CandidateFix:
-        """Mark a fix that schedules all replicas in the order of the input only."""
-        steps = (*self._earlier, step) if (step := self.step(fix)) else ()
-        is_tried = bool(steps) and self._trials.has_run(self.simulation, steps)
-        if (
-            is_tried
-            and fix.verification.unscheduled_replicas == 0
-            and self._trials.other_orders([self.simulation], steps)
-        ):
+        """Set `depends_on_order` on a fix that has passed its trial, but fails in another order of events."""
+        step = self.step(fix)
+        if step is None:
+            return fix
+        steps = (*self._earlier, step)
+        has_passed = self._trials.has_run(self.simulation, steps) and fix.verification.unscheduled_replicas == 0
+        if has_passed and self._trials.other_orders([self.simulation], steps):
             return replace(fix, depends_on_order=True)
         return fix
 
     def proven(self, fixes: Iterable[CandidateFix], *, asks_question: bool = True) -> list[Fix]:
-        """Return confirmed candidates as changes to the workload, each with its proof."""
+        """Convert confirmed candidates to finished fixes, each marked with how much it is shown to solve."""
         rated = (replace(fix, reach=self._reach(fix, asks_question=asks_question)) for fix in fixes)
-        key = frozenset([self.blocked.workload])
+        this_workload = frozenset([self.blocked.workload])
         return [
-            replace(fix, remaining=key) if fix.verification.unscheduled_replicas else replace(fix, helps=key)
+            replace(fix, remaining=this_workload)
+            if fix.verification.unscheduled_replicas
+            else replace(fix, helps=this_workload)
             for fix in in_workload_objects(rated, self.blocked.target, self._definitions)
         ]
 
     def _reach(self, fix: CandidateFix, *, asks_question: bool) -> FixReach:
+        """Return how much a fix is shown to solve: one pod, some replicas, the workload, or the user's whole question.
+
+        If `asks_question` is set and the budget allows, the user's question is asked again with the fix. Otherwise the
+        rating rests on the tests that the fix has already passed.
+        """
         question = self._trials.question
         blocked = self.blocked
-        left = fix.verification.unscheduled_replicas
-        if left:
+        unscheduled_count = fix.verification.unscheduled_replicas
+        if unscheduled_count:
             return FixReach.PARTIAL
         step = self.step(fix)
         steps = (*self._earlier, step) if step else ()
-        failures = self._trials.attempt([self.simulation], steps) if asks_question and self._can_try(fix) else None
-        has_pods = failures is not None and any(pod.workload == blocked.workload for pod in failures.results[0].tasks)
-        # Undoing a change may need no new pod. The search for suspects has tried one.
-        if failures is not None and (has_pods or (steps[-1].evidence and left == 0)):
-            passes = not failures.any_left and self._trials.ask_question(steps).passes
+        trial = self._trials.attempt([self.simulation], steps) if asks_question and self._can_try(fix) else None
+        has_pods = trial is not None and any(pod.workload == blocked.workload for pod in trial.results[0].tasks)
+        # Undoing a change (a step with evidence) may create no pod. `suspect_steps` has already tested a new pod.
+        if trial is not None and (has_pods or (steps[-1].evidence and unscheduled_count == 0)):
+            passes = not trial.any_left and self._trials.ask_question(steps).passes
         elif blocked.workload.kind == "Pod" and not blocked.is_in_group:
             if question.rival_count:
                 return FixReach.ONE_POD
             passes = question.is_about_one_pod  # the one-pod test has asked all there is to ask
-        elif left is None:
+        elif unscheduled_count is None:
             return FixReach.ONE_POD
         else:
             passes = False
         needs_preemption = question.is_about_one_pod and fix.verification.victims
         if passes and not needs_preemption:
             return FixReach.QUESTION
-        return FixReach.ONE_POD if blocked.has_twins else FixReach.CAUSE
+        return FixReach.ONE_POD if blocked.represents_identical_bare_pods else FixReach.CAUSE
 
     def _is_ruled_out(self, fix: CandidateFix) -> bool:
+        """Return whether a fix would copy a misspelled value to another object, or the API server would reject it."""
         if (step := self.step(fix)) is None:
             return False
         evidence = [field for candidate in fix.steps for field in candidate.evidence]
@@ -176,20 +203,23 @@ class Confirmation:
         return copies_typo or self._trials.refuses((*self._earlier, step))
 
     def _can_try(self, fix: CandidateFix) -> bool:
+        """Return whether a fix can be simulated, and its trial is either cached or within the budget."""
         if (step := self.step(fix)) is None:
             return False
         return self._trials.runs_left >= MIN_RUNS or self._trials.has_run(self.simulation, (*self._earlier, step))
 
-    def _unconfirmed(self, fix: CandidateFix, *, evicts: bool) -> CandidateFix | None:
-        """Return what the one-pod test alone shows. For a pod without a controller, that is all."""
+    def _without_trial(self, fix: CandidateFix) -> CandidateFix | None:
+        """Return the fix if its one-pod test alone is reason enough to offer it, and None otherwise."""
         if not fix.verification.node:
             return None
-        if self.blocked.workload.kind == "Pod":
+        if self.blocked.workload.kind == "Pod":  # A bare pod has no other replicas to test.
             return replace(fix, verification=replace(fix.verification, unscheduled_replicas=0))
-        return None if evicts and self._replica_count != 1 else fix
+        if _evicts_pods(fix) and self._replica_count != 1:
+            return None  # The eviction may free capacity for only one of the replicas.
+        return fix
 
     def _with_risks(self, fix: CandidateFix) -> CandidateFix:
-        """Rate what a fix does to the workload's running pods."""
+        """Return the fix with a higher risk and a warning on its first step, if the fix disturbs running replicas."""
         first, *others = fix.steps
         edits = (edit for step in fix.steps if step.kind == FixKind.STORAGE_CLASS for edit in step.edits)
         strategy = self._workload.spec.strategy if isinstance(self._workload, Deployment) else None
@@ -202,7 +232,7 @@ class Confirmation:
         elif pod_patches(fix.steps) and first.kind != FixKind.GATE and stops_all_pods:
             loss = StepLoss.JOB_PROGRESS if isinstance(self._workload, Job) else StepLoss.OUTAGE
             first = replace(first, risk=Risk.DISRUPTIVE, consequence="All running pods stop at once.", loss=loss)
-        elif first.kind == FixKind.NEW_NODE and host_ports(self.blocked.pod.spec) and self._is_rolling_out:
+        elif first.kind == FixKind.NEW_NODE and host_ports(self.blocked.pod.spec) and self._has_stuck_rollout:
             first = replace(first, risk=Risk.TRADE_OFF, consequence=HOST_PORT_MOVES)
         return replace(fix, steps=(first, *others))
 
@@ -211,19 +241,28 @@ class Confirmation:
         return replica_count(self._workload) if isinstance(self._workload, WORKLOAD_TYPES) else None
 
     @cached_property
-    def _before(self) -> SimulationResult | None:
-        is_known = self._trials.has_run(self.simulation, self._earlier) or self._trials.runs_left >= MIN_RUNS
-        failures = self._trials.attempt([self.simulation], self._earlier) if is_known else None
-        return failures.results[0] if failures else None
+    def _result_without_fix(self) -> SimulationResult | None:
+        """The result with only the earlier steps, or None if the budget does not allow that simulation."""
+        is_affordable = self._trials.has_run(self.simulation, self._earlier) or self._trials.runs_left >= MIN_RUNS
+        return self._simulate(self._earlier) if is_affordable else None
 
     @property
-    def _is_rolling_out(self) -> bool:
-        rollouts = self._before.stuck_rollouts if self._running_count and self._before else []
-        return any(rollout.workload == self.blocked.workload for rollout in rollouts)
+    def _has_stuck_rollout(self) -> bool:
+        """Whether the workload has running pods, and a rollout that cannot finish without a fix."""
+        if not self._running_count or not self._result_without_fix:
+            return False
+        return any(rollout.workload == self.blocked.workload for rollout in self._result_without_fix.stuck_rollouts)
 
-    def _strategy_step(self) -> CandidateStep | None:
+    def _no_surge_step(self) -> CandidateStep | None:
+        """Return the step that lets a Deployment stop an old pod first, which frees capacity for the new pod.
+
+        Return None for other kinds, and for a Deployment whose maxUnavailable already allows that.
+        """
         replicas = self._replica_count or 1
-        if not isinstance(self._workload, Deployment) or resolve_fenceposts(self._workload, replicas)[1]:
+        if not isinstance(self._workload, Deployment):
+            return None
+        _, max_unavailable = resolve_fenceposts(self._workload, replicas)
+        if max_unavailable:
             return None
         note = f"During rollouts, 1 of {replicas} replicas is down."
         return CandidateStep(
@@ -234,47 +273,68 @@ class Confirmation:
             loss=StepLoss.OUTAGE if replicas == 1 else None,
         )
 
-    def _with_enough_nodes(self, fix: CandidateFix, with_one: CandidateFix) -> CandidateFix:
-        """Return the fix with the fewest nodes that schedule as many replicas as any number of them does."""
-        with_count = fix.steps[0].with_node_count
-        assert with_count is not None
+    def _with_enough_nodes(self, fix: CandidateFix, with_one_node: CandidateFix) -> CandidateFix:
+        """Raise a fix that adds one node to the smallest node count beyond which more nodes do not help.
+
+        `with_one_node` is the same fix after its trial, which has left replicas unscheduled.
+        """
+        step_for_count = fix.steps[0].with_node_count
+        assert step_for_count is not None
 
         @cache
-        def tried(count: int) -> CandidateFix:
-            return (count > 1 and self._tried(self._with_risks(replace(fix, steps=(with_count(count),))))) or with_one
+        def fix_with(node_count: int) -> CandidateFix:
+            if node_count <= 1:
+                return with_one_node
+            larger_fix = self._with_risks(replace(fix, steps=(step_for_count(node_count),)))
+            return self._run_trial(larger_fix) or with_one_node
 
-        def left(count: int) -> int:
-            return tried(count).verification.unscheduled_replicas or 0
+        def unscheduled_with(node_count: int) -> int:
+            return fix_with(node_count).verification.unscheduled_replicas or 0
 
-        # Further nodes take no more replicas each than were scheduled with the first, so fewer cannot do.
-        scheduled = (self._replica_count or 0) - left(1)
-        if (
-            scheduled > 0
-            and not self._trials.question.rival_count
-            and not left(fewest := 1 + ceil(left(1) / scheduled))
-        ):
-            return tried(fewest)
-        most = 1
-        rivals = min(self._trials.question.rival_count, _MAX_NODES_FOR_RIVALS)
-        while left(most) and most <= left(1) + rivals and (most < 4 + rivals or left(most) != left(most // 4)):
-            most *= 2
-        return tried(bisect_left(range(most), True, 1, key=lambda count: left(count) == left(most)))
+        # The pending pods of other workloads (rivals) may fill the first new nodes.
+        nodes_for_rivals = min(self._trials.question.rival_count, _MAX_NODES_FOR_RIVALS)
+        scheduled_count = (self._replica_count or 0) - unscheduled_with(1)
+        if scheduled_count > 0 and not nodes_for_rivals:
+            # No further node takes more replicas than were scheduled with the first one.
+            lower_bound = 1 + ceil(unscheduled_with(1) / scheduled_count)
+            if not unscheduled_with(lower_bound):
+                return fix_with(lower_bound)
 
-    def _tried(self, fix: CandidateFix) -> CandidateFix | None:
-        """Ask the question with a fix. Without a result or any pod of the workload, the one-pod test stands."""
+        # Double the count until all replicas fit, or each pod could have a node of its own.
+        upper_bound = 1
+        while unscheduled_with(upper_bound) and upper_bound <= unscheduled_with(1) + nodes_for_rivals:
+            if upper_bound >= 4 + nodes_for_rivals and unscheduled_with(upper_bound) == unscheduled_with(
+                upper_bound // 4
+            ):
+                break  # The last two doublings have gained nothing.
+            upper_bound *= 2
+
+        def is_enough(node_count: int) -> bool:
+            return unscheduled_with(node_count) == unscheduled_with(upper_bound)
+
+        return fix_with(bisect_left(range(upper_bound), True, lo=1, key=is_enough))
+
+    def _run_trial(self, fix: CandidateFix) -> CandidateFix | None:
+        """Simulate the whole workload with a fix, and return the fix with the outcome in its `verification`.
+
+        If the simulation gives no result, or has no pod of the workload to schedule, `_without_trial` decides.
+        """
         step = self.step(fix)
-        failures = self._trials.attempt([self.simulation], (*self._earlier, step)) if step else None
-        result = failures.results[0] if failures else None
+        result = self._simulate((*self._earlier, step)) if step else None
+        if step is None or result is None:
+            return self._without_trial(fix)
         key = self.blocked.workload
-        if result is not None and step is not None:
-            first = judged(fix.steps[0], step.changes, {key: self.blocked.pod}, self._definitions.cluster, result)
-            fix = replace(fix, steps=(first, *fix.steps[1:]))
-        if result is None or not (own_pods := [pod for pod in result.tasks if pod.workload == key]):
-            return self._unconfirmed(fix, evicts=any(step.kind in _EVICTING_KINDS for step in fix.steps))
+        with_harms = judged(fix.steps[0], step.changes, {key: self.blocked.pod}, self._definitions.cluster, result)
+        fix = replace(fix, steps=(with_harms, *fix.steps[1:]))
+        own_pods = [pod for pod in result.tasks if pod.workload == key]
+        if not own_pods:
+            return self._without_trial(fix)
+
+        # A pod that the fix promises to move must be scheduled again too.
         one_pod_result = fix.verification
         moved = {pod.pod for pod in one_pod_result.evicted_pods if pod.target_node}
         unplaced = [pod for pod in result.tasks if not pod.placed and (pod.workload == key or pod.name in moved)]
-        verification = _with_own_pods(one_pod_result, own_pods, result)
+        verification = _with_placements_and_victims(one_pod_result, own_pods, result)
         old_count, is_restarted = _rollout_outcome(result, key)
         verification = replace(
             verification,
@@ -286,6 +346,10 @@ class Confirmation:
         return replace(fix, verification=verification, trial_risk=risk)
 
 
+def _evicts_pods(fix: CandidateFix) -> bool:
+    return any(step.kind in _EVICTING_KINDS for step in fix.steps)
+
+
 def _rollout_outcome(result: SimulationResult, key: WorkloadKey) -> tuple[int, bool]:
     """Return how many old pods a workload's stuck rollout keeps, and whether a rollout replaces any."""
     rollouts = [rollout for rollout in result.rollouts if rollout.workload == key]
@@ -293,21 +357,27 @@ def _rollout_outcome(result: SimulationResult, key: WorkloadKey) -> tuple[int, b
     return old_count, any(not rollout.kept_reason for rollout in rollouts)
 
 
-def _with_own_pods(one_pod_result: Verification, pods: Sequence[TrackedPod], result: SimulationResult) -> Verification:
-    """Add where some pods run and what they preempt. A preemption that the fix is not for counts as a failure."""
+def _with_placements_and_victims(
+    one_pod_result: Verification, pods: Sequence[TrackedPod], result: SimulationResult
+) -> Verification:
+    """Extend the result of a one-pod test with where the workload's `pods` run in a trial, and what they preempt.
+
+    Each unwanted preemption counts as one unscheduled replica, so that the fix does not pass. If the one-pod test
+    needed no preemption, every preemption is unwanted. Otherwise only a further victim whose PDB is violated is.
+    """
     names = {pod.name for pod in pods}
     victims = [eviction for eviction in result.evictions if eviction.preemptor in names]
     nodes = one_pod_result.nodes or tuple(dict.fromkeys(pod.node for pod in pods if pod.node))
     placed = replace(one_pod_result, node=one_pod_result.node or next(iter(nodes), ""), nodes=nodes)
     if not one_pod_result.victims:
         return replace(placed, unscheduled_replicas=len(victims), stranded_victims=0, rescheduled_victims=0)
-    replacements = [eviction.successor.placed for eviction in victims if eviction.successor]
+    are_rescheduled = [eviction.successor.placed for eviction in victims if eviction.successor]
     return replace(
         placed,
         victims=tuple(eviction.victim for eviction in victims) or one_pod_result.victims,
         unscheduled_replicas=sum(
             eviction.violates_pdb and eviction.victim not in one_pod_result.victims for eviction in victims
         ),
-        stranded_victims=replacements.count(False),
-        rescheduled_victims=replacements.count(True),
+        stranded_victims=are_rescheduled.count(False),
+        rescheduled_victims=are_rescheduled.count(True),
     )

@@ -1,4 +1,9 @@
-"""Judge what a step costs, by comparing the trial that has it with the state before."""
+"""Find the harmful side effects of a step, by comparing the cluster before the step with a simulation of the step.
+
+A step can get pods scheduled and still be bad advice. For example, a toleration may send a pod to arm64 nodes that its
+image does not support, and a new PVC may start a database without its data. Such a step gets a warning, and ranks
+after harmless fixes. Harms are read from the simulation (the trial), whatever kind of step caused them.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +57,7 @@ _RULES: Final[Mapping[str, tuple[Harm, Callable[[Any], object]]]] = {
     "ClusterQueue": (Harm.BUDGET, attrgetter("spec.resource_groups")),
     "PodDisruptionBudget": (Harm.BUDGET, attrgetter("spec")),
 }
-"""The part of each kind that holds pods back."""
+"""For each kind that restricts pods: the harm of loosening it, and a function that reads the restricting fields."""
 _Step = TypeVar("_Step", bound=StepDescription)
 _Harms = Iterator[tuple[Harm, str]]
 """Each harm with a clause that states it. The clause is empty if the step's own words do."""
@@ -65,62 +70,90 @@ def judged(
     before: Store,
     trial: SimulationResult,
 ) -> _Step:
-    """Return a step with its harms. `pods` has one pod of each blocked workload, as it is without the `changes`."""
-    helped = dict(islice((item for item in pods.items() if item[0] in (step.workloads or pods)), _MAX_WORKLOADS))
+    """Return a copy of a step with the harms that its trial shows, and with warnings about them in its consequence.
+
+    Args:
+        step: The step to evaluate.
+        changes: What the step does.
+        pods: One pod of each blocked workload, without the changes.
+        before: The cluster without the changes.
+        trial: The simulation with the changes.
+    """
+    helped_keys = (key for key in pods if not step.workloads or key in step.workloads)
+    helped = {key: pods[key] for key in islice(helped_keys, _MAX_WORKLOADS)}
     additions = [change for change in changes if isinstance(change, AddNode)]
-    if (doubt := next(_doubts_about_nodes(additions, helped.values(), trial.api_state.loaded), None)) is not None:
+    doubt = next(_doubts_about_nodes(additions, helped.values(), trial.api_state.loaded), None)
+    if doubt is not None:
         step = replace(step, is_assumed=True, consequence=join_sentences(step.effect, doubt))
-    if len(additions) == len(changes):  # nodes that a pod may use anyway do no harm
-        return step
+    if len(additions) == len(changes):
+        return step  # More nodes of a kind that the pod may already use do no harm.
+
     targets = [key for change in changes if (key := _target(change))]
-    harms = [*_weakened_rules(targets, before, trial.api_state), *_lost_replicas(targets, pods, before, trial)]
-    harms += _stranded_victims(step, helped, trial)
-    # What a workload had before a change is no harm to it.
-    for key, pod in () if any(field.source for field in step.evidence) else helped.items():
-        new_pods = [task for task in trial.tasks if task.workload == key]
-        harms += _placement_harms(pod, key, new_pods, trial)
-        harms += _data_harms(pod, new_pods, changes, trial)
+    harms = [
+        *_weakened_rules(targets, before, trial.api_state),
+        *_lost_replicas(targets, pods, before, trial),
+        *_stranded_victims(step, helped, trial),
+    ]
+    # Returning a workload to the nodes or volumes that it had before is no harm.
+    restores_earlier_value = any(field.source for field in step.evidence)
+    if not restores_earlier_value:
+        for key, pod in helped.items():
+            new_pods = [task for task in trial.tasks if task.workload == key]
+            harms += _placement_harms(pod, key, new_pods, trial)
+            harms += _data_harms(pod, new_pods, changes, trial)
     if not harms:
         return step
+
     consequence = join_sentences(*(clause for _, clause in harms), step.effect)
-    if any(harm is Harm.DATA and clause for harm, clause in harms):  # it names the data that is left behind
+    abandons_known_volume = any(harm is Harm.DATA and clause for harm, clause in harms)
+    if abandons_known_volume:
         step = replace(step, risk=Risk.DISRUPTIVE, loss=step.loss if step.kind is FixKind.DATA_LOSS else StepLoss.DATA)
     return replace(step, harms=frozenset(harm for harm, _ in harms), consequence=consequence)
 
 
 def gives_way(steps: Iterable[StepDescription]) -> bool:
-    """Return whether a harmless fix comes before some steps.
+    """Return whether some steps must rank after harmless fixes, because one of them is harmful or a last resort.
 
-    Correcting a slip is right whatever it reopens, and a quota or PDB is there to be sized for its workloads.
+    Two things do not count. Reverting a mistake is right whatever its side effects. Changing a quota or a PDB
+    (`Harm.BUDGET`) is normal, because those are meant to be sized for their workloads.
     """
     return any(step.is_last_resort or step.harms - {Harm.BUDGET} for step in steps if step.kind is not FixKind.REVERT)
 
 
 def _target(change: Change) -> WorkloadKey | None:
+    """Return the key of the object that a change edits, or None if the change has no single target."""
     target = change_target(change)
     return WorkloadKey(target.kind, target.namespace, target.name) if target else None
 
 
 def _doubts_about_nodes(additions: Iterable[AddNode], pods: Iterable[Pod], cluster: Store) -> Iterator[str]:
-    """Say why a pool may not create copies of its node today. Its newest node shows what it does create."""
-    for source in _nodes(cluster, (addition.like for addition in additions)):
-        if (name := source.metadata.labels.get(NODE_POOL)) and cluster.find(NodePool, name) is None:
-            yield ""  # the step itself says to recreate the NodePool
-        if (pool := node_pool(source)) is None:
+    """Yield warnings that real new nodes may lack what the simulated copies of an existing node have.
+
+    For example, the pods may need a label that someone put on the copied node by hand. A pool's newest node shows best
+    what the pool creates today. An empty string is a doubt that needs no further words.
+    """
+    for copied_node in _find_nodes(cluster, (addition.like for addition in additions)):
+        karpenter_pool = copied_node.metadata.labels.get(NODE_POOL)
+        if karpenter_pool and cluster.find(NodePool, karpenter_pool) is None:
+            yield ""  # The step itself says to recreate the NodePool.
+        if (pool := node_pool(copied_node)) is None:
             continue
         siblings = [node for node in cluster.nodes if node_pool(node) == pool]
-        newest = max([source, *siblings], key=lambda node: node.metadata.creation_timestamp or "")
-        for pod in (pod for pod in pods if matches_node(pod.spec, source)):
+        newest = max([copied_node, *siblings], key=lambda node: node.metadata.creation_timestamp or "")
+        for pod in pods:
+            if not matches_node(pod.spec, copied_node):
+                continue
             for mismatch in compare_labels(pod.spec, newest):
                 if mismatch.key not in newest.metadata.labels and not is_managed_label(mismatch.key):
                     yield f"new nodes need label {mismatch.key}, which the pool's newest node lacks"
-            if not name and (pod.spec.node_selector or pod.spec.affinity):
-                for key in sorted(required_labels(pod.spec, source, uneven_labels(siblings))):
-                    label = f"{key}={source.metadata.labels.get(key, '')}"
+            if not karpenter_pool and (pod.spec.node_selector or pod.spec.affinity):
+                for key in sorted(required_labels(pod.spec, copied_node, uneven_labels(siblings))):
+                    label = f"{key}={copied_node.metadata.labels.get(key, '')}"
                     yield f"new nodes need label {label}, which only some nodes of the pool have"
 
 
 def _stranded_victims(step: StepDescription, helped: Container[WorkloadKey], trial: SimulationResult) -> _Harms:
+    """Yield a harm if the `helped` workloads preempt a pod that gets no scheduled replacement."""
     preemptors = {task.name for task in trial.tasks if task.workload in helped} if trial.evictions else set()
     victims = (victim for victim in trial.evictions if victim.preemptor in preemptors)
     if any(not (victim.successor and victim.successor.placed) for victim in victims):
@@ -130,95 +163,129 @@ def _stranded_victims(step: StepDescription, helped: Container[WorkloadKey], tri
 def _lost_replicas(
     targets: Iterable[WorkloadKey], blocked: Container[WorkloadKey], before: Store, trial: SimulationResult
 ) -> _Harms:
-    state = trial.api_state
-    for key in (key for key in targets if key not in blocked):
-        old = before.ownership.workload(key)
-        new = state.ownership.workload(key)
-        if old and (lost := (replica_count(old) or 0) - ((new and replica_count(new)) or 0)) > 0:
-            yield Harm.REPLICAS, f"{key.in_words} gets {lost} fewer {'replicas' if lost > 1 else 'replica'}"
+    """Yield a harm for each workload that was not `blocked`, but loses pods because a step changes the `targets`.
+
+    The step may scale the workload down, delete it, or remove a running pod whose replacement is not scheduled.
+    """
+    for key in targets:
+        if key in blocked:
+            continue
+        if old := before.ownership.workload(key):
+            new = trial.api_state.ownership.workload(key)
+            new_count = replica_count(new) if new else 0
+            lost_count = (replica_count(old) or 0) - (new_count or 0)
+            if lost_count > 0:
+                noun = "replicas" if lost_count > 1 else "replica"
+                yield Harm.REPLICAS, f"{key.in_words} gets {lost_count} fewer {noun}"
         pod = before.find(Pod, key.name, key.namespace) if key.kind == "Pod" else None
-        if pod and pod.spec.node_name and not pod.is_terminating and (owner := before.workload_of(pod)) not in blocked:
-            replacements = (task for task in trial.tasks if task.workload == owner)
-            if not any(task.placed for task in replacements):
+        if pod and pod.spec.node_name and not pod.is_terminating:
+            owner = before.workload_of(pod)
+            if owner not in blocked and not any(task.placed for task in trial.tasks if task.workload == owner):
                 yield Harm.REPLICAS, ""
 
 
 def _data_harms(
     pod: Pod, new_pods: Sequence[TrackedPod], changes: Sequence[Change], trial: SimulationResult
 ) -> _Harms:
+    """Yield a harm for each PV of the blocked `pod` that its `new_pods` no longer use, and one for any new storage."""
     state = trial.api_state
-    added = {_target(change) for change in changes if isinstance(change, AddObject)}
-    claims = [claim for task in new_pods for claim in _claims(task.pod, state)]
-    volumes = {claim.spec.volume_name for claim in claims}
-    # Each replica of a StatefulSet has its own PVCs, and one that is still pending has lost none.
+    added_objects = [_target(change) for change in changes if isinstance(change, AddObject)]
+    added_kinds = {key.kind for key in added_objects if key}
+    targets = set(map(_target, changes))
+    new_claims = [claim for task in new_pods for claim in _existing_pvcs(task.pod, state)]
+    volumes_in_use = {claim.spec.volume_name for claim in new_claims}
+    # Each replica of a StatefulSet has its own PVCs, and a replica that is still pending has lost none.
     is_replaced = any(
         task.node and (task.workload.kind != "StatefulSet" or task.name == pod.full_name) for task in new_pods
     )
-    targets = set(map(_target, changes))
-    adds_volume = any(key and key.kind == "PersistentVolume" for key in added)
-    for use in claim_uses(pod) if is_replaced else ():
-        old = state.loaded.find(PersistentVolumeClaim, use.key.name, pod.namespace)
-        own = [old.spec.volume_name] if old and old.spec.volume_name and old.status.phase == "Bound" else []
-        # An unbound PVC passes over the PV that was kept for it in any case, unless the step chooses its volume.
-        if not own and (adds_volume or WorkloadKey("PersistentVolumeClaim", *use.key) in targets):
-            users = ((volume.name, volume.spec.claim_ref) for volume in state.loaded.all(PersistentVolume))
-            own = [name for name, user in users if user and (user.namespace, user.name) == use.key]
-        if own and not use.ephemeral and volumes.isdisjoint(own):
-            yield Harm.DATA, f"it no longer has the data in PV {own[0]}"
-    if claims and any(key and key.kind in ("PersistentVolume", "PersistentVolumeClaim") for key in added):
+    if is_replaced:
+        for use in claim_uses(pod):
+            old_claim = state.loaded.find(PersistentVolumeClaim, use.key.name, pod.namespace)
+            if old_claim and old_claim.spec.volume_name and old_claim.status.phase == "Bound":
+                old_volumes = [old_claim.spec.volume_name]
+            elif "PersistentVolume" in added_kinds or WorkloadKey("PersistentVolumeClaim", *use.key) in targets:
+                old_volumes = _volumes_reserved_for(use.key, state.loaded)
+            else:
+                continue  # The step does not choose this unbound PVC's volume, and so is not to blame for a loss.
+            if old_volumes and not use.ephemeral and volumes_in_use.isdisjoint(old_volumes):
+                yield Harm.DATA, f"it no longer has the data in PV {old_volumes[0]}"
+    if new_claims and added_kinds & {"PersistentVolume", "PersistentVolumeClaim"}:
         yield Harm.DATA, ""
 
 
-def _claims(pod: Pod, store: Store) -> Iterator[PersistentVolumeClaim]:
+def _volumes_reserved_for(claim_key: tuple[str, str], store: Store) -> list[str]:
+    """Return the names of the PVs whose claimRef has a PVC's namespace and name."""
+    names = []
+    for volume in store.all(PersistentVolume):
+        claim_ref = volume.spec.claim_ref
+        if claim_ref and (claim_ref.namespace, claim_ref.name) == claim_key:
+            names.append(volume.name)
+    return names
+
+
+def _existing_pvcs(pod: Pod, store: Store) -> Iterator[PersistentVolumeClaim]:
     return filter(None, (store.find(PersistentVolumeClaim, use.key.name, pod.namespace) for use in claim_uses(pod)))
 
 
 def _placement_harms(pod: Pod, key: WorkloadKey, new_pods: Sequence[TrackedPod], trial: SimulationResult) -> _Harms:
-    """Compare the nodes that a step opens to a pod with those that its workload ran on."""
-    state = trial.api_state
-    hosts = [*(new.spec.node_name for new in state.descendant_pods(key)), *(task.node or "" for task in new_pods)]
-    as_loaded = (state.loaded.find(Node, node.name) or node for node in _nodes(state, hosts))
-    if not (opened := [node for node in as_loaded if not _is_open(node, pod)]):
+    """Yield harms if a step sends workload `key` to another CPU architecture, or to nodes reserved by a taint.
+
+    `pod` is the blocked pod without the step. Only the nodes that this pod was not allowed on are examined.
+    """
+    after = trial.api_state
+    before = after.loaded
+    host_names = [new.spec.node_name for new in after.descendant_pods(key)]
+    host_names += [task.node or "" for task in new_pods]
+    hosts_before_step = (before.find(Node, node.name) or node for node in _find_nodes(after, host_names))
+    newly_allowed = [node for node in hosts_before_step if not _allows_pod(node, pod)]
+    if not newly_allowed:
         return
-    former = _nodes(state.loaded, (old.spec.node_name for old in state.loaded.descendant_pods(key)))
-    # Without a running pod, the nodes that it may use stand for what its images support.
-    usual = former or [node for node in state.loaded.nodes if _is_open(node, pod)]
-    architectures = {node.metadata.labels.get(ARCH) for node in usual}
-    for node in opened:
+
+    former_hosts = _find_nodes(before, (old.spec.node_name for old in before.descendant_pods(key)))
+    # If no pod was running, the nodes that the pod was allowed on show what its images support.
+    usual_nodes = former_hosts or [node for node in before.nodes if _allows_pod(node, pod)]
+    known_architectures = {node.metadata.labels.get(ARCH) for node in usual_nodes}
+    for node in newly_allowed:
         architecture = node.metadata.labels.get(ARCH)
-        is_guarded = any(taint.key == ARCH for taint in _closing_taints(node, pod))
-        if architecture and architecture not in architectures and (usual or is_guarded):
+        has_architecture_taint = any(taint.key == ARCH for taint in _untolerated_taints(node, pod))
+        if architecture and architecture not in known_architectures and (usual_nodes or has_architecture_taint):
             yield Harm.ARCHITECTURE, f"its images must support {architecture}"
-    known_taints = {ARCH, *(taint.key for node in former for taint in node.spec.taints)}
-    for node in _nodes(state, (node.name for node in opened)) if former else ():
-        if any(taint.key not in known_taints for taint in _closing_taints(node, pod)):
+
+    if not former_hosts:
+        return  # A workload that is not running yet may well be meant for the tainted nodes.
+    known_taints = {ARCH, *(taint.key for node in former_hosts for taint in node.spec.taints)}
+    for node in _find_nodes(after, (node.name for node in newly_allowed)):
+        if any(taint.key not in known_taints for taint in _untolerated_taints(node, pod)):
             yield Harm.RESERVED_NODES, RESERVED_NODES
 
 
 def _weakened_rules(targets: Iterable[WorkloadKey], before: Store, after: Store) -> _Harms:
+    """Yield a harm for each policy, quota or PDB among the `targets` whose restriction a step changes or deletes."""
     for key in targets:
         if key.kind in _RULES and (kind := find_kind(key.kind)):
             harm, rule_of = _RULES[key.kind]
             old = before.find(kind.type, key.name, key.namespace)
             new = after.find(kind.type, key.name, key.namespace)
-            # A rule that has changed, and lets through what it held back, is weaker.
+            # The step exists to let blocked pods through, so any change to the rule counts as a weakening.
             if old and (new is None or rule_of(old) != rule_of(new)):
                 yield harm, weakening_clause(key) if harm is Harm.POLICY else ""
 
 
 def weakening_clause(rule: WorkloadKey) -> str:
-    """State the price of a weaker rule, which the instruction has already named."""
+    """Return the warning for a step that loosens a rule. The step's instruction already has the object's name."""
     return f"that weakens the {rule.kind} for all pods, so ask its owner"
 
 
-def _nodes(store: Store, names: Iterable[str]) -> list[Node]:
+def _find_nodes(store: Store, names: Iterable[str]) -> list[Node]:
     return [node for name in dict.fromkeys(names) if name and (node := store.find(Node, name))]
 
 
-def _closing_taints(node: Node, pod: Pod) -> list[Taint]:
+def _untolerated_taints(node: Node, pod: Pod) -> list[Taint]:
+    """Return the taints that keep a pod off a node, without temporary ones such as that of a cordon."""
     taints = (taint for taint in lasting_taints(node) if taint.is_hard)
     return [taint for taint in taints if not is_tolerated(pod.spec.tolerations, taint, allow_comparison=True)]
 
 
-def _is_open(node: Node, pod: Pod) -> bool:
-    return matches_node(pod.spec, node) and not _closing_taints(node, pod)
+def _allows_pod(node: Node, pod: Pod) -> bool:
+    """Return whether a node's labels and lasting taints allow a pod, regardless of free capacity."""
+    return matches_node(pod.spec, node) and not _untolerated_taints(node, pod)

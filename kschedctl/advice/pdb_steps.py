@@ -1,9 +1,13 @@
-"""The steps for PDBs that block a drain."""
+"""Test the candidate fixes for PodDisruptionBudgets that block a drain.
+
+For example, a PDB with `minAvailable: 2` over two replicas allows no eviction. Its candidates, which come from
+`causes/stages/pdb_fixes.py`, are a third replica and `maxUnavailable: 1`. A trial repeats the drain with a candidate,
+which passes if all the PDB's pods on the drained nodes then move to other nodes.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import chain
 
 from msgspec.structs import replace
 
@@ -20,79 +24,127 @@ from kschedctl.simulation.disruption_budgets import PdbState
 from kschedctl.whatif.disruption.drain import DrainSimulation
 
 
+class _PdbSearch:
+    """The progress through the candidates for one PDB.
+
+    The candidates come in groups of alternatives. Each group contributes one entry to `fixes`.
+    """
+
+    def __init__(self, pdb_state: PdbState, groups: list[list[ChangeStep]]) -> None:
+        self.pdb_state = pdb_state
+        self.fixes: list[Fix] = []
+        self.remaining_groups = [group for group in groups if group]
+        self._index_in_group = 0
+
+    @property
+    def candidate(self) -> ChangeStep:
+        """The step to try next."""
+        return self.remaining_groups[0][self._index_in_group]
+
+    def finish_group(self, fix: Fix) -> None:
+        """Record the fix for the current group, and skip the group's other alternatives."""
+        self.fixes.append(fix)
+        del self.remaining_groups[0]
+        self._index_in_group = 0
+
+    def reject_candidate(self) -> None:
+        """Move on to the next alternative. If all have failed, keep one as an unverified fix, preferably a scale-up.
+
+        That step may still work together with another one, such as a new node.
+        """
+        group = self.remaining_groups[0]
+        self._index_in_group += 1
+        if self._index_in_group == len(group):
+            fallback = next((step for step in group if step.scaled), group[0])
+            self.finish_group(Fix((fallback,)))
+
+
 def pdb_fixes(trials: Trials, failures: Failures) -> list[Fix]:
     """Return fixes for each PDB that blocks a drain: at most one for ready pods, and one for unready pods.
 
-    Each trial has the next candidate of every PDB, so that their number does not matter. If none works, a further
-    replica or a relaxed PDB may only need something else too, such as a node.
+    Each trial tests the next candidate of every PDB at once, so more PDBs do not need more trials.
     """
-    lists_by_pdb = _candidates_by_pdb(failures)
-    for name, (_, lists) in lists_by_pdb.items():
-        for candidates in lists:
-            admitted = (step for step in candidates if not trials.refuses((step,)))
-            candidates[:] = [replace(step, subject=f"PodDisruptionBudget {name}") for step in admitted]
-    queues = {name: [list(steps) for steps in lists if steps] for name, (_, lists) in lists_by_pdb.items()}
-    fixes: dict[str, list[Fix]] = {name: [] for name in queues}
-    while current := {name: queue[0][0] for name, queue in queues.items() if queue}:
-        steps = (*failures.steps, *current.values())
+    searches = []
+    for name, (pdb_state, groups) in _candidates_by_pdb(failures).items():
+        admitted_groups = []
+        for group in groups:
+            admitted = [step for step in group if not trials.refuses((step,))]
+            admitted_groups.append([replace(step, subject=f"PodDisruptionBudget {name}") for step in admitted])
+        searches.append(_PdbSearch(pdb_state, admitted_groups))
+
+    while unfinished := [search for search in searches if search.remaining_groups]:
+        steps = (*failures.steps, *(search.candidate for search in unfinished))
         if not (trials.runs_left or all(trials.has_run(simulation, steps) for simulation in failures.simulations)):
             break
         trial = trials.attempt(failures.simulations, steps)
-        for name, step in current.items():
-            pdb_state, lists = lists_by_pdb[name]
-            queue = queues[name]
-            if nodes := _replacement_nodes(trial, failures, pdb_state, step) if trial else []:
+        for search in unfinished:
+            step = search.candidate
+            nodes = _replacement_nodes(trial, failures, search.pdb_state, step) if trial else []
+            if nodes:
                 fix = Fix((step,), step.kind.cost, placed_on(nodes, 0), reach=FixReach.CAUSE, scope="workload")
-                target = PatchTarget(Reference("PodDisruptionBudget", *object_key(pdb_state.source)))
-                fixes[name].append(replace(fix, definitions=failures.definitions, target=target))
-            elif len(queue[0]) > 1:
-                del queue[0][0]
-                continue
+                target = PatchTarget(Reference("PodDisruptionBudget", *object_key(search.pdb_state.source)))
+                search.finish_group(replace(fix, definitions=failures.definitions, target=target))
             else:
-                candidates = next(tried for tried in lists if tried and tried[-1] is step)
-                fixes[name].append(Fix((next((tried for tried in candidates if tried.scaled), candidates[0]),)))
-            del queue[0]
-    return list(chain(*fixes.values()))
+                search.reject_candidate()
+    return [fix for search in searches for fix in search.fixes]
 
 
 def _candidates_by_pdb(failures: Failures) -> dict[str, tuple[PdbState, list[list[ChangeStep]]]]:
-    lists_by_pdb = {}
+    """Map the name of each PDB that alone blocks an eviction to its state and its groups of candidates."""
+    candidates = {}
     for _, result in failures.failing:
+        if not isinstance(result, DrainSimulation):
+            continue
         api_state = result.api_state
-        unschedulable = {pod.workload for pod in result.unscheduled}  # their PDBs are not the cause
-        for pod in result.pdb_blocked_pods if isinstance(result, DrainSimulation) else ():
-            pdb_state = pod.blocking_pdbs[0] if len(pod.blocking_pdbs) == 1 else None
-            if pdb_state and pod.workload not in unschedulable and pdb_state.name not in lists_by_pdb:
+        # If a workload's replacement pods are unschedulable, its PDB is right to block and is not the cause.
+        unschedulable = {pod.workload for pod in result.unscheduled}
+        for pod in result.pdb_blocked_pods:
+            if len(pod.blocking_pdbs) != 1 or pod.workload in unschedulable:
+                continue
+            pdb_state = pod.blocking_pdbs[0]
+            if pdb_state.name not in candidates:
                 workload = api_state.ownership.workload(api_state.ownership.scale_owner(pod.pod))
-                lists_by_pdb[pdb_state.name] = pdb_state, pdb_candidates(api_state, pdb_state, workload)
-    return lists_by_pdb
+                candidates[pdb_state.name] = pdb_state, pdb_candidates(api_state, pdb_state, workload)
+    return candidates
 
 
 def _replacement_nodes(trial: Failures, before: Failures, pdb_state: PdbState, step: ChangeStep) -> list[str]:
-    """Return the nodes of the PDB's replacement pods, or nothing if any stays blocked, unscheduled or preempts."""
-    nodes: list[str | None] = []
-    for result, earlier in zip(trial.results, before.results, strict=True):
-        if isinstance(result, DrainSimulation):
-            tasks = [pod.task for pod in result.pods if pod.is_evictable and pdb_state.selects(pod.pod)]
-            nodes += [task.node if task and task.node not in result.nodes else None for task in tasks]
-            workloads = {step.scaled, *(task.workload for task in tasks if task)}
-            own_pods = [pod for pod in result.tasks if pod.workload in workloads and not pod.was_pending]
-            preempts = len(result.evictions) > len(earlier.evictions) and any(pod.victims for pod in own_pods)
-            nodes += [None] if preempts or not all(pod.placed for pod in own_pods) else []
-    return sorted(set(filter(None, nodes))) if all(nodes) else []
+    """Return the nodes to which a PDB's pods move in the trial of `step`, or an empty list if the step fails.
+
+    The step fails if a pod is not replaced outside the drained nodes, or if a new pod of the affected workloads
+    stays pending or adds to the preemptions that happened `before` the step.
+    """
+    nodes = set()
+    for result, result_before in zip(trial.results, before.results, strict=True):
+        if not isinstance(result, DrainSimulation):
+            continue
+        workloads = {step.scaled}
+        replacements = [pod.task for pod in result.pods if pod.is_evictable and pdb_state.selects(pod.pod)]
+        for replacement in replacements:
+            if not replacement or not replacement.node or replacement.node in result.nodes:
+                return []
+            nodes.add(replacement.node)
+            workloads.add(replacement.workload)
+        new_pods = [pod for pod in result.tasks if pod.workload in workloads and not pod.was_pending]
+        preempts = len(result.evictions) > len(result_before.evictions) and any(pod.victims for pod in new_pods)
+        if preempts or not all(pod.placed for pod in new_pods):
+            return []
+    return sorted(nodes)
 
 
 def pdb_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Unblock the PDBs that allow no eviction although their pods would fit elsewhere."""
-    steps = group_pairs((step.subject, step) for fix in pdb_fixes(trials, failures) for step in fix.steps)
-    if steps:
-        yield tuple(step[0] for step in steps.values())
-    if len(steps) == 1:
-        yield from ((step,) for listed_step in steps.values() for step in listed_step[1:2])
+    """Propose the best step of every blocking PDB together. If only one PDB blocks, also propose its second best."""
+    steps_by_pdb = group_pairs((step.subject, step) for fix in pdb_fixes(trials, failures) for step in fix.steps)
+    if steps_by_pdb:
+        yield tuple(alternatives[0] for alternatives in steps_by_pdb.values())
+    if len(steps_by_pdb) == 1:
+        (alternatives,) = steps_by_pdb.values()
+        if len(alternatives) > 1:
+            yield (alternatives[1],)
 
 
 def overlap_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
-    """Leave each pod with one PDB."""
+    """Propose to narrow or delete a PDB if several select one pod, because the Eviction API rejects such a pod."""
     overlaps = {
         tuple(pdb.name for pdb in pod.blocking_pdbs): (pod.blocking_pdbs, result.api_state)
         for result in failures.results

@@ -1,4 +1,7 @@
-"""The steps for workloads whose pods all run, but not where a scenario's `onNodes` or `spread` expects them."""
+"""Propose steps for workloads whose pods all run, but not where a scenario's `onNodes` or `spread` expects them.
+
+For example, if a scenario expects shop/web on the nodes `pool=web`, the proposal is that nodeSelector.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,7 @@ from kschedctl.workloads import Workload, replica_count, workload_key
 
 
 def placement_steps(failed: Iterable[ExpectationResult], expectations: Expectations, store: Store) -> list[Steps]:
-    """Return the candidates for each failed expectation. One of another kind has none."""
+    """Return untested alternative steps for each failed expectation. Only `onNodes` and `spread` get any."""
     return [tuple(_candidates(outcome, expectations, store)) for outcome in failed]
 
 
@@ -33,6 +36,7 @@ def _candidates(outcome: ExpectationResult, expectations: Expectations, store: S
 
 
 def _selector_steps(workload: Deployment | StatefulSet | DaemonSet, expected_nodes: str) -> Iterator[ChangeStep]:
+    """Yield the step that adds a nodeSelector, if `expected_nodes` is one label that the pods do not yet select."""
     if (label := single_label(expected_nodes)) is None:
         return
     key, value = label
@@ -43,6 +47,7 @@ def _selector_steps(workload: Deployment | StatefulSet | DaemonSet, expected_nod
 
 
 def _spread_steps(workload: Deployment | StatefulSet, expectation: SpreadExpectation) -> Iterator[ChangeStep]:
+    """Yield a scale-up if there are fewer replicas than expected domains, and otherwise stricter spreading rules."""
     needed = expectation.min_domains or 0
     if (replica_count(workload) or 0) < needed:
         yield _patch_step(FixKind.SCALE_UP, f"Set replicas to {needed}", workload, add_op(needed, "spec", "replicas"))

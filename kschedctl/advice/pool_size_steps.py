@@ -1,4 +1,8 @@
-"""Propose a larger count for a pool that the question replaces. Nodes of its old type would be no fix."""
+"""Propose a larger node count if the user replaces a node pool, and the new pool is too small.
+
+For example, the user moves pool `general` to three larger nodes, and some pods no longer fit. The proposal is four of
+those nodes. Adding nodes of the old type would defeat the purpose of the move.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ _RUNS_FOR_SEARCH: Final = 6
 
 
 def pool_size_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Try the count that `plan` finds for the move itself, and then one or two spare nodes, or one for each zone."""
+    """Propose the fewest nodes that fit the pods, and then one or two spare nodes more, or one more for each zone."""
     changes = merge_replacements(failures.spec.changes)
     for change in changes:
         if not isinstance(change, ReplacePool) or trials.runs_left <= _RUNS_FOR_SEARCH:
@@ -28,16 +32,18 @@ def pool_size_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         from kschedctl.whatif.node_planning.pool_options import PoolOptions
         from kschedctl.whatif.node_planning.replacement_search import ReplacementSearch  # slow to import
 
-        request = replace_change(change, count=None)
-        spec = replace(failures.spec, changes=[request if other is change else other for other in changes])
-        options = PoolOptions(failures.session, trials.question.options, spec, request)
+        without_count = replace_change(change, count=None)
+        spec = replace(failures.spec, changes=[without_count if other is change else other for other in changes])
+        options = PoolOptions(failures.session, trials.question.options, spec, without_count)
         result = ReplacementSearch(options, FailureTolerance()).fewest_nodes(change.node_type)
         trials.spend(_RUNS_FOR_SEARCH)
-        current = len(options.members) if change.count is None else change.count
-        needed = result.change.count or 0
+        if not result.fits:
+            continue
+        current_count = len(options.members) if change.count is None else change.count
+        needed_count = result.change.count or 0
         spares = (0, 1, 2, len(options.pool.zones_for(result.pool_type)))
-        counts = {max(needed, current) + spare for spare in spares} - {current}
-        for count in sorted(counts) if result.fits else ():
+        counts = {max(needed_count, current_count) + spare for spare in spares} - {current_count}
+        for count in sorted(counts):
             if count <= options.max_count(result.pool_type):
                 text = f"Give pool {change.pool} {plural(count, f'{change.node_type} node'.strip())}"
                 yield (ChangeStep(FixKind.NEW_NODE, text, changes=(replace_change(change, count=count),)),)

@@ -1,4 +1,13 @@
-"""What the user asked, and its simulations that fail."""
+"""The user's question, in a form that the search for fixes can ask again and again.
+
+A question is one run of a command, such as "can n3 be drained?" or "does this release pass the gate?". A command may
+need several simulations to answer: a gate applies the release, and may then fail each node in turn.
+
+- `WholeQuestion` holds the command's inputs, and the callback that evaluates a result as the command does.
+- `FailedSimulation` is one simulation that has made the answer no, such as the loss of n3.
+- `Failures` holds the results of such simulations with the steps of a fix so far. The generators in the `*_steps`
+  modules read these results to propose the next step.
+"""
 
 from __future__ import annotations
 
@@ -48,11 +57,11 @@ class PodToFix(Struct, frozen=True):
     Attributes:
         pod: The pod without a node.
         workload: The top of its chain of owners.
-        target: The objects that define it.
+        target: The objects that define the pod, which a fix has to patch.
         pod_search: Tests changes that may let this pod be scheduled. None if they would only work around the cause.
-        own_steps: The candidates of its cause, which need no search.
+        own_steps: The candidate fixes that the diagnosed cause offers, which need no search.
         group_fixes: The candidates that schedule its pod group, if it has one.
-        has_twins: Whether it also stands for other pods without a controller.
+        represents_identical_bare_pods: Whether the pod also stands for equivalent pods without a controller.
     """
 
     pod: Pod
@@ -61,11 +70,11 @@ class PodToFix(Struct, frozen=True):
     pod_search: PodSearch | None = None
     own_steps: CandidateSteps = ()
     group_fixes: Sequence[CandidateFix] | None = None
-    has_twins: bool = False
+    represents_identical_bare_pods: bool = False
 
     @property
     def is_in_group(self) -> bool:
-        """Whether it is scheduled together with a pod group."""
+        """Whether the pod is scheduled together with a pod group."""
         return self.group_fixes is not None
 
 
@@ -74,15 +83,15 @@ def _any_pod(_: TrackedPod) -> bool:
 
 
 class FailedSimulation(Struct, frozen=True):
-    """One simulation of a question that fails.
+    """A simulation that fails without a fix, and the rule that decides whether a rerun passes.
 
     Attributes:
-        question: Runs it.
+        question: Runs the simulation on given inputs.
         counts: Selects the pods that must be scheduled.
-        headroom: The free capacity that it must leave, if that is what fails.
-        unordered: The question that `question` asks in another order of events, if it does.
-        is_hypothetical: Whether its pods lack a node only under a restriction, such as no preemption.
-        own_problem: Says why a result fails, if its pods alone do not decide that.
+        headroom: The free capacity that must be left, if that is the requirement that fails.
+        unordered: The original simulation, if `question` reruns that simulation in another order of events.
+        is_hypothetical: Whether the pods lack a node only under a restriction, such as no preemption.
+        own_problem: Says why a result fails, if unscheduled pods alone do not decide that.
     """
 
     question: Question
@@ -114,9 +123,9 @@ class QuestionFailures(Struct, frozen=True):
     refused: Mapping[WorkloadKey, BlockReason] = {}
     """The workloads that a check refuses although the simulation gives them their pods."""
     keeps_cause: bool = False
-    """Whether the reason without a simulation is the one that the search began with."""
+    """Whether the failure behind `is_blocked` is still the one that the search set out to fix."""
     options: Sequence[Steps] = ()
-    """For each failure without a simulation, the steps of which one may end it, the smallest first."""
+    """For each failure that no simulation shows, the alternative steps that may fix it, the smallest first."""
 
     @property
     def passes(self) -> bool:
@@ -176,7 +185,7 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
 
     @cached_property
     def what_changed(self) -> WhatChanged:
-        """The suspects in the cluster and the release."""
+        """The finder of suspects, which are settings that have recently changed or look misspelled."""
         definitions = self.definitions
         return WhatChanged(
             self.session,
@@ -189,7 +198,10 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
 
 
 class Failures(Struct, frozen=True, dict=True):
-    """The results of some simulations of a question with the `steps` so far."""
+    """The results of rerunning failed simulations with the `steps` of a fix so far. Some or all may now pass.
+
+    `results` has one entry for each of the `simulations`, in the same order.
+    """
 
     question: WholeQuestion
     inputs: TrialInputs
@@ -238,7 +250,10 @@ class Failures(Struct, frozen=True, dict=True):
 
     @cached_property
     def workloads(self) -> dict[WorkloadKey, tuple[SimulationResult, TrackedPod]]:
-        """One unschedulable pod of each workload, with the result that has it."""
+        """The first unschedulable pod of each workload, with the result that has the pod.
+
+        The results are read backward, so the workloads that fail last come first in the dictionary.
+        """
         return {
             pod.workload: (result, pod)
             for simulation, result in reversed(self.failing)
@@ -258,53 +273,71 @@ class Failures(Struct, frozen=True, dict=True):
         keys = {pod.workload for pod in self.pods}
         for _, result in self.failing:
             keys.update(rollout.workload for rollout in result.stuck_rollouts)
-            keys.update(
-                pod.workload for pod in (result.pdb_blocked_pods if isinstance(result, DrainSimulation) else ())
-            )
+            if isinstance(result, DrainSimulation):
+                keys.update(pod.workload for pod in result.pdb_blocked_pods)
         return frozenset(keys)
 
     @cached_property
     def closed_nodes(self) -> set[str]:
-        """The nodes that the question drains or cordons permanently. An upgrade replaces its nodes."""
+        """The nodes that the question drains or cordons permanently, so that no fix may rely on them."""
         result = self.results[0]
-        names = {*self.question.closed_nodes, *(result.nodes if type(result) is DrainSimulation else ())}
+        names = set(self.question.closed_nodes)
+        if type(result) is DrainSimulation:  # This excludes an upgrade, which replaces the nodes that it drains.
+            names.update(result.nodes)
         names.update(node.name for move in result.api_state.pool_moves for node in move.removed)
         return names | result.api_state.cordoned_nodes
 
-    def emptied(self, group_of: Callable[[Node], str | None]) -> str | None:
-        """Return the zone or pool whose nodes are exactly the closed ones, if those are several and others stay."""
+    def evacuated_group(self, group_of: Callable[[Node], str | None]) -> str | None:
+        """Return the zone or pool that the user is evidently vacating, if any. `group_of` gives a node's zone or pool.
+
+        That is the case if the `closed_nodes` are exactly the nodes of one group. Closing a single node, or every
+        node of the cluster, shows no such intent.
+        """
         nodes = self.session.cluster.nodes.objects
-        closed = {group_of(node) for node in nodes if node.name in self.closed_nodes}
-        others = {group_of(node) for node in nodes if node.name not in self.closed_nodes}
-        return closed.pop() if len(closed) == 1 < len(self.closed_nodes) and others and not closed & others else None
+        closed_groups = {group_of(node) for node in nodes if node.name in self.closed_nodes}
+        open_groups = {group_of(node) for node in nodes if node.name not in self.closed_nodes}
+        if len(self.closed_nodes) < 2 or len(closed_groups) != 1 or not open_groups:
+            return None
+        group = closed_groups.pop()
+        return None if group in open_groups else group
 
     @cached_property
     def closed_zones(self) -> set[str | None]:
-        """The zones that have failed, or that the question evacuates or fails."""
-        failed = {
+        """The zones in which no fix may add nodes, because they have failed or the question fails or vacates them."""
+        zones: set[str | None] = {
             change.value for change in self.spec.changes if isinstance(change, FailDomain) and change.key in ZONE_KEYS
         }
-        failed |= zones_without_new_nodes(self.session)
-        return {*failed, *filter(None, [self.emptied(lambda node: node.metadata.labels.get(ZONE))])}
+        zones.update(zones_without_new_nodes(self.session))
+        if evacuated_zone := self.evacuated_group(lambda node: node.metadata.labels.get(ZONE)):
+            zones.add(evacuated_zone)
+        return zones
 
     def improves_on(self, earlier: Failures, step: ChangeStep) -> bool:
-        """Return whether a step got further. It may uncover what fails at a later stage."""
-        if step.kind == FixKind.ROLLOUT and self._wait_for_volumes(step.workloads):
-            return False  # the rollout ends, but its new pods now compete for the volume
-        if not self.any_left or step.kind == FixKind.QUOTA:  # a rollout asks a quota for more at each step
-            return True
-        if step.kind in (FixKind.PDB, FixKind.SCALE_UP):
-            needs_quota = any(pod.blocked_by_quota and step.scaled == pod.workload for pod in self.pods)
-            return needs_quota or self._blocking_pdbs < earlier._blocking_pdbs
-        if step.workloads:
-            # A rollout can be stuck although no pod lacks a node.
-            if step.evidence or step.workloads.isdisjoint(pod.workload for pod in earlier.pods):
-                return self.blocked < earlier.blocked and self.blocked.isdisjoint(step.workloads)
-            lacking = {pod.workload for pod in self.pods}
-            return lacking < {pod.workload for pod in earlier.pods} and lacking.isdisjoint(step.workloads)
-        return self._deficit < earlier._deficit
+        """Return whether `step`, which led from the `earlier` results to these, is progress and worth keeping.
 
-    def _wait_for_volumes(self, workloads: frozenset[WorkloadKey]) -> bool:
+        Progress need not mean fewer pending pods. A pod that gets past a quota or a PDB may next lack a node.
+        """
+        if step.kind == FixKind.ROLLOUT and self._any_waits_for_volume(step.workloads):
+            return False  # The rollout ends, but its new pods now compete for the volume.
+        if not self.any_left:
+            return True
+        if step.kind == FixKind.QUOTA:
+            return True  # A rollout needs more quota as it proceeds, so one raise may show no gain yet.
+        if step.kind in (FixKind.PDB, FixKind.SCALE_UP):
+            new_replica_needs_quota = any(pod.blocked_by_quota and step.scaled == pod.workload for pod in self.pods)
+            return new_replica_needs_quota or self._blocking_pdbs < earlier._blocking_pdbs
+        if not step.workloads:
+            return self._deficit < earlier._deficit
+
+        # A step for particular workloads must unblock all of them, and block no other.
+        pending_before = {pod.workload for pod in earlier.pods}
+        if step.evidence or step.workloads.isdisjoint(pending_before):
+            # `blocked` includes the rollouts that are stuck although no pod lacks a node.
+            return self.blocked < earlier.blocked and self.blocked.isdisjoint(step.workloads)
+        pending_now = {pod.workload for pod in self.pods}
+        return pending_now < pending_before and pending_now.isdisjoint(step.workloads)
+
+    def _any_waits_for_volume(self, workloads: frozenset[WorkloadKey]) -> bool:
         return any(
             waiting_for_volumes(result.session, (pod for pod in result.tasks if pod.workload in workloads))
             for result in self.results
@@ -312,17 +345,16 @@ class Failures(Struct, frozen=True, dict=True):
 
     @property
     def _blocking_pdbs(self) -> set[str]:
+        """The names of the PDBs that block a drain, except for PDBs that only wait for a pending pod."""
         drains = (result for result in self.results if isinstance(result, DrainSimulation))
         return {pdb.pdb_name for drain in drains for pdb in drain.blocking_pdbs if not pdb.pending_pods}
 
     @property
     def _deficit(self) -> tuple[int, float]:
-        return (
-            pod_count(self.pods)
-            + sum(result.held_back for simulation, result in self.failing if not simulation.headroom),
-            sum(
-                missing_capacity(simulation.headroom, result)
-                for simulation, result in self.failing
-                if simulation.headroom
-            ),
+        """How far the results are from passing: the number of missing pods, and then the missing free capacity."""
+        failing = self.failing
+        held_back_count = sum(result.held_back for simulation, result in failing if not simulation.headroom)
+        missing_headroom = sum(
+            missing_capacity(simulation.headroom, result) for simulation, result in failing if simulation.headroom
         )
+        return pod_count(self.pods) + held_back_count, missing_headroom

@@ -1,4 +1,7 @@
-"""The trial of a rollback. It is no list of changes, because a snapshot has only a part of the old template."""
+"""Test `kubectl rollout undo` by simulation before a report advises it.
+
+Unlike other fixes, a rollback is not expressed as a patch, because a snapshot omits many fields of the old template.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +17,10 @@ from kschedctl.workloads.replica_sets import HASH_LABEL
 
 
 def rollback_completes(workload: WorkloadKey, replica_set: str, session: Session, store: Store) -> bool:
-    """Simulate `kubectl rollout undo`, which applies the template of a ReplicaSet without its hash label."""
+    """Return whether a Deployment's rollback to the template of `replica_set` can be simulated, and succeeds."""
     deployment = store.find(Deployment, workload.name, workload.namespace)
     running = store.find(ReplicaSet, replica_set, workload.namespace)
-    if deployment is None or running is None or deployment.spec.paused:  # kubectl refuses a paused one
+    if deployment is None or running is None or deployment.spec.paused:  # kubectl cannot undo a paused rollout.
         return False
     if session.scheduler.transport is not None:  # a trial must not call extenders
         return False

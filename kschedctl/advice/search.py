@@ -13,13 +13,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.admission_steps import limit_range_steps, quota_steps, request_steps
+from kschedctl.advice.admission_steps import quota_steps, request_steps
 from kschedctl.advice.alternatives import MISTAKE_KINDS, alternative_fixes, is_alternative
 from kschedctl.advice.answers import CommandAnswer, within
 from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.advice.cause_steps import cause_steps
 from kschedctl.advice.confirmation import Confirmation
 from kschedctl.advice.fix import CandidateFix, Fix, FixReach, placed_on
+from kschedctl.advice.limit_range_steps import limit_range_steps
+from kschedctl.advice.new_node_steps import headroom_steps, node_steps
 from kschedctl.advice.pdb_steps import overlap_steps, pdb_fixes, pdb_steps
 from kschedctl.advice.pool_size_steps import pool_size_steps
 from kschedctl.advice.question import FailedSimulation, Failures, PodToFix, QuestionFailures
@@ -28,8 +30,6 @@ from kschedctl.advice.question_steps import (
     autoscaler_steps,
     binding_mode_steps,
     deadlock_steps,
-    headroom_steps,
-    node_steps,
     pool_selector_steps,
     stale_pod_steps,
     surge_steps,

@@ -1,4 +1,8 @@
-"""The steps for pods that have a node but do not run there. No change for the scheduler helps them."""
+"""Propose steps for pods that have a node but cannot run there, so that more capacity would not help.
+
+For example, a Deployment's new pod waits for a ReadWriteOnce volume that its old pod holds, and the old pod stays
+until the new one is ready. The strategy Recreate ends that deadlock. The caller tests each proposal by simulation.
+"""
 
 from __future__ import annotations
 
@@ -48,12 +52,17 @@ def recreate_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
 
 
 def _waits_for_own_volume(key: WorkloadKey, result: SimulationResult) -> bool:
+    """Return whether a pod of a workload cannot attach a volume because a pod of another revision holds it."""
     conflicts = map(StartRule(result.session).attach_conflict, result.api_state.descendant_pods(key))
     return any(are_revisions(conflict.pod, conflict.holder) for conflict in conflicts if conflict)
 
 
 def _can_change_strategy_type(key: WorkloadKey, failures: Failures) -> bool:
-    """A deploy tool may apply on the server side, which keeps rollingUpdate. `surge_steps` has the fix for that."""
+    """Return whether a workload is a Deployment in the cluster that no operator or deploy tool manages.
+
+    Such a tool may use server-side apply, which keeps the rollingUpdate field and so makes Recreate invalid. For those
+    Deployments, `surge_steps` proposes maxSurge: 0 instead.
+    """
     deployment = failures.definitions.live_object(Reference(*key))
     return isinstance(deployment, Deployment) and not (deployment.metadata.controller or deployment_source(deployment))
 
@@ -62,13 +71,13 @@ def old_revision_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
     """Delete the failing pods of an old revision that their StatefulSet waits for."""
     for key in sorted(key for key in failures.blocked if key.kind == "StatefulSet"):
         records = loaded_records(failures.session.autoscaling.loaded)
-        result = failures.failing[0][1]
+        _simulation, result = failures.failing[0]
         if pods := [pod for pod, _ in outdated_replicas(key, records, result.api_state)]:
             names = format_names([pod.full_name for pod in pods])
             timing = " after applying the template" if failures.definitions.file_of(Reference(*key)) else ""
             step = ChangeStep(
                 FixKind.MOVE,
-                f"Delete {'pods' if pods[1:] else 'pod'} {names}{timing}",
+                f"Delete {'pods' if len(pods) > 1 else 'pod'} {names}{timing}",
                 changes=tuple(pod_deletions(pods)),
                 risk=Risk.SAFE,
                 is_assumed=True,

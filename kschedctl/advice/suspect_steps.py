@@ -1,4 +1,13 @@
-"""Try the suspects of a workload. The fewest that unblock it are its cause, and give a step."""
+"""Find out by simulation which suspect blocks a workload, and propose to correct that suspect.
+
+A suspect is a setting that may be at fault, together with the edit that corrects it. A suspect is either a difference
+from an earlier version ("the memory request was 1Gi") or a guess ("`bach` may mean `batch`"). If a trial with the edit
+unblocks the workload, the suspect is a culprit. For example, if a release changes five fields of shop/web and its pods
+become unschedulable, bisection finds the one field to change back.
+
+Slips, which are suspects that look like mistakes, are tried separately from changes that look intended, because the
+user would rather keep an intended change.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +24,7 @@ from kschedctl.advice.harms import judged
 from kschedctl.advice.question import FailedSimulation, Failures, WholeQuestion
 from kschedctl.advice.trials import MIN_RUNS, Trials
 from kschedctl.advice.workload_changes import deletion_clause, patch_changes, pod_deletions
-from kschedctl.advice.workload_steps import for_cause
+from kschedctl.advice.workload_steps import widened_to_peers
 from kschedctl.causes.bisection import smallest_set
 from kschedctl.causes.differences import in_one_patch
 from kschedctl.causes.owners import deployment_source
@@ -46,17 +55,23 @@ _FOR_NEW_PODS: Final = ("LimitRange", "ResourceClaimTemplate", "RuntimeClass")
 _RESTART_ANNOTATION: Final = ("spec", "template", "metadata", "annotations", "kubectl.kubernetes.io/restartedAt")
 
 
-def culprits(
-    trials: Trials, simulation: FailedSimulation, key: WorkloadKey, earlier: Steps, *, meant: bool
-) -> Iterator[tuple[Suspect, SimulationResult]]:
-    """Yield the slips that block a workload, or else the changes that look `meant`, with the trials that undo them."""
+def _first_culprit(
+    trials: Trials, simulation: FailedSimulation, key: WorkloadKey, earlier: Steps, *, intended: bool
+) -> tuple[Suspect, SimulationResult] | None:
+    """Return the first suspect whose correction unblocks workload `key`, with the trial that shows this.
+
+    `intended` selects the suspects that look intended instead of the slips. Each trial includes the `earlier` steps.
+    """
     question = trials.question
 
     def passing_trial(suspect: Suspect) -> SimulationResult | None:
-        steps = (*earlier, suspect_step(suspect, key, question), *_restarts(suspect, question))
-        if not (trials.runs_left or trials.has_run(simulation, steps)) or trials.refuses(steps[: len(earlier) + 1]):
+        """Return the result with a suspect corrected, if the workload then has its pods without preemption."""
+        with_correction = (*earlier, suspect_step(suspect, key, question))
+        steps = (*with_correction, *_forced_rollouts(suspect, question))
+        is_affordable = trials.runs_left or trials.has_run(simulation, steps)
+        if not is_affordable or trials.refuses(with_correction):
             return None
-        with suppress(UsageError):  # two values may be valid only together
+        with suppress(UsageError):  # Two values may be valid only together, so that undoing one of them fails.
             trial = trials.failures([simulation], steps)
             result = trial.results[0]
             if _undoes_repair(suspect, trial):
@@ -67,25 +82,38 @@ def culprits(
                 return result
         return None
 
+    def passes(suspect: Suspect) -> bool:
+        return passing_trial(suspect) is not None
+
     suspects = question.what_changed.suspects(key)
     if trials.has_run(simulation, earlier) and _is_blocked_at_any_count(trials.failures([simulation], earlier), key):
         suspects = [suspect for suspect in suspects if suspect.evidence[0].path != "/spec/replicas"]
-    slips = [suspect for suspect in suspects if meant and suspect.is_difference and not suspect.looks_meant]
-    suspects = [suspect for suspect in suspects if suspect.looks_meant == meant]
-    for culprit in passing_suspects(trials, key, suspects, lambda suspect: passing_trial(suspect) is not None, slips):
-        if (result := passing_trial(culprit)) is not None:
-            yield culprit, result
+    tried_slips = []
+    if intended:
+        tried_slips = [suspect for suspect in suspects if suspect.is_difference and not suspect.looks_meant]
+    suspects = [suspect for suspect in suspects if suspect.looks_meant == intended]
+    for culprit in passing_suspects(trials, key, suspects, passes, tried_slips):
+        result = passing_trial(culprit)
+        if result is not None:
+            return culprit, result
+    return None
 
 
 def _undoes_repair(suspect: Suspect, trial: Failures) -> bool:
-    """Return whether a suspect is the release's change to a workload whose pods are pending without it."""
+    """Return whether correcting a suspect would take back a repair that the release makes.
+
+    That is so if the release changes a workload that has pending pods today, and the trial leaves it blocked again.
+    """
     definitions = trial.definitions
     owners = (Reference(*field.owner) for field in suspect.evidence if field.owner in trial.blocked)
     return any(definitions.file_of(owner) and definitions.pending_pods(owner) for owner in owners)
 
 
 def _is_blocked_at_any_count(failures: Failures, key: WorkloadKey) -> bool:
-    """Return whether fewer replicas would only avoid the pod or PVC that a rule refuses, or hide an unready pod."""
+    """Return whether a workload's problem is independent of its replica count, so that scaling back is no fix.
+
+    Fewer replicas would then only avoid creating the pod or PVC that a rule rejects, or hide an unready pod.
+    """
     reasons = [pod.blocked for pod in failures.pods if pod.workload == key]
     if reasons and all(reason and reason.code == BlockCode.EARLIER_REPLICA for reason in reasons):
         return True
@@ -97,62 +125,74 @@ def passing_suspects(
     key: WorkloadKey,
     suspects: Iterable[Suspect],
     passes: Callable[[Suspect], bool],
-    failed: Sequence[Suspect] = (),
+    tried_differences: Sequence[Suspect] = (),
 ) -> Iterator[Suspect]:
-    """Yield what passes, in the order of the `suspects`. Guesses exclude each other, but differences are bisected.
+    """Yield the suspects of workload `key` whose correction `passes`, in the given order.
 
-    `failed` are differences that were tried before, and so count only together with one of the suspects.
+    Guesses are alternatives, so each is tried alone. Consecutive differences are bisected, and the smallest set that
+    passes is yielded as one suspect. That set may include `tried_differences`, but must have a new difference too.
     """
-    question = trials.question
-    guesses = iter(range(_MAX_GUESSES))
-    is_allowed: dict[int, bool] = {}
+    guesses_left = _MAX_GUESSES
+    is_allowed_by_id: dict[int, bool] = {}
 
-    def is_possible(suspect: Suspect) -> bool:
-        if id(suspect) not in is_allowed:
-            step = suspect_step(suspect, key, question)
-            reopens = any(
-                isinstance(change, Cordon) and change.nodes in question.closed_nodes for change in step.changes
-            )
-            is_allowed[id(suspect)] = (
-                question.definitions.can_make(step.changes)
-                and not question.what_changed.copies_typo(key, step.changes, step.evidence)
-                and not reopens
-                and not trials.refuses((step,))
-            )
-        return is_allowed[id(suspect)]
-
-    def joined(differences: Sequence[Suspect]) -> Suspect:
-        is_mixed = any(suspect.evidence[0].owner != key for suspect in differences)
-        return together(
-            [
-                naming_owner(suspect) if is_mixed and suspect.evidence[0].owner == key else suspect
-                for suspect in differences
-            ]
-        )
+    def is_allowed(suspect: Suspect) -> bool:
+        if id(suspect) not in is_allowed_by_id:
+            is_allowed_by_id[id(suspect)] = _may_correct(trials, key, suspect)
+        return is_allowed_by_id[id(suspect)]
 
     def pass_together(differences: Sequence[Suspect]) -> bool:
-        possible = list(filter(is_possible, differences))
-        return bool(possible) and passes(joined(possible))
+        allowed = list(filter(is_allowed, differences))
+        return bool(allowed) and passes(_as_one_suspect(allowed, key))
 
     for are_differences, group in groupby(suspects, key=attrgetter("is_difference")):
         if not are_differences:
-            yield from (
-                suspect for suspect, _ in zip(group, guesses, strict=False) if is_possible(suspect) and passes(suspect)
-            )
+            for guess in islice(group, guesses_left):
+                guesses_left -= 1
+                if is_allowed(guess) and passes(guess):
+                    yield guess
             continue
         differences = list(group)
-        needed = smallest_set([*differences, *failed], pass_together)
+        needed = smallest_set([*differences, *tried_differences], pass_together)
         # Once the trials run out, every smaller set seems to fail.
-        if any(suspect in differences for suspect in needed) and (trials.runs_left or not needed[1:]):
-            yield joined(needed)
-        failed = [*failed, *differences]
+        is_minimal = trials.runs_left > 0 or len(needed) <= 1
+        if is_minimal and any(suspect in differences for suspect in needed):
+            yield _as_one_suspect(needed, key)
+        tried_differences = [*tried_differences, *differences]
+
+
+def _may_correct(trials: Trials, key: WorkloadKey, suspect: Suspect) -> bool:
+    """Return whether the correction of a suspect is valid and sensible enough to be worth a trial."""
+    question = trials.question
+    step = suspect_step(suspect, key, question)
+    undoes_users_cordon = any(
+        isinstance(change, Cordon) and change.nodes in question.closed_nodes for change in step.changes
+    )
+    return (
+        question.definitions.can_make(step.changes)
+        and not question.what_changed.copies_typo(key, step.changes, step.evidence)
+        and not undoes_users_cordon
+        and not trials.refuses((step,))
+    )
+
+
+def _as_one_suspect(differences: Sequence[Suspect], key: WorkloadKey) -> Suspect:
+    """Combine differences. If other objects are edited too, the instructions for workload `key` get its name."""
+    if all(suspect.evidence[0].owner == key for suspect in differences):
+        return together(list(differences))
+    return together(
+        [naming_owner(suspect) if suspect.evidence[0].owner == key else suspect for suspect in differences]
+    )
 
 
 def _patches(suspect: Suspect, question: WholeQuestion) -> Iterator[tuple[WorkloadKey, Sequence[Operation]]]:
+    """Yield each object that a suspect patches, with all edits of that object merged into one JSON Patch."""
     by_owner = group_pairs((edit.evidence[0].owner, edit) for edit in suspect.edits if not edit.changes)
     for owner, edits in by_owner.items():
         operations = [operation for edit in edits for operation in edit.operations]
-        yield owner, in_one_patch(question.what_changed.document(owner), operations) if edits[1:] else operations
+        if len(edits) > 1:
+            yield owner, in_one_patch(question.what_changed.document(owner), operations)
+        else:
+            yield owner, operations
 
 
 def suspect_step(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) -> ChangeStep:
@@ -164,8 +204,7 @@ def suspect_step(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) ->
 def _correction(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) -> ChangeStep:
     """Return the step that corrects a suspect. Its consequence does not yet mention the pending pods to delete."""
     definitions = question.definitions
-    evidence = suspect.evidence[0]
-    owner = Reference(*evidence.owner)
+    owner = Reference(*suspect.evidence[0].owner)
     changes: tuple[Change, ...] = ()
     for target, operations in _patches(suspect, question):
         changes += tuple(patch_changes(Reference(*target), operations, definitions))
@@ -174,8 +213,7 @@ def _correction(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) -> 
     if any(other.kind in _FOR_NEW_PODS for other in owners):
         deletions = pod_deletions(definitions.pending_pods(Reference(*key)))
         changes += tuple(deletion for deletion in deletions if deletion not in changes)
-    meant_kind = FixKind.SETTING if (owner.kind, evidence.source) == ("Node", WITNESSES) else FixKind.UNDO
-    kind = suspect.kind or (meant_kind if suspect.looks_meant else FixKind.REVERT if evidence.source else FixKind.TYPO)
+    kind = suspect.kind or _default_kind(suspect)
     live_object = definitions.live_object(owner) if definitions.file_of(owner) is None else None
     source = deployment_source(live_object) if live_object else ""
     if live_object and (controller := live_object.metadata.controller):
@@ -189,10 +227,21 @@ def _correction(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) -> 
         evidence=suspect.evidence,
     )
     places = (str(key),) if owners == {key} else ()
-    return replace(step, consequence=suspect.note or _note(step), change_in=source, places=places)
+    return replace(step, consequence=suspect.note or _default_consequence(step), change_in=source, places=places)
 
 
-def _note(step: ChangeStep) -> str:
+def _default_kind(suspect: Suspect) -> FixKind:
+    """Classify a correction by whether the current value looks intended, and where the proposed value is from."""
+    field = suspect.evidence[0]
+    if not suspect.looks_meant:
+        return FixKind.REVERT if field.source else FixKind.TYPO
+    if field.owner.kind == "Node" and field.source == WITNESSES:
+        return FixKind.SETTING  # The node's earlier value is only inferred from its running pods.
+    return FixKind.UNDO
+
+
+def _default_consequence(step: ChangeStep) -> str:
+    """Return the warning to print with a correction: what the user should check first, or must also do."""
     field = step.evidence[0]
     if field.owner.kind == "PersistentVolume" and any(map(is_recreated_by, step.changes)):
         return "an existing PV must be set to Retain and recreated"
@@ -209,11 +258,17 @@ def _note(step: ChangeStep) -> str:
     return "the unit is a guess, so check actual usage" if is_guessed_amount else step.kind.consequence
 
 
-def _restarts(suspect: Suspect, question: WholeQuestion) -> Iterator[ChangeStep]:
-    """Yield the steps that keep rollouts going. Otherwise any edit would seem to help that only calls one off."""
-    rolling = {field.owner for field in suspect.evidence if field.path.startswith("/spec/template/") and field.source}
+def _forced_rollouts(suspect: Suspect, question: WholeQuestion) -> Iterator[ChangeStep]:
+    """Yield a `kubectl rollout restart` step for each workload whose pod template the suspect changes back.
+
+    These steps are only for the trial. Restoring the running template cancels the rollout, so no new pod would be
+    tested, and an innocent change would seem to be the culprit.
+    """
+    reverted_workloads = {
+        field.owner for field in suspect.evidence if field.path.startswith("/spec/template/") and field.source
+    }
     for owner, operations in _patches(suspect, question):
-        if owner in rolling and owner.kind in ("Deployment", "StatefulSet", "DaemonSet"):
+        if owner in reverted_workloads and owner.kind in ("Deployment", "StatefulSet", "DaemonSet"):
             document = question.what_changed.document(owner)
             in_metadata = [op for op in operations if op["path"].startswith("/spec/template/metadata")]
             operation = add_with_parents(apply_patch(document, in_metadata), "now", *_RESTART_ANNOTATION)
@@ -221,36 +276,48 @@ def _restarts(suspect: Suspect, question: WholeQuestion) -> Iterator[ChangeStep]
 
 
 def slip_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Correct what looks like a mistake."""
-    return _steps(trials, failures, meant=False)
+    """Propose to correct the settings that block workloads and look like mistakes, such as a misspelled label."""
+    return _correction_steps(trials, failures, intended=False)
 
 
 def undo_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Undo a change that looks meant."""
-    return _steps(trials, failures, meant=True)
+    """Propose to undo a change that blocks a workload but looks intended."""
+    return _correction_steps(trials, failures, intended=True)
 
 
-def _steps(trials: Trials, failures: Failures, *, meant: bool) -> Iterator[Steps]:
-    """Try the workloads that have suspects. Those that lack pods come before those that only wait."""
+def _correction_steps(trials: Trials, failures: Failures, *, intended: bool) -> Iterator[Steps]:
+    """Yield the correction of one culprit for each of the first few blocked workloads that have suspects."""
+
+    def has_suspects(key: WorkloadKey) -> bool:
+        return any(suspect.looks_meant == intended for suspect in what_changed.suspects(key))
+
     what_changed = trials.question.what_changed
-    simulation_of = dict[WorkloadKey, FailedSimulation]()
+    # Each workload is tested in the first simulation that blocks it.
+    simulation_of: dict[WorkloadKey, FailedSimulation] = {}
     for simulation, _ in failures.failing:
-        simulation_of = (
-            dict.fromkeys(sorted(trials.failures([simulation], failures.steps).blocked), simulation) | simulation_of
-        )
-    keys = list(dict.fromkeys([*(pod.workload for pod in failures.pods), *simulation_of]))
-    suspected = (key for key in keys if any(suspect.looks_meant == meant for suspect in what_changed.suspects(key)))
-    for key in islice(suspected, 1 if meant else _MAX_WORKLOADS):
-        for culprit, _ in islice(culprits(trials, simulation_of[key], key, failures.steps, meant=meant), 1):
-            yield from for_cause(suspect_step(culprit, key, trials.question), key, keys, failures, alone=True)
+        blocked = sorted(trials.failures([simulation], failures.steps).blocked)
+        simulation_of = dict.fromkeys(blocked, simulation) | simulation_of
+    # Workloads with pending pods come before workloads that only wait for a rollout or an eviction.
+    with_pending_pods = [pod.workload for pod in failures.pods]
+    keys = list(dict.fromkeys([*with_pending_pods, *simulation_of]))
+    max_workloads = 1 if intended else _MAX_WORKLOADS
+    for key in islice(filter(has_suspects, keys), max_workloads):
+        if culprit_and_result := _first_culprit(trials, simulation_of[key], key, failures.steps, intended=intended):
+            culprit, _ = culprit_and_result
+            step = suspect_step(culprit, key, trials.question)
+            yield from widened_to_peers(step, key, keys, failures, also_alone=True)
 
 
 def culprit_candidates(
     trials: Trials, simulation: FailedSimulation, key: WorkloadKey, pod: Pod
 ) -> Iterator[CandidateFix]:
-    """Yield the first culprit of each kind as a confirmed fix for one workload."""
-    for meant in (False, True) if trials.runs_left >= MIN_RUNS else ():
-        for culprit, result in islice(culprits(trials, simulation, key, (), meant=meant), 1):
+    """Yield up to two tested fixes for a workload: one corrects a slip, and one undoes an intended change."""
+    if trials.runs_left < MIN_RUNS:
+        return
+    for intended in (False, True):
+        if culprit_and_result := _first_culprit(trials, simulation, key, (), intended=intended):
+            culprit, result = culprit_and_result
+
             nodes = dict.fromkeys(task.node or "" for task in result.tasks if task.workload == key)
             step = _correction(culprit, key, trials.question)
             candidate = CandidateStep.from_step(step)

@@ -1,4 +1,9 @@
-"""Ask a question again with the changes of a fix, within one budget. Nothing else alters a trial."""
+"""Run trials. A trial repeats a simulation of the user's question with the steps of a proposed fix.
+
+For example, if draining n3 leaves a pod pending, the trial of "Uncordon n6" is the same drain with n6 uncordoned. A
+trial differs from the user's run only by changes that `--changes` can make, so the user can reproduce the result.
+Results are cached, and all trials of a question share one budget of work.
+"""
 
 from __future__ import annotations
 
@@ -36,39 +41,43 @@ def trial_options(options: SchedulingOptions) -> SchedulingOptions:
 
 
 class Trials:
-    """The simulations of one question. `pod_count` is how many pods its main one schedules."""
+    """Runs and caches the trials of one question, and counts their cost. Callers check `runs_left` themselves.
+
+    `pod_count` is how many pods the main simulation schedules. `first` is its result without a fix, if that is known.
+    """
 
     def __init__(self, question: WholeQuestion, pod_count: int, first: SimulationResult | None = None) -> None:
         self.question = question
         self._runs_left = _MAX_RUNS
         self._cycles_left = MAX_CYCLES
-        self._run_cycles = self._cycles(pod_count)
+        self._cycles_per_run = self._estimate_cycles(pod_count)
         self._inputs: dict[str, TrialInputs] = {}
         self._results: dict[tuple[Question, str], SimulationResult] = {}
         if first is not None:
-            self._results[question.main, _key(())] = first
+            self._results[question.main, _cache_key(())] = first
 
-    def _cycles(self, pod_count: int) -> int:
+    def _estimate_cycles(self, pod_count: int) -> int:
+        """Estimate the cost of a simulation that sets up the cluster's pods and then schedules `pod_count` pods."""
         return 1 + pod_count + len(self.question.session.loaded_pods) // _PODS_STARTED_PER_CYCLE
 
     @property
     def runs_left(self) -> int:
         """How many more simulations the budget allows."""
-        return max(0, min(self._runs_left, self._cycles_left // self._run_cycles))
+        return max(0, min(self._runs_left, self._cycles_left // self._cycles_per_run))
 
     def allow(self, cycles: int) -> None:
-        """Replace what is left of the budget."""
+        """Start a new budget of `cycles` scheduling cycles, and discard the rest of the old one."""
         self._runs_left = _MAX_RUNS
         self._cycles_left = cycles
 
     def spend(self, runs: int) -> None:
-        """Count simulations, also those that a generator of steps runs itself."""
+        """Charge `runs` simulations to the budget. Code that runs simulations of its own must call this too."""
         self._runs_left -= runs
-        self._cycles_left -= runs * self._run_cycles
+        self._cycles_left -= runs * self._cycles_per_run
 
     def has_run(self, simulation: FailedSimulation, steps: Steps) -> bool:
         """Return whether a result is known, and so costs nothing."""
-        return (simulation.question, _key(steps)) in self._results
+        return (simulation.question, _cache_key(steps)) in self._results
 
     def refuses(self, steps: Steps) -> bool:
         """Return whether the API server would refuse one of the changes. That costs no simulation."""
@@ -87,17 +96,18 @@ class Trials:
             try:
                 return self.failures(simulations, steps)
             except PatchPathError:
-                if not steps[1:]:  # otherwise two steps edit one field, or one needs a step that was left out
+                # Several steps may edit the same field, or need a step that was left out. One step must apply.
+                if len(steps) < 2:
                     raise
         return None
 
     def result(self, question: Question, steps: Steps) -> SimulationResult:
         """Simulate a question with some steps."""
-        if (key := (question, _key(steps))) not in self._results:
+        if (key := (question, _cache_key(steps))) not in self._results:
             inputs = self._inputs_with(steps)
             self.spend(1)
             result = self._results[key] = question.run(inputs.session, self.question.options, inputs.spec)
-            self._run_cycles = max(self._run_cycles, self._cycles(len(result.tasks)))
+            self._cycles_per_run = max(self._cycles_per_run, self._estimate_cycles(len(result.tasks)))
         return self._results[key]
 
     def ask_question(self, steps: Steps) -> QuestionFailures:
@@ -106,31 +116,39 @@ class Trials:
         return self.question.find_failures(self.result(self.question.main, steps), self._inputs_with(steps))
 
     def other_orders(self, simulations: Sequence[FailedSimulation], steps: Steps) -> list[FailedSimulation]:
-        """Return a simulation that only passes in the order of the input, in an order in which it fails."""
+        """Check whether the first of `simulations`, which passes with `steps`, fails in another order of events.
+
+        Return a list of just that simulation, pinned to the failing order. The list is empty if all orders agree, or
+        if the budget does not allow the check.
+        """
         inputs = self._inputs_with(steps)
-        options = self.question.options
-        for simulation in simulations[:1] if self.runs_left >= RUNS_FOR_ORDERS else ():
-            unordered = simulation.unordered or simulation.question
-            question = replace(unordered, problem=simulation.problem)
-            first = self.result(unordered, steps)
-            comparison = compare_orders(question, inputs.session, options, inputs.spec, first, counts_failures=False)
-            if comparison is None:
-                self.spend(RUNS_FOR_ORDERS if is_worth_repeating(first, passes=True) else 0)
-                break
-            self.spend(comparison.orders.index(comparison.failure.order))
-            return [self.in_order(simulation, comparison.failure, steps)]
-        return []
+        if not simulations or self.runs_left < RUNS_FOR_ORDERS:
+            return []
+        simulation = simulations[0]
+        original = simulation.unordered or simulation.question
+        question = replace(original, problem=simulation.problem)
+        in_input_order = self.result(original, steps)
+        comparison = compare_orders(
+            question, inputs.session, self.question.options, inputs.spec, in_input_order, counts_failures=False
+        )
+        if comparison is None:
+            if is_worth_repeating(in_input_order, passes=True):  # Otherwise no other order was simulated.
+                self.spend(RUNS_FOR_ORDERS)
+            return []
+        self.spend(comparison.orders.index(comparison.failure.order))
+        return [self.in_order(simulation, comparison.failure, steps)]
 
     def in_order(self, simulation: FailedSimulation, failure: Attempt, steps: Steps = ()) -> FailedSimulation:
-        """Return a simulation in the order of events of a failed attempt."""
+        """Return a copy of a simulation that always runs in the order of a failed attempt, whose result is cached."""
         unordered = simulation.unordered or simulation.question
         ordered = Question(partial(_run_in_order, unordered, failure.order))
         if failure.result is not None:
-            self._results[ordered, _key(steps)] = failure.result
+            self._results[ordered, _cache_key(steps)] = failure.result
         return replace(simulation, question=ordered, unordered=unordered)
 
     def _inputs_with(self, steps: Steps) -> TrialInputs:
-        if (key := _key(steps)) not in self._inputs:
+        """Return the question's inputs with each change applied to the manifests, the cluster or the autoscaler."""
+        if (key := _cache_key(steps)) not in self._inputs:
             question = self.question
             changes = [question.definitions.as_sent(change) for step in steps for change in step.changes]
             release = with_patches(question.definitions.release, changes, question.pod_templates)
@@ -144,12 +162,14 @@ class Trials:
         return self._inputs[key]
 
 
-def _key(steps: Steps) -> str:
+def _cache_key(steps: Steps) -> str:
+    """Identify steps by their changes, so that steps which differ only in wording share a trial."""
     return repr([change_entry(change) for step in steps for change in step.changes])
 
 
 def _run_in_order(
     question: Question, order: EventOrder, session: Session, options: SchedulingOptions, spec: SimulationSpec
 ) -> SimulationResult:
+    """Simulate in the given order of events. Fall back to the input's order if that attempt has no result."""
     (attempt,) = attempts(question, session, options, spec, [order])
     return attempt.result or question.run(session, options, spec)

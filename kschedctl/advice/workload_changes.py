@@ -1,4 +1,11 @@
-"""Express a candidate for one pod as public changes to the objects that define it, and say what to expect."""
+"""Translate a fix for one pod into changes to the objects that a user can edit, and describe their consequences.
+
+The search for one pod works with edits such as "add a toleration to this pod". If the pod belongs to a StatefulSet,
+the user must instead patch the StatefulSet's template, and then delete the pending pod, which would keep the old spec.
+The results are `Change` objects, which a simulation can apply and a report can print as commands.
+
+An object is called live if it is only in the cluster, and not in the user's manifest files.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.advice.change_commands import Definitions, change_target
-from kschedctl.advice.fix import CandidateFix, Fix, FixReach
+from kschedctl.advice.fix import CandidateFix, Fix, FixReach, PodDisplacement
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.causes.steps.candidate import pod_patches
 from kschedctl.causes.steps.edits import (
@@ -61,36 +68,42 @@ def in_workload_objects(fixes: Iterable[CandidateFix], target: PatchTarget, defi
 
 
 def one_pod_fixes(fixes: Iterable[CandidateFix], target: PatchTarget, definitions: Definitions) -> list[Fix]:
-    """Return the fixes for a question about one pod, which one scheduling cycle answers unless it has replicas."""
+    """Return finished fixes for candidates that were tested with only one pod.
+
+    That test is complete for a bare pod. The fixes for any other pod are marked as verified for one pod only.
+    """
     reach = FixReach.QUESTION if target.target.kind == "Pod" and not target.owner else FixReach.ONE_POD
     return [replace(fix, reach=reach) for fix in in_workload_objects(fixes, target, definitions)]
 
 
 def change_step(fix: CandidateFix, target: PatchTarget, definitions: Definitions) -> ChangeStep:
-    """Return a candidate as one step. It has no changes if its pod has no template that could be patched."""
+    """Merge the steps of a candidate into one step whose changes apply to the objects that define the pod.
+
+    The step has no changes if the candidate edits a pod that has no template to patch.
+    """
     changes, manual = _all_changes(fix, target, definitions)
-    manual_targets = {
-        *map(change_target, [*manual, *_unsafe_alone(changes, definitions)]),
-        *(target.targets if target.owner else ()),
-    } - {None}
-    name = str(WorkloadKey(target.target.kind, target.target.namespace, target.target.name))
-    is_own_change = any(
-        (changed_object := change_target(change)) and changed_object.path == target.target.path for change in changes
-    )
+    # If one change to an object gets no command, then no change to that object does.
+    manual_targets = {change_target(change) for change in (*manual, *_unsafe_alone(changes, definitions))}
+    if target.owner:  # The owner would undo a direct edit.
+        manual_targets.update(target.targets)
+    manual_targets.discard(None)
+    workload_name = str(WorkloadKey(target.target.kind, target.target.namespace, target.target.name))
+    changed_objects = filter(None, map(change_target, changes))
+    changes_workload = any(changed.path == target.target.path for changed in changed_objects)
     return ChangeStep(
         fix.steps[0].kind,
         fix.text,
         changes=tuple(changes),
-        subject=f"{name} {fix.steps[0].kind}",
+        subject=f"{workload_name} {fix.steps[0].kind}",
         risk=fix.risk,
         consequence=join_sentences(*_consequences(fix, target, changes)),
-        loss=_loss(fix),
+        loss=_worst_loss(fix),
         change_in=_change_in(fix, target) or fix.steps[0].change_in,
         substeps=tuple(StepDescription(**step.description_fields()) for step in fix.steps),
         harms=frozenset(harm for step in fix.steps for harm in step.harms),
         is_assumed=any(step.is_assumed for step in fix.steps),
         is_last_resort=fix.steps[0].is_last_resort,
-        places=(name,) if is_own_change else (),
+        places=(workload_name,) if changes_workload else (),
         evidence=tuple(evidence for step in fix.steps if step.explicit_changes for evidence in step.evidence),
         manual_changes=tuple(
             change for change in changes if change in manual or change_target(change) in manual_targets
@@ -98,64 +111,77 @@ def change_step(fix: CandidateFix, target: PatchTarget, definitions: Definitions
     )
 
 
-def _loss(fix: CandidateFix) -> StepLoss | None:
+def _worst_loss(fix: CandidateFix) -> StepLoss | None:
     """Return the worst loss among the steps of a candidate and the pods that it evicts."""
     losses = {step.loss for step in fix.steps}
     evicts = not {FixKind.MOVE, FixKind.EVICT}.isdisjoint(fix.kinds)
     if evicts and not all(pod.is_recreated for pod in fix.verification.evicted_pods):
         losses.add(StepLoss.POD)
-    return next(
-        (loss for loss in (StepLoss.DATA, StepLoss.POD, StepLoss.JOB_PROGRESS, StepLoss.OUTAGE) if loss in losses),
-        None,
-    )
+    worst_first = (StepLoss.DATA, StepLoss.POD, StepLoss.JOB_PROGRESS, StepLoss.OUTAGE)
+    return next((loss for loss in worst_first if loss in losses), None)
 
 
 def _all_changes(
     fix: CandidateFix, target: PatchTarget, definitions: Definitions
 ) -> tuple[list[Change], list[Change]]:
-    """Return the changes of a candidate, and those that the user must make without a command."""
-    changes = list[Change]()
-    manual = list[Change]()
-    nodes: dict[Reference, Node] = {}  # as the steps so far leave them
-    targets = target.targets if target.can_apply(fix.steps) else ()
-    patches = {listed_target: iter(target.patches(fix.steps, listed_target) or ()) for listed_target in targets}
-    for step in fix.steps if patches or not pod_patches(fix.steps) else ():
-        own = list(step.explicit_changes) or [
-            change for edit in step.edits for change in _changes(edit, patches, nodes, definitions)
-        ]
-        if step.kind == FixKind.DEVICES:  # a pod keeps its generated claims
-            own += _renewals(target, definitions)
-        changes += own
-        manual += own if step.needs_person else []
-    return merged_changes(changes), manual
+    """Return all changes of a candidate, and separately the changes that the user must make without a command."""
+    templates = target.targets if target.can_apply(fix.steps) else ()
+    if not templates and pod_patches(fix.steps):
+        return [], []
+    template_patches = {template: iter(target.patches(fix.steps, template) or ()) for template in templates}
+    patched_nodes: dict[Reference, Node] = {}
+    changes: list[Change] = []
+    manual_changes: list[Change] = []
+    for step in fix.steps:
+        step_changes = list(step.explicit_changes)
+        if not step_changes:
+            for edit in step.edits:
+                step_changes += _changes_for_edit(edit, template_patches, patched_nodes, definitions)
+        if step.kind == FixKind.DEVICES:  # An existing pod would keep the ResourceClaims that were generated for it.
+            step_changes += _pod_recreations(target, definitions)
+        changes += step_changes
+        if step.needs_person:
+            manual_changes += step_changes
+    return merged_changes(changes), manual_changes
 
 
 def _unsafe_alone(changes: Sequence[Change], definitions: Definitions) -> list[Change]:
-    """If a patch has no command, return the deletions and recreations, which would do harm or nothing without it."""
+    """Return the deletions and recreations of live objects, if some patch of a live object has no command.
+
+    Their commands must be withheld too. Running them without that patch would do harm, or nothing at all.
+    """
     live = [change for change in changes if _is_live(change, definitions)]
     if all(definitions.commands(live_change) for live_change in live if isinstance(live_change, JsonPatch)):
         return []
     return [live_change for live_change in live if isinstance(live_change, Delete) or is_recreated_by(live_change)]
 
 
-def _changes(
+def _changes_for_edit(
     edit: Edit,
-    patches: Mapping[Reference, Iterator[Sequence[Operation]]],
-    nodes: dict[Reference, Node],
+    template_patches: Mapping[Reference, Iterator[Sequence[Operation]]],
+    patched_nodes: dict[Reference, Node],
     definitions: Definitions,
 ) -> Iterator[Change]:
+    """Yield the changes that carry out one edit. Call this for the edits of a candidate in their order.
+
+    `template_patches` has the candidate's pod patches, translated for each object that defines the pod. Each
+    `PodPatch` consumes the next one. `patched_nodes` tracks the nodes as the earlier edits have left them.
+    """
     match edit:
         case PodPatch():
-            for target, remaining in patches.items():
+            for target, remaining in template_patches.items():
                 yield from patch_changes(target, next(remaining), definitions)
         case ObjectPatch(target, operations) if target.kind == "Node" and definitions.file_of(target) is None:
-            yield from _node_changes(target, operations, nodes, definitions) or [JsonPatch(target.path, operations)]
+            yield from _node_changes(target, operations, patched_nodes, definitions) or [
+                JsonPatch(target.path, operations)
+            ]
         case ObjectPatch(target, operations):
             yield from patch_changes(target, operations, definitions)
         case ObjectCreation(objects):
             yield from map(_addition, objects)
         case ObjectReplacement(obj):
-            yield Delete((addition := _addition(obj)).reference)
+            addition = _addition(obj)
+            yield Delete(addition.reference)
             yield addition
         case PodEviction(target=target):
             pod = definitions.live_object(target)
@@ -167,8 +193,11 @@ def _addition(obj: TopLevel) -> AddObject:
     return AddObject({key: value for key, value in to_document(obj).items() if key != "status"})
 
 
-def _renewals(target: PatchTarget, definitions: Definitions) -> list[Change]:
-    """Return what replaces the pending pods without changing their spec."""
+def _pod_recreations(target: PatchTarget, definitions: Definitions) -> list[Change]:
+    """Return the changes that recreate a workload's pending pods with the same spec.
+
+    A controller's pods are deleted. A live bare pod gets a patch that clears its status, which stands for recreation.
+    """
     if target.target.kind != "Pod":
         return pod_deletions(definitions.pending_pods(target.target))
     is_live = definitions.file_of(target.target) is None and definitions.live_object(target.target)
@@ -181,15 +210,29 @@ def pod_deletions(pods: Iterable[Pod]) -> list[Change]:
 
 
 def merged_changes(changes: Sequence[Change]) -> list[Change]:
-    """Patch each object once, and then delete each pod once."""
-    merged: dict[object, Change] = {}
-    for index, change in enumerate(sorted(changes, key=_is_pod_deletion)):
-        if isinstance(change, JsonPatch) and isinstance(earlier := merged.get(change.reference), JsonPatch):
-            change = JsonPatch(change.reference, (*earlier.operations, *change.operations))
-        merged[
-            change.reference if isinstance(change, JsonPatch) else change if _is_pod_deletion(change) else index
-        ] = change
-    return list(merged.values())
+    """Join all patches of the same object, and move pod deletions to the end, without duplicates.
+
+    The deletions come last so that the replacement pods are created from the patched templates.
+    """
+    merged: list[Change] = []
+    patch_positions: dict[str, int] = {}
+    operations_so_far: dict[str, tuple[Operation, ...]] = {}
+    deletions = []
+    for change in changes:
+        if _is_pod_deletion(change):
+            deletions.append(change)
+        elif not isinstance(change, JsonPatch):
+            merged.append(change)
+        elif change.reference in patch_positions:
+            operations_so_far[change.reference] += tuple(change.operations)
+            merged[patch_positions[change.reference]] = JsonPatch(
+                change.reference, operations_so_far[change.reference]
+            )
+        else:
+            patch_positions[change.reference] = len(merged)
+            operations_so_far[change.reference] = tuple(change.operations)
+            merged.append(change)
+    return [*merged, *dict.fromkeys(deletions)]
 
 
 def _is_pod_deletion(change: Change) -> bool:
@@ -197,24 +240,33 @@ def _is_pod_deletion(change: Change) -> bool:
 
 
 def _is_live(change: Change, definitions: Definitions) -> bool:
+    """Return whether a change edits an object that none of the user's manifest files defines."""
     return (target := change_target(change)) is not None and definitions.file_of(target) is None
 
 
 def patch_changes(target: Reference, operations: Sequence[Operation], definitions: Definitions) -> list[Change]:
-    """Return a patch, and what keeps pending pods from staying as they are."""
+    """Return the patch of an object, followed by the changes that make the patch reach its pending pods.
+
+    A Deployment replaces its pods by itself. But the pending pods of a StatefulSet must be deleted, and the existing
+    Jobs of a CronJob need the same patch.
+    """
     obj = definitions.live_object(target)
     is_live = definitions.file_of(target) is None
     changes: list[Change] = [JsonPatch(target.path, tuple(operations))]
-    if isinstance(obj, Pod) and is_live and (owner := obj.metadata.controller):  # the input lacks that owner
-        pods = definitions.pending_pods(Reference(owner.kind, obj.namespace, owner.name))
-        twins = (Reference("Pod", pod.namespace, pod.name) for pod in pods if pod.spec == obj.spec and pod is not obj)
-        return [*changes, *(JsonPatch(twin.path, tuple(operations)) for twin in twins)]
+    if isinstance(obj, Pod) and is_live and (owner := obj.metadata.controller):
+        # The input lacks the owner's template, so each identical pending pod of that owner is patched instead.
+        siblings = definitions.pending_pods(Reference(owner.kind, obj.namespace, owner.name))
+        identical = [pod for pod in siblings if pod is not obj and pod.spec == obj.spec]
+        changes += [JsonPatch(Reference("Pod", pod.namespace, pod.name).path, tuple(operations)) for pod in identical]
+        return changes
     if not any("/spec/template/" in operation["path"] for operation in operations):
         return changes
     if isinstance(obj, CronJob):
-        return [*changes, *(_job_changes(target, operations, definitions) if is_live else ())]
-    keeps_pods = target.kind in _KEEP_PENDING_PODS or (isinstance(obj, DaemonSet) and uses_on_delete_strategy(obj))
-    return [*changes, *pod_deletions(definitions.pending_pods(target) if keeps_pods else ())]
+        if is_live:
+            changes += _job_changes(target, operations, definitions)
+    elif target.kind in _KEEP_PENDING_PODS or (isinstance(obj, DaemonSet) and uses_on_delete_strategy(obj)):
+        changes += pod_deletions(definitions.pending_pods(target))
+    return changes
 
 
 def _job_changes(cron_job: Reference, operations: Sequence[Operation], definitions: Definitions) -> Iterator[Change]:
@@ -227,31 +279,36 @@ def _job_changes(cron_job: Reference, operations: Sequence[Operation], definitio
 
 
 def _node_changes(
-    target: Reference, operations: Sequence[Operation], nodes: dict[Reference, Node], definitions: Definitions
+    target: Reference, operations: Sequence[Operation], patched_nodes: dict[Reference, Node], definitions: Definitions
 ) -> list[Change]:
-    """Name the labels, taints and cordon that a patch changes, because list indexes do not outlast a snapshot."""
-    node = nodes.get(target) or definitions.live_object(target)
-    if not isinstance(node, Node) or not all(
+    """Restate a Node's JSON Patch as cordon, label and taint changes. Return an empty list if that is impossible.
+
+    A patch addresses a taint by its index, which may differ by the time that the user runs the command. The patched
+    node is stored in `patched_nodes`, as the base for the next patch.
+    """
+    old = patched_nodes.get(target) or definitions.live_object(target)
+    edits_labels_or_spec = all(
         operation["path"].startswith(("/metadata/labels", "/spec/")) for operation in operations
-    ):
+    )
+    if not isinstance(old, Node) or not edits_labels_or_spec:
         return []
     try:
-        new = nodes[target] = msgspec.convert(apply_patch(to_document(node), operations), Node)
-    except LookupError:  # it was written for the node as the question's own changes leave it
+        new = msgspec.convert(apply_patch(to_document(old), operations), Node)
+    except LookupError:  # The patch was written for the node as the user's own changes leave it.
         return []
-    is_uncordoned = node.spec.unschedulable and not new.spec.unschedulable
-    return [
-        *([Cordon(node.name, new.spec.unschedulable)] if node.spec.unschedulable != new.spec.unschedulable else []),
-        *(
-            LabelNodes(node.name, *label)
-            for label in sorted(new.metadata.labels.items() - node.metadata.labels.items())
-        ),
-        *(
-            TaintNodes(node.name, taint, remove=True)
-            for taint in node.spec.taints
-            if taint not in new.spec.taints and not (is_uncordoned and taint.key == CORDON_TAINT)
-        ),
-    ]
+    patched_nodes[target] = new
+
+    changes: list[Change] = []
+    if old.spec.unschedulable != new.spec.unschedulable:
+        changes.append(Cordon(old.name, new.spec.unschedulable))
+    for key, value in sorted(new.metadata.labels.items() - old.metadata.labels.items()):
+        changes.append(LabelNodes(old.name, key, value))
+    is_uncordoned = old.spec.unschedulable and not new.spec.unschedulable
+    for taint in old.spec.taints:
+        is_removed_by_uncordon = is_uncordoned and taint.key == CORDON_TAINT
+        if taint not in new.spec.taints and not is_removed_by_uncordon:
+            changes.append(TaintNodes(old.name, taint, remove=True))
+    return changes
 
 
 def _change_in(fix: CandidateFix, target: PatchTarget) -> str:
@@ -267,7 +324,7 @@ def _consequences(fix: CandidateFix, target: PatchTarget, changes: Sequence[Chan
     result = fix.verification
     # A step that only counts an autoscaler's nodes asks nothing of the reader.
     steps = (step for step in fix.steps if step.text or step.kind is not FixKind.AUTOSCALE)
-    clauses = [*(step.effect for step in steps), *_displacements(fix)]
+    clauses = [*(step.effect for step in steps), *_displacement_clauses(fix)]
     clauses.append(deletion_clause(changes))
     if result.restarts and target.file is None:
         clauses.append(f"the rollout restarts {plural(result.restarts, 'pod')}")
@@ -282,23 +339,32 @@ def _consequences(fix: CandidateFix, target: PatchTarget, changes: Sequence[Chan
 
 
 def deletion_clause(changes: Sequence[Change]) -> str:
-    """Name the pending pods that must be deleted after a patch, if there are any."""
+    """Return the reminder to delete pending pods if the changes have a patch and pod deletions, or else ""."""
     count = sum(map(_is_pod_deletion, changes)) if any(isinstance(change, JsonPatch) for change in changes) else 0
     pods = "pending pod" if count == 1 else plural(count, "pending pod")
     return f"Then delete its {pods}, which would keep the old spec." if count else ""
 
 
-def _displacements(fix: CandidateFix) -> Iterator[str]:
+def _eviction_outcome(displacement: PodDisplacement) -> str:
+    if not displacement.is_recreated:
+        return "is not recreated"
+    if displacement.target_node:
+        return f"restarts on {displacement.target_node}"
+    return "is down until the autoscaler adds a node" if displacement.new_node else "stays pending"
+
+
+def _displacement_clauses(fix: CandidateFix) -> Iterator[str]:
     """Say what happens to the pods that a fix evicts or preempts."""
     result = fix.verification
     edits = (edit for step in fix.steps if step.kind in (FixKind.MOVE, FixKind.EVICT) for edit in step.edits)
     evicted = {f"{edit.target.namespace}/{edit.target.name}" for edit in edits if isinstance(edit, PodEviction)}
-    for pod in (pod for pod in result.evicted_pods if pod.pod in evicted):
-        outcome = "is down until the autoscaler adds a node" if pod.new_node else "stays pending"
-        outcome = f"restarts on {pod.target_node}" if pod.target_node else outcome
-        yield f"pod {pod.pod.rpartition('/')[2]} {outcome if pod.is_recreated else 'is not recreated'}"
+    for displacement in result.evicted_pods:
+        if displacement.pod in evicted:
+            _, _, pod_name = displacement.pod.rpartition("/")
+            yield f"pod {pod_name} {_eviction_outcome(displacement)}"
     if result.victims:
         are_rescheduled = result.rescheduled_victims == len(result.victims)
-        yield f"it preempts {format_names(result.victims, 2)}{', which can be rescheduled' * are_rescheduled}"
+        outcome = ", which can be rescheduled" if are_rescheduled else ""
+        yield f"it preempts {format_names(result.victims, 2)}{outcome}"
     if result.stranded_victims:
         yield f"{plural(result.stranded_victims, 'preempted pod')} cannot be rescheduled"

@@ -1,4 +1,9 @@
-"""The steps that come from the candidates for one pod. Each covers all workloads with the same setting."""
+"""Propose steps for a whole question from the fixes that were found for one of its pending pods.
+
+For example, a drain leaves twelve Deployments pending because of the same spread constraint. One pod of one Deployment
+is searched for a fix, a trial confirms that fix for all its replicas, and the patch is then repeated in the other
+eleven. Each generator yields alternative proposals, which the caller tests against the whole question.
+"""
 
 from __future__ import annotations
 
@@ -31,54 +36,74 @@ from kschedctl.workloads.workload import replica_count
 
 
 def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Apply the best fix for each cause, if it corrects the workloads instead of making up for missing capacity."""
+    """Propose the best fix for each of the most common causes, if that fix corrects a fault in the workloads."""
     are_few = len(failures.workloads) <= MAX_WORKLOADS
-    for keys in failures.workloads_by_cause[:MAX_WORKLOADS]:
-        for key in keys if are_few else dict.fromkeys([keys[0], keys[-1]]):
+    for peers in failures.workloads_by_cause[:MAX_WORKLOADS]:
+        # Among many workloads with the same cause, only the first and the last are searched.
+        samples = peers if are_few else list(dict.fromkeys([peers[0], peers[-1]]))
+        for key in samples:
             for fix, confirmation in _candidates(trials, failures, key):
-                kind = fix.steps[0].kind
-                is_for_capacity = Trait.CAPACITY in kind.traits and not fix.steps[0].evidence
-                if is_for_capacity or (kind == FixKind.ROLLOUT and len(failures.workloads) > 1):
+                if _is_workaround(trials, failures, key, fix):
                     break
-                if kind == FixKind.ROLLOUT and _has_one_replica_and_a_pool(failures, key):
-                    break  # an outage in every rollout is worse than repairing the pool
-                if kind == FixKind.TOLERATION and trials.question.what_changed.has_new_taint(key):
-                    break  # a new taint is meant to keep pods off those nodes
                 if step := _confirmed_step(fix, confirmation):
-                    yield from for_cause(step, key, keys, failures, alone=are_few)
+                    yield from widened_to_peers(step, key, peers, failures, also_alone=are_few)
                     break
 
 
-def _has_one_replica_and_a_pool(failures: Failures, key: WorkloadKey) -> bool:
+def _is_workaround(trials: Trials, failures: Failures, key: WorkloadKey, fix: CandidateFix) -> bool:
+    """Return whether a fix only makes up for a problem outside workload `key`, such as missing capacity."""
+    step = fix.steps[0]
+    if Trait.CAPACITY in step.kind.traits and not step.evidence:
+        return True
+    if step.kind == FixKind.ROLLOUT:
+        # A single replica would be down in every rollout, which is worse than repairing its node pool.
+        return len(failures.workloads) > 1 or _is_single_replica_denied_scale_up(failures, key)
+    # A new taint is meant to keep pods off its nodes.
+    return step.kind == FixKind.TOLERATION and trials.question.what_changed.has_new_taint(key)
+
+
+def _is_single_replica_denied_scale_up(failures: Failures, key: WorkloadKey) -> bool:
+    """Return whether a workload has one replica, and an autoscaler gives reasons for adding no node for its pod."""
     result, pod = failures.workloads[key]
     workload = result.api_state.ownership.workload(key)
     return bool(pod.no_scale_up_reasons) and workload is not None and replica_count(workload) == 1
 
 
 def workload_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Apply any fix for one of the first workloads. Those that evict or preempt pods come last."""
-    for key in list(failures.workloads)[-MAX_WORKLOADS:]:
-        keys = next(keys for keys in failures.workloads_by_cause if key in keys)
-        candidates = _candidates(trials, failures, key)
-        for fix, confirmation in sorted(candidates, key=lambda pair: Trait.DISPLACES in pair[0].steps[0].kind.traits):
-            if fix.steps[0].kind != FixKind.NEW_NODE and (step := _confirmed_step(fix, confirmation)):
-                yield from for_cause(
-                    step, key, [] if Trait.CAPACITY in step.kind.traits else keys, failures, alone=True
-                )
+    """Propose every confirmed fix, other than new nodes, for the first few workloads that fail."""
+    for key in list(failures.workloads)[-MAX_WORKLOADS:]:  # That dictionary is in reverse order.
+        same_cause = next(group for group in failures.workloads_by_cause if key in group)
+        for fix, confirmation in sorted(_candidates(trials, failures, key), key=_displaces_pods):
+            if fix.steps[0].kind == FixKind.NEW_NODE:
+                continue
+            if step := _confirmed_step(fix, confirmation):
+                # A fix for capacity, such as a lower request, is sized for one workload.
+                peers = [] if Trait.CAPACITY in step.kind.traits else same_cause
+                yield from widened_to_peers(step, key, peers, failures, also_alone=True)
+
+
+def _displaces_pods(candidate: tuple[CandidateFix, Confirmation]) -> bool:
+    """Return whether a fix evicts or preempts pods. As a sort key, this puts such fixes last."""
+    fix, _ = candidate
+    return Trait.DISPLACES in fix.steps[0].kind.traits
 
 
 def preemptor_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Lower the requests of a DaemonSet until it preempts no pod. It would take the same share of a new node."""
-    for simulation, result in failures.failing[:1]:
-        preemptors = {pod.workload for pod in result.tasks if pod.victims and pod.workload.kind == "DaemonSet"}
-        if not preemptors:
-            return
-        question = Question(partial(_without_preemption, simulation.question))
-        if (waiting := trials.attempt([FailedSimulation(question)], failures.steps)) is None:
-            return
-        for (step,) in workload_steps(trials, waiting):
-            if step.kind is FixKind.REQUEST and step.workloads <= preemptors:
-                yield (replace(step, workloads=frozenset()),)  # it is the victims that it helps
+    """Propose lower requests for a DaemonSet that preempts pods, since it would take the same share of a new node."""
+    if not failures.any_left:
+        return
+    simulation, result = failures.failing[0]
+    preemptors = {pod.workload for pod in result.tasks if pod.victims and pod.workload.kind == "DaemonSet"}
+    if not preemptors:
+        return
+    # Without preemption, the DaemonSet's own pods stay pending, so the usual search finds requests that fit.
+    question = Question(partial(_without_preemption, simulation.question))
+    trial = trials.attempt([FailedSimulation(question)], failures.steps)
+    if trial is None:
+        return
+    for (step,) in workload_steps(trials, trial):
+        if step.kind is FixKind.REQUEST and step.workloads <= preemptors:
+            yield (replace(step, workloads=frozenset()),)  # The step helps the victims, and not the DaemonSet.
 
 
 def _without_preemption(
@@ -96,64 +121,74 @@ def nodes_may_help(trials: Trials, failures: Failures) -> bool:
 
 
 def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tuple[CandidateFix, Confirmation]]:
-    """Return the candidates that schedule one pod of a workload, best first."""
+    """Return the fixes for one pod of a workload, best first, each with the object that tests it for all replicas."""
     result, pod = failures.workloads[key]
     if (blocked := trials.question.blocked_pod(result, pod, True)) is None:
         return []
     simulation = next(simulation for simulation, failure in failures.failing if failure is result)
     confirmation = Confirmation(trials, simulation, blocked, failures.steps)
-    own = confirmation.own_candidates()
-    return [(fix, confirmation) for fix in (blocked.pod_search.run(known=own) if blocked.pod_search else own)]
+    known_fixes = confirmation.own_candidates()
+    fixes = blocked.pod_search.run(known=known_fixes) if blocked.pod_search else known_fixes
+    return [(fix, confirmation) for fix in fixes]
 
 
 def _confirmed_step(candidate: CandidateFix, confirmation: Confirmation) -> ChangeStep | None:
+    """Test a candidate and return it as a step, or None if it fails, leaves a replica pending or is disruptive."""
     fix = confirmation.confirm(candidate) if confirmation.step(candidate) else None
     if fix is None or fix.verification.unscheduled_replicas or fix.risk is Risk.DISRUPTIVE:
         return None
     return confirmation.step(fix)
 
 
-def for_cause(
-    step: ChangeStep, key: WorkloadKey, keys: Sequence[WorkloadKey], failures: Failures, *, alone: bool
+def widened_to_peers(
+    step: ChangeStep, key: WorkloadKey, peers: Sequence[WorkloadKey], failures: Failures, *, also_alone: bool
 ) -> Iterator[Steps]:
-    """Yield a workload's fix for all `keys` that have the same setting, and then perhaps for it alone."""
+    """Yield the step for workload `key`, extended to the `peers` that have the same faulty setting, if any do.
+
+    With `also_alone`, the step for just that workload follows as a second proposal.
+    """
     step = replace(step, workloads=frozenset([key]))
-    if shared_step := _for_same_setting(step, key, keys, failures):
+    if shared_step := _for_same_setting(step, key, peers, failures):
         yield (shared_step,)
-    if alone:
+    if also_alone:
         yield (step,)
 
 
 def _for_same_setting(
-    step: ChangeStep, key: WorkloadKey, keys: Sequence[WorkloadKey], failures: Failures
+    step: ChangeStep, key: WorkloadKey, peers: Sequence[WorkloadKey], failures: Failures
 ) -> ChangeStep | None:
-    """Return one step that makes the patch of workload `key` in all of `keys` that have the same setting."""
+    """Return one step that makes the patch of workload `key` in all of `peers` that have the same setting."""
     patches = [change for change in step.changes if not isinstance(change, Delete)]
-    if len(keys) < 2 or not all(
+    only_patches_workload = all(
         isinstance(patch, JsonPatch) and patch.reference == Reference(*key).path for patch in patches
-    ):
+    )
+    if len(peers) < 2 or not only_patches_workload:
         return None
     operations = [operation for patch in patches if isinstance(patch, JsonPatch) for operation in patch.operations]
     definitions = failures.definitions
-    documents = dict(_documents(keys, failures))
+    documents = dict(_patchable_documents(peers, failures))
     if key not in documents or step.manual_changes:
         return None
-    setting = _setting(documents[key], operations)
+    setting = _setting_fingerprint(documents[key], operations)
     sharing = [
-        other for other in documents if other.kind == key.kind and _setting(documents[other], operations) == setting
+        other
+        for other in documents
+        if other.kind == key.kind and _setting_fingerprint(documents[other], operations) == setting
     ]
     if len(sharing) < 2:
         return None
     references = [Reference(*other) for other in sharing]
-    sources = set(map(deployment_source, filter(None, map(definitions.live_object, references))))
-    restarts = "the rollouts restart their pods" if None in map(definitions.file_of, references) else ""
+    live_objects = [definitions.live_object(reference) for reference in references]
+    sources = {deployment_source(obj) for obj in live_objects if obj}
+    patches_live_object = any(definitions.file_of(reference) is None for reference in references)
+    restarts = "the rollouts restart their pods" if patches_live_object else ""
     return replace(
         step,
         changes=tuple(
             change for other in sharing for change in patch_changes(Reference(*other), operations, definitions)
         ),
         subject="",
-        harms=frozenset(),  # the search judges it for all of them
+        harms=frozenset(),  # The search works out the harms again for all the workloads.
         consequence=join_sentences(step.kind.consequence, restarts),
         change_in=format_names(sorted(filter(None, sources)), 2),
         workloads=frozenset(sharing),
@@ -162,7 +197,7 @@ def _for_same_setting(
     )
 
 
-def _documents(keys: Sequence[WorkloadKey], failures: Failures) -> Iterator[tuple[WorkloadKey, Any]]:
+def _patchable_documents(keys: Sequence[WorkloadKey], failures: Failures) -> Iterator[tuple[WorkloadKey, Any]]:
     """Yield the workloads that a user can patch, as the failing simulations have them."""
     for key in sorted(keys):
         workload = failures.results[0].api_state.ownership.workload(key)
@@ -170,8 +205,12 @@ def _documents(keys: Sequence[WorkloadKey], failures: Failures) -> Iterator[tupl
             yield key, to_document(workload)
 
 
-def _setting(document: Any, operations: Sequence[Operation]) -> list[object]:
-    """Return what a patch overwrites, and what identifies the list entries that it edits, such as a topologyKey."""
+def _setting_fingerprint(document: Any, operations: Sequence[Operation]) -> list[object]:
+    """Return a fingerprint of the fields that a patch edits. Workloads with equal fingerprints can share the patch.
+
+    The fingerprint has each overwritten value, and whether its parent is missing. A list index may mean another entry
+    in another workload, so the entry's other fields, such as a topologyKey, are included too.
+    """
     setting: list[object] = []
     for operation in operations:
         parent_path = operation["path"].rpartition("/")[0]

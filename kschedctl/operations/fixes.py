@@ -238,7 +238,7 @@ class Advice:
         question = self._trials.question
         if (blocked := question.blocked_pod(self._first, pods[0], self._trials.runs_left >= MIN_RUNS)) is None:
             return []
-        blocked = replace(blocked, has_twins=blocked.workload.kind == "Pod" and len(pods) > 1)
+        blocked = replace(blocked, represents_identical_bare_pods=blocked.workload.kind == "Pod" and len(pods) > 1)
         confirmation = Confirmation(self._trials, self._main_simulation, blocked)
         cause = cause_of_pod(pods[0])
         unwanted = cause.rules_out if cause and not blocked.is_in_group else frozenset()

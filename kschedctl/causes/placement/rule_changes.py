@@ -44,6 +44,7 @@ def rule_changes(
 def _set_field(
     workload: Deployment | StatefulSet, rule: SpreadSetting, field: str, value: object, instruction: str
 ) -> ChangeStep:
+    """Return the step that sets one field of a spread constraint or anti-affinity term in the pod template."""
     key = workload_key(workload)
     operation = add_op(value, "spec", "template", "spec", *rule.path, field)
     return ChangeStep(

@@ -124,7 +124,11 @@ def _joined_later(facts: UnevenFacts, node_names: Sequence[str]) -> bool:
 
 
 def _outweighing_score(facts: UnevenFacts, usable_nodes: Sequence[str]) -> UnevenCause | None:
-    """Name the plugin that sends a recreated pod back to the fullest domain, if it goes there."""
+    """Return the cause that names the score plugin which sends a recreated pod back to the fullest domain.
+
+    The selected node (the winner) is compared with the best of the `usable_nodes` in the emptiest domains (the rival).
+    The plugin that gives the winner its largest lead is blamed. Return None if the pod goes elsewhere, or on a tie.
+    """
     decision = facts.decision
     scores = decision.scores
     selected_domain = facts.distribution.domain_by_node.get(decision.selected_node or "")
@@ -145,6 +149,7 @@ def _outweighing_score(facts: UnevenFacts, usable_nodes: Sequence[str]) -> Uneve
 
 
 def _best_guess(facts: UnevenFacts) -> UnevenCode:
+    """Return the likeliest cause that the workload's settings suggest, for when no cause could be shown."""
     rule = facts.distribution.rule
     workload = facts.workload
     is_enforced = rule is not None and rule.is_hard

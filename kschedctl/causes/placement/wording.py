@@ -1,4 +1,7 @@
-"""Say how running pods are uneven, and why."""
+"""Say how running pods are uneven, and why.
+
+For example: "shop/web has 6 pods, but all run in zone-a, because node n4 joined after they started".
+"""
 
 from __future__ import annotations
 
@@ -26,20 +29,22 @@ def uneven_placement_wording(distribution: PodDistribution, cause: UnevenCause) 
     skew = _skew_sentence(distribution)
     # If the headline cannot hold the reason itself, that comes before the counts.
     sentences = [*evidence, skew] if cause.reasons else [skew, *evidence]
-    return Wording(_state(distribution) + because, tuple(filter(None, sentences)))
+    return Wording(_imbalance_clause(distribution) + because, tuple(filter(None, sentences)))
 
 
-def _state(distribution: PodDistribution) -> str:
+def _imbalance_clause(distribution: PodDistribution) -> str:
+    """Describe the imbalance for the headline, such as "all run in zone-a" or "none runs in zone-c"."""
     key = distribution.topology_key
-    most = distribution.counts[distribution.fullest]
+    highest_count = distribution.counts[distribution.fullest]
     if distribution.is_together:
-        return f"{'both' if most == 2 else 'all'} run {located_in(key, distribution.fullest)}"
-    if key != HOSTNAME and most == distribution.skew:
+        return f"{'both' if highest_count == 2 else 'all'} run {located_in(key, distribution.fullest)}"
+    if key != HOSTNAME and highest_count == distribution.skew:
         return f"none runs in {listed(distribution.emptiest, 2)}"
     return f"they are uneven over {domain_noun(key)}s"
 
 
 def _skew_sentence(distribution: PodDistribution) -> str:
+    """Return a sentence with the pod counts and the skew, or "" if that would add nothing to the headline."""
     rule = distribution.rule
     key = distribution.topology_key
     limit = f", although maxSkew is {rule.max_skew}" if rule and rule.max_skew else ""
@@ -62,8 +67,8 @@ def _cause_texts(distribution: PodDistribution, cause: UnevenCause) -> list[str]
     nodes = nodes_phrase(cause.nodes)
     match cause.code:
         case "nodes-ruled-out":
-            others = f"the {plural(len(cause.nodes), 'node')} with fewer" if cause.nodes[1:] else nodes
-            others = "the other nodes" if cause.nodes[1:] and distribution.is_together else others
+            others = f"the {plural(len(cause.nodes), 'node')} with fewer" if len(cause.nodes) > 1 else nodes
+            others = "the other nodes" if len(cause.nodes) > 1 and distribution.is_together else others
             reasons = [
                 f"kube-scheduler rules out {nodes_phrase(reason.nodes)} ({lower_first(reason.text)})."
                 for reason in cause.reasons[:_MAX_REASONS]

@@ -1,4 +1,8 @@
-"""The causes of refusals by the API server."""
+"""The causes for pods and other objects that the API server rejects, with one class for each kind of rule.
+
+A class supplies advice in words (`hint`), and may supply fixes to test by simulation (`candidates`). For example,
+`MissingReference` explains that a pod's ServiceAccount does not exist, and offers to create it.
+"""
 
 from __future__ import annotations
 
@@ -34,25 +38,27 @@ class AdmissionDenied(StageCause, frozen=True, kw_only=True):
     usual_hint = "Change the object as the message asks, or change the rule that it names"
 
     def own_words(self) -> Wording:
-        """See `StageCause.own_words`."""
+        """Restate the API server's message as a reason, evidence and advice."""
         return refusal_wording(self.reason.text, self.workload.namespace)
 
     def hint(self) -> str:
-        """See `BlockCause.hint`."""
+        """Return the most specific advice. An injected container can be changed only through its injector."""
         if container := self._injected_container:
             return f"Change {container} in its injector's settings, since the template cannot set its fields"
         return self.reason.next_step or self.words.advice or self._rule_hint()
 
     def _rule_hint(self) -> str:
+        """Return the fallback advice for this kind of rule. A subclass may name the objects involved."""
         return self.usual_hint
 
     @property
     def _injected_container(self) -> str:
+        """The name of the container at fault if a webhook has injected that container, and otherwise ""."""
         blocker = self.reason.blocker
         return blocker.name if blocker and blocker.kind == "Container" else ""
 
     def candidates(self) -> Iterator[CandidateStep]:
-        """Set the values that the rule demands."""
+        """Yield a fix that sets the pod's fields to the values that the rule demands, if those values are known."""
         if values := self.reason.required_values:
             fields = format_names([f"{split_pointer(path)[-1]}: {value_text(value)}" for path, value in values])
             note = "check that the value is right for these pods"
@@ -140,7 +146,8 @@ class PodSecurityViolated(AdmissionDenied, frozen=True, kw_only=True):
     def candidates(self) -> Iterator[CandidateStep]:
         """Add the fields that the restricted level demands, or give up the host's namespaces."""
         paths = [setting.path for setting in self.reason.settings if setting.path in _HOST_NAMESPACES]
-        # A node agent is there for that access. If the namespace's label comes first, the pods have run with it.
+        # A DaemonSet usually exists for its host access. If the first setting at fault is the Namespace's label, the
+        # pods have run with that access before. Neither should be told to give the access up.
         if paths and self.workload.kind != "DaemonSet" and self.reason.settings[0].object is None:
             yield _removal_step(paths, f"Otherwise, ask the namespace's owner for {ENFORCE_LABEL}=privileged.")
         if values := self.reason.required_values:
@@ -175,7 +182,7 @@ class PlatformRefuses(StageCause, frozen=True, kw_only=True):
 
 
 def _removal_step(paths: Sequence[str], otherwise: str) -> CandidateStep:
-    """Remove fields of the pod, which only the user knows to be unneeded."""
+    """Return a last-resort fix that removes fields of the pod. `otherwise` says what to do if the pod needs them."""
     names = format_names(list(dict.fromkeys(split_pointer(path)[-1] for path in paths)))
     patch = PodPatch(tuple({"op": "remove", "path": path} for path in paths))
     text = f"If the pods can do without, remove {names}"

@@ -1,4 +1,8 @@
-"""A cause whose facts come from the component that blocks the pods."""
+"""The base class of the causes that wrap a `BlockReason` from the component that blocks the pods.
+
+For example, admission reports `serviceaccount "web" not found`. The cause keeps that exact message, and adds a
+`Wording` for the user: a reason that completes the headline, sentences of evidence, advice and commands.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,7 @@ class SettledState(Protocol):
 
     @property
     def records(self) -> Records:
-        """What its components recorded."""
+        """What the real cluster's components have recorded, such as Events and statuses."""
 
     @property
     def result(self) -> SimulationResult | None:
@@ -48,14 +52,14 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
     Attributes:
         workload: The blocked workload.
         reason: What the component has found.
-        further_facts: What follows from that.
+        further_facts: Clauses that a report adds to the component's message.
         pod: One of the blocked pods, if it is known.
         tested_rollback: The ReplicaSet that the advice rolls back to, if a simulation shows that this works.
         rule_kind: The kind of object that holds such rules, at `field`. Without one, `field` is the workload's.
         usual_hint: The advice, unless the reason has its own.
         is_fixable: Whether a simulation can verify a fix.
         is_lasting: Whether every pod of a template gets the same answer, so that a running one shows a change.
-        is_typed_by_code: Whether reports have always given its code as its type.
+        is_typed_by_code: Whether `precise_code` is the code instead of the class name, as released reports have it.
     """
 
     rule_kind: ClassVar[str] = ""
@@ -71,17 +75,17 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
     tested_rollback: str | None = None
 
     def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
-        """Return it with the facts that only the cluster has."""
+        """Return a copy with details from the blocked workload and its cluster. The base class adds only the pod."""
         return replace(self, pod=entry.pod)
 
     @property
     def precise_code(self) -> str:
-        """The name of the subclass, or else the code."""
+        """The identifier for scripts: the name of the subclass, or `code` if there is none or it opts out."""
         return self.code if type(self) is StageCause or self.is_typed_by_code else type(self).__name__
 
     @property
     def words(self) -> Wording:
-        """What the diagnostic says."""
+        """The explanation for the user: the wording that came with the reason, or else `own_words`."""
         return self.reason.wording or self.own_words()
 
     def own_words(self) -> Wording:
@@ -89,7 +93,7 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
         return Wording(self.reason.text)
 
     def exact_message(self) -> str:
-        """See `BlockCause.exact_message`."""
+        """Return the component's own message and the supporting facts, joined by semicolons."""
         return "; ".join(fact.text for fact in self.facts())
 
     def facts(self) -> list[Remark]:
@@ -114,7 +118,7 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
         return [*self.words.asides, *super().asides()]
 
     def hint_commands(self) -> list[str]:
-        """See `BlockCause.hint_commands`."""
+        """Return the commands of the wording, unless other advice has replaced the advice that they belong to."""
         return list(self.words.commands) if self.hint() == self.words.advice else []
 
     def details(self) -> Iterator[Remark]:
@@ -122,17 +126,23 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
         return (Remark(self.code, fact) for fact in self.further_facts)
 
     def key(self) -> str:
-        """See `BlockCause.key`."""
+        """Return the key by which a report groups workloads with the same cause.
+
+        Workloads that one shared object blocks, such as a quota, form a group even if their messages differ.
+        """
         reason = self.reason
         is_shared = reason.blocker and reason.blocker != self.workload and reason.blocker.kind not in ("Node", "Pod")
         return f"{self.code} {reason.stage} {reason.blocker}" if is_shared else self.text()
 
     def hint(self) -> str:
-        """See `BlockCause.hint`."""
+        """Return the most specific advice: the component's, the wording's, or else `usual_hint`."""
         return self.reason.next_step or self.words.advice or self.usual_hint
 
     def own_settings(self) -> Iterator[Setting]:
-        """Yield the fields that the component names, and `field` if it names none of that object."""
+        """Yield the fields that the component blames, and then the default `field` of this kind of cause.
+
+        The default is omitted if its object is unknown, or if the component has already named a field of that object.
+        """
         blocker = self.reason.blocker
         owner = named(blocker) if blocker and blocker.kind == self.rule_kind else None
         yield from self.reason.settings
@@ -141,7 +151,10 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
             yield Setting(object=owner, path=pointer(*self.field.split(".")))
 
     def settings(self) -> list[Setting]:
-        """Give each field its side: the workload's need something, and those of a rule or another object decide."""
+        """Return the responsible fields, marking the workload's as `needs` and all others as `has`.
+
+        No marks are added if all fields are the workload's, or if the component has marked the sides itself.
+        """
         settings = super().settings()
         is_own = [setting.object in (None, named(self.workload)) for setting in settings]
         if all(is_own) or any(setting.side for setting in self.reason.settings):
@@ -150,5 +163,5 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
         return [replace(setting, side="needs" if own else "has") for setting, own in pairs]
 
     def entry(self, pod_count: int = 0, pod: Pod | None = None) -> BlockedWorkload:
-        """Return its workload as blocked by it."""
+        """Return the record that this cause blocks `pod_count` pods of its workload."""
         return BlockedWorkload(self.workload, self.reason.stage, replace(self, pod=pod), pod_count, pod)

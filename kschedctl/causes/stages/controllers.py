@@ -1,4 +1,8 @@
-"""The causes that lie in how a workload's controller replaces its pods."""
+"""The causes that lie in how a workload's controller creates and replaces its pods.
+
+For example, a StatefulSet does not create db-2 while db-1 is not ready. No pod is unschedulable, so `EarlierReplica`
+names db-1 and says what is wrong with that pod.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +38,10 @@ class WaitsForPod(StageCause, frozen=True, kw_only=True):
         return blocker.name if blocker and blocker.kind == "Pod" else ""
 
     def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
-        """Look up the pod in the cluster as loaded."""
+        """Return a copy whose `awaited` says why the awaited pod is stuck, if the cluster's snapshot shows that.
+
+        The pod's node may be down, the pod may have failed to start, or it may just not be ready.
+        """
         store = cluster.records.store
         pod = store.pod((self.workload.namespace, self.awaited_name()))
         if pod is None or not pod.spec.node_name:
@@ -61,7 +68,7 @@ class RolloutStuck(WaitsForPod, frozen=True, kw_only=True):
         return self.awaited_pod
 
     def own_words(self) -> Wording:
-        """See `StageCause.own_words`."""
+        """Give the rollout's obstacle as the reason, with the evidence and advice for the pod that it waits for."""
         return replace(self.awaited, reason=self.obstacle or self.reason.text)
 
     def own_settings(self) -> Iterator[Setting]:
@@ -88,7 +95,7 @@ class EarlierReplica(WaitsForPod, frozen=True, kw_only=True):
     is_typed_by_code = True
 
     def own_words(self) -> Wording:
-        """See `StageCause.own_words`."""
+        """Name the unready replica and explain the ordering rule, keeping the advice for that replica."""
         name = self.reason.blocker.name if self.reason.blocker else "an earlier replica"
         order = "With podManagementPolicy: OrderedReady, a StatefulSet creates one pod after the other."
         return replace(
@@ -102,7 +109,7 @@ class OldPodTerminating(WaitsForPod, frozen=True, kw_only=True):
     is_typed_by_code = True
 
     def own_words(self) -> Wording:
-        """See `StageCause.own_words`."""
+        """Explain that the old pod is stuck on an unreachable node, and how to release the pod."""
         blocker = self.reason.blocker
         if blocker is None or blocker.kind != "Pod":
             return super().own_words()
@@ -145,7 +152,7 @@ class NoController(StageCause, frozen=True, kw_only=True):
     is_fixable = False
 
     def own_words(self) -> Wording:
-        """See `StageCause.own_words`."""
+        """Explain that a bare pod is not replaced. For a drain, add that kubectl needs --force to delete the pod."""
         if self.reason.stage is not Stage.EVICT:
             return Wording("it has no controller, so nothing replaces it")
         return Wording(
@@ -155,7 +162,7 @@ class NoController(StageCause, frozen=True, kw_only=True):
         )
 
     def key(self) -> str:
-        """See `BlockCause.key`."""
+        """Return the same key for all bare pods, so that a report groups them under one cause."""
         return self.code
 
 

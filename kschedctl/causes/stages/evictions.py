@@ -1,4 +1,8 @@
-"""The causes that keep pods on a drained node."""
+"""The causes that keep a drain from emptying its nodes.
+
+A PDB may allow no eviction, a pod may have no controller, or an eviction may be rejected. A replacement pod may also
+return to the drained node, for example because the pod tolerates every taint, including that of the cordon.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,7 @@ from kschedctl.workloads import WorkloadKey, workload_key
 class PdbBlocks(StageCause, frozen=True, kw_only=True):
     """A PodDisruptionBudget allows no eviction, or several select one pod.
 
-    It would allow one if the `short_workloads` had all their pods ready.
+    The PDB would allow an eviction if the `short_workloads` had all their pods ready.
     """
 
     code: str = BlockCode.DISRUPTION_BUDGET.value
@@ -48,7 +52,7 @@ class PdbBlocks(StageCause, frozen=True, kw_only=True):
         return [Remark(self.code, f"{title} {self.status}"), *self.details()]
 
     def evidence(self) -> list[str]:
-        """See `BlockCause.evidence`. Its words include the further facts."""
+        """Return only the evidence of the wording, which already includes the `further_facts`."""
         return list(self.words.evidence)
 
 
@@ -62,15 +66,15 @@ class ReturnsToNode(StageCause, frozen=True, kw_only=True):
         """See `StageCause.own_words`."""
         is_pinned = self.field == "spec.nodeName"
         effect = "the node never becomes empty" if is_pinned else "the scheduler can put each replacement on that node"
-        keep = "" if is_pinned else ", and tolerate only the taints that it needs"
+        toleration_advice = "" if is_pinned else ", and tolerate only the taints that it needs"
         return Wording(
             f"its pods return to a drained node because of {self.setting}",
             (f"That setting bypasses the cordon, so {effect}.",),
-            f"Remove {self.setting} from the template of {self.workload.in_words}{keep}",
+            f"Remove {self.setting} from the template of {self.workload.in_words}{toleration_advice}",
         )
 
     def key(self) -> str:
-        """See `BlockCause.key`."""
+        """Return a key that groups the workloads whose pods return because of the same setting."""
         return f"{self.code} {self.setting}"
 
 
@@ -94,6 +98,7 @@ def blocked_evictions(drain: DrainSimulation) -> dict[WorkloadKey, tuple[StageCa
 
 
 def _return_cause(pod: TrackedPod) -> ReturnsToNode:
+    """Return the cause for a replacement pod that `nodeName` or a toleration has put back on a drained node."""
     text = f"{pod.name} returns to the drained node {pod.node}"
     return ReturnsToNode(
         workload=pod.workload,
@@ -112,6 +117,7 @@ def pdb_causes(drain: DrainSimulation) -> list[PdbBlocks]:
 def _pdb_cause(
     drain_result: DrainSimulation, blocking_pdb: BlockingPdb, blocked_pods: Sequence[PodOnDrainedNode]
 ) -> PdbBlocks:
+    """Build the cause for one PDB that blocks evictions. The first of the `blocked_pods` stands for all of them."""
     store = drain_result.api_state
     pdb_state = next(state for state in blocked_pods[0].blocking_pdbs if state.name == blocking_pdb.pdb_name)
     facts = list(pdb_facts(store, pdb_state, blocking_pdb, [blocked.pod for blocked in blocked_pods]))
@@ -132,11 +138,16 @@ def _pdb_cause(
         reason=reason,
         pdb=blocking_pdb,
         further_facts=tuple(facts),
-        short_workloads=() if overlaps else _short_workloads(store, pdb_state),
+        short_workloads=() if overlaps else _workloads_short_of_pods(store, pdb_state),
     )
 
 
-def _short_workloads(store: Store, pdb_state: PdbState) -> tuple[WorkloadKey, ...]:
+def _workloads_short_of_pods(store: Store, pdb_state: PdbState) -> tuple[WorkloadKey, ...]:
+    """Return the workloads whose unhealthy or missing pods use up the disruptions that a PDB would otherwise allow.
+
+    There are none if all pods are healthy, or if the PDB would block even then. If pods are missing altogether, every
+    workload under the PDB is returned.
+    """
     if pdb_state.expected_pods <= max(pdb_state.desired_healthy, pdb_state.healthy):
         return ()
     pods = selected_pods(store, pdb_state)
@@ -145,6 +156,7 @@ def _short_workloads(store: Store, pdb_state: PdbState) -> tuple[WorkloadKey, ..
 
 
 def _pdb_settings(pod: PodOnDrainedNode) -> tuple[Setting, ...]:
+    """Return the fields that block an eviction: the selectors of several PDBs, or one PDB's limit and `replicas`."""
     first, *others = (state.source for state in pod.blocking_pdbs)
     if others:
         return tuple(Setting(object=named(pdb), path="/spec/selector") for pdb in (first, *others))

@@ -1,4 +1,8 @@
-"""Word why the members of a PodGroup are not scheduled. kube-scheduler gives each of them another message."""
+"""Explain why the members of a PodGroup (a gang) are not scheduled.
+
+kube-scheduler gives each member a different message, although they share one cause. Here they all get the same
+explanation, such as "PodGroup ml/train needs 4 pods at once, but it has only 3".
+"""
 
 from __future__ import annotations
 
@@ -23,20 +27,22 @@ def gang_wordings(pending: Sequence[TrackedPod], cluster: ClusterState) -> dict[
         if (group := cluster.objects.find(PodGroup, name, namespace)) is None:
             continue
         bound_count = len(GroupMembers.for_cluster(cluster).scheduled_pod_ids((namespace, name)))
-        if wording := _wording(group, pods, bound_count):
+        if wording := _group_wording(group, pods, bound_count):
             wordings.update(dict.fromkeys((pod.workload for pod in pods), wording))
     return wordings
 
 
-def _wording(group: PodGroup, pods: Sequence[TrackedPod], bound_count: int) -> Wording | None:
+def _group_wording(group: PodGroup, pending: Sequence[TrackedPod], bound_count: int) -> Wording | None:
+    """Explain that a group has too few pods for its minCount, or that nodes reject some. Otherwise return None."""
     min_count = group.spec.min_count or 0
     needs = f"PodGroup {group.full_name} needs {plural(min_count, 'pod')} at once"
-    total = bound_count + pod_count(pods)
-    if total < min_count and all(pod.outcome is Outcome.GATED for pod in pods):
+    total = bound_count + pod_count(pending)
+    if total < min_count and all(pod.outcome is Outcome.GATED for pod in pending):
         advice = f"Create {plural(min_count - total, 'more pod')} in the group, or lower its minCount to {total}"
         return Wording(f"{needs}, but it has only {total}", advice=advice)
-    rejected = (pod for pod in pods if pod.outcome is Outcome.UNSCHEDULABLE)
-    if not (reasons := format_names(sorted({reason for pod in rejected for reason in pod.event_reasons}), 2)):
+    rejected = (pod for pod in pending if pod.outcome is Outcome.UNSCHEDULABLE)
+    reasons = format_names(sorted({reason for pod in rejected for reason in pod.event_reasons}), 2)
+    if not reasons:
         return None
     if bound_count >= min_count:
         return Wording(f'the nodes that PodGroup {group.full_name} may use reject it with "{reasons}"')

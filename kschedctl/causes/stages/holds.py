@@ -1,4 +1,7 @@
-"""The causes that keep existing pods from the scheduler."""
+"""The causes for pods that kube-scheduler does not even try to schedule.
+
+For example, a pod with a scheduling gate stays Pending on an empty cluster until a controller removes the gate.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +14,10 @@ class QueueHolds(StageCause, frozen=True, kw_only=True):
     """Kueue does not admit the workload."""
 
     def own_words(self) -> Wording:
-        """See `StageCause.own_words`."""
+        """Use a plain clause as the reason, but quote a text of the form `queue: status` as evidence."""
         reason = self.reason.text
         evidence: tuple[str, ...] = ()
-        if ":" in reason:  # it quotes the status of a Workload
+        if ":" in reason:  # The headline already has a colon before the reason.
             evidence = quotation("Its status says", reason)
             reason = "Kueue has not admitted it"
         command = describe_command("workloads.kueue.x-k8s.io", self.workload.namespace)
@@ -27,13 +30,10 @@ class SchedulingGated(StageCause, frozen=True, kw_only=True):
     field: str = "spec.schedulingGates"
 
     def own_words(self) -> Wording:
-        """See `StageCause.own_words`."""
+        """Name the pod's gates if the pod is known, and point the user to the controller that owns them."""
         names = [gate.name for gate in self.pod.spec.scheduling_gates] if self.pod else []
-        gates = (
-            f"the scheduling {'gates' if names[1:] else 'gate'} {format_names(names, 2)}"
-            if names
-            else "a scheduling gate"
-        )
+        noun = "gates" if len(names) > 1 else "gate"
+        gates = f"the scheduling {noun} {format_names(names, 2)}" if names else "a scheduling gate"
         return Wording(
             f"it has {gates}, which no controller has removed",
             ("kube-scheduler ignores a pod until its spec.schedulingGates is empty.",),
@@ -47,7 +47,7 @@ class OtherScheduler(StageCause, frozen=True, kw_only=True):
     field: str = "spec.schedulerName"
 
     def own_words(self) -> Wording:
-        """See `StageCause.own_words`."""
+        """Name the scheduler that the pod asks for, and say how to check or simulate that scheduler."""
         name = f"the scheduler {self.pod.spec.scheduler_name}" if self.pod else "another scheduler"
         return Wording(
             f"its schedulerName asks for {name}, not for default-scheduler",

@@ -1,4 +1,8 @@
-"""The candidate fixes for PDBs that block a drain."""
+"""The candidate fixes for PodDisruptionBudgets that block a drain. `advice/pdb_steps.py` tests them.
+
+For example, `minAvailable: 2` over two replicas allows no eviction. The candidates are to scale to three replicas, or
+to change the PDB to `maxUnavailable: 1`. A candidate should let the drain proceed and still protect the workload.
+"""
 
 from __future__ import annotations
 
@@ -35,13 +39,17 @@ _CONTROLLER_LABELS: Final = ("batch.kubernetes.io/job-name", "job-name", "pod-te
 
 
 def pdb_candidates(api_state: ApiState, pdb_state: PdbState, workload: TopLevel | None) -> list[list[ChangeStep]]:
-    """Return lists of candidates. The first verified one of each list is suggested."""
+    """Return groups of alternative fixes for a PDB over the pods of `workload`, each group in order of preference.
+
+    The first fix of each group that passes its simulation is suggested.
+    """
     if pdb_state.source.spec.min_available is None and pdb_state.source.spec.max_unavailable is None:
         text = f"Set maxUnavailable: 1 in PDB {pdb_state.name}"
         step = _patch_step(FixKind.PDB, text, pdb_state.source, [add_op(1, "spec", "maxUnavailable")])
         return [[step]] if pdb_state.healthy > 1 else []
     if pdb_state.needs_scale and not pdb_state.expected_pods:
-        return [list(fixes(api_state, pdb_state)) for fixes in (_selector_fixes, _absolute_min_available_fixes)]
+        # The PDB cannot count its pods, because some have no owner with a scale subresource.
+        return [list(_selector_fixes(api_state, pdb_state)), list(_absolute_min_available_fixes(api_state, pdb_state))]
     pdb = pdb_state.source
     scale_fixes = []
     second_replica = None
@@ -49,9 +57,11 @@ def pdb_candidates(api_state: ApiState, pdb_state: PdbState, workload: TopLevel 
         bounds = _active_bounds(api_state, workload)
         replicas = replica_count(workload) or 0
         missing_count = max(1, pdb_state.desired_healthy - pdb_state.healthy + 1)
-        if not pdb_state.blocks_without(-missing_count):
+        blocks_with_more_replicas = pdb_state.blocks_without(-missing_count)
+        if not blocks_with_more_replicas:
             scale_fixes = [_scale_up_fix(workload, bounds, replicas + missing_count)]
-        if (bounds.minimum if bounds else replicas) < 2:
+        min_replicas = bounds.minimum if bounds else replicas
+        if min_replicas < 2:
             second_replica = _scale_up_fix(workload, bounds, 2)
     relax_fixes = list(_relax_fixes(pdb_state, second_replica))
     if pdb_state.healthy >= pdb_state.expected_pods:
@@ -68,15 +78,23 @@ def pdb_candidates(api_state: ApiState, pdb_state: PdbState, workload: TopLevel 
 
 
 def _relax_fixes(pdb_state: PdbState, second_replica: ChangeStep | None) -> Iterator[ChangeStep]:
-    """Loosen a PDB that needs all its pods, after `second_replica` if the workload can be down to one."""
-    if pdb_state.desired_healthy < pdb_state.expected_pods or not (pdb_state.expected_pods > 1 or second_replica):
+    """Yield at most one fix, which lets a PDB that demands all its pods allow one eviction.
+
+    `second_replica` is the step that scales the workload to two, if it may have only one pod. The fix includes that
+    step. Without it, the PDB of a single pod is never loosened, because a drain would then cause an outage.
+    """
+    demands_all_pods = pdb_state.desired_healthy >= pdb_state.expected_pods
+    can_spare_pod = pdb_state.expected_pods > 1 or second_replica is not None
+    if not (demands_all_pods and can_spare_pod):
         return
     spec = pdb_state.source.spec
     # An autoscaler adds the replica with a delay, in which maxUnavailable would let a drain evict the only pod.
     field, value = ("maxUnavailable", 1) if pdb_state.expected_pods > 1 else ("minAvailable", "50%")
     old_field = "maxUnavailable" if spec.min_available is None else "minAvailable"
     removals = [] if old_field == field else [remove_op("spec", old_field)]
-    text = f"Change PDB {pdb_state.name} to {field}: {value}{f' instead of {old_field}' * bool(removals)}"
+    text = f"Change PDB {pdb_state.name} to {field}: {value}"
+    if removals:
+        text += f" instead of {old_field}"
     fix = _patch_step(FixKind.PDB, text, pdb_state.source, [*removals, add_op(value, "spec", field)])
     if second_replica:
         fix = replace(
@@ -84,7 +102,7 @@ def _relax_fixes(pdb_state: PdbState, second_replica: ChangeStep | None) -> Iter
             text=f"{second_replica.text}, and {lower_first(text)}",
             consequence="the application must support a second replica, and one pod can be down at a time",
             changes=(*second_replica.changes, *fix.changes),
-            change_in=_sources(second_replica, fix),
+            change_in=_joined_change_in(second_replica, fix),
             scaled=second_replica.scaled,
             is_manual=second_replica.is_manual or fix.is_manual,  # one patch without the other would do harm
         )
@@ -92,48 +110,50 @@ def _relax_fixes(pdb_state: PdbState, second_replica: ChangeStep | None) -> Iter
 
 
 def _selector_fixes(api_state: ApiState, pdb_state: PdbState) -> Iterator[ChangeStep]:
-    """Exclude the pods that keep a PDB from counting the others, by a label that only they have."""
+    """Yield at most one fix, which excludes pods without a replica count, such as a Job's, from a PDB's selector.
+
+    Such pods keep the PDB from counting any pod. The fix needs a label that all of them have, and no other pod has.
+    """
     uncountable_pods, other_pods = split_by_scale(api_state, pdb_state)
     pdb = pdb_state.source
     if not (uncountable_pods and other_pods and pdb.spec.selector):
         return
-    keys = set.intersection(*(set(pod.metadata.labels) for pod in uncountable_pods))
-    keys.difference_update(*(pod.metadata.labels for pod in other_pods))
-    for key in [*filter(keys.__contains__, _CONTROLLER_LABELS), *sorted(keys)][:1]:
-        expressions = [
-            *map(to_document, pdb.spec.selector.match_expressions),
-            {"key": key, "operator": "DoesNotExist"},
-        ]
-        yield _patch_step(
-            FixKind.PDB,
-            f"Narrow the selector of PDB {pdb_state.name} to pods without the label {key}",
-            pdb,
-            [add_op(expressions, "spec", "selector", "matchExpressions")],
-            "the PDB no longer covers the pods with that label",
-        )
+    shared_keys = set.intersection(*(set(pod.metadata.labels) for pod in uncountable_pods))
+    exclusive_keys = shared_keys.difference(*(pod.metadata.labels for pod in other_pods))
+    if not exclusive_keys:
+        return
+    key = next((label for label in _CONTROLLER_LABELS if label in exclusive_keys), min(exclusive_keys))
+    expressions = [*map(to_document, pdb.spec.selector.match_expressions), {"key": key, "operator": "DoesNotExist"}]
+    yield _patch_step(
+        FixKind.PDB,
+        f"Narrow the selector of PDB {pdb_state.name} to pods without the label {key}",
+        pdb,
+        [add_op(expressions, "spec", "selector", "matchExpressions")],
+        "the PDB no longer covers the pods with that label",
+    )
 
 
 def _absolute_min_available_fixes(api_state: ApiState, pdb_state: PdbState) -> Iterator[ChangeStep]:
-    """Restate a rule that needs a replica count as the minAvailable that it means for the current pods."""
+    """Yield a fix that restates a percentage or maxUnavailable as the equivalent number in minAvailable.
+
+    Only that form of a PDB works for pods whose owner has no replica count.
+    """
     pdb = pdb_state.source
     spec = pdb_state.source.spec
     pods = api_state.candidate_pods(pdb.namespace, pdb_state.selector).values()
     selected_pod_count = sum(pdb_state.selects(pod) and not (pod.is_terminal or pod.is_terminating) for pod in pods)
     if spec.max_unavailable is None:
         min_available = scaled_value(spec.min_available or 0, selected_pod_count, round_up=True)
-        operations = []
+        removals = []
     else:
         min_available = selected_pod_count - scaled_value(spec.max_unavailable, selected_pod_count, round_up=True)
-        operations = [remove_op("spec", "maxUnavailable")]
+        removals = [remove_op("spec", "maxUnavailable")]
     if 0 < min_available < selected_pod_count:  # 0 would remove the protection
-        fix_text = (
-            f"Change PDB {pdb_state.name} to minAvailable: "
-            f"{min_available}{' instead of maxUnavailable' * bool(operations)}"
-        )
+        fix_text = f"Change PDB {pdb_state.name} to minAvailable: {min_available}"
+        if removals:
+            fix_text += " instead of maxUnavailable"
         note = f"a fixed number suits the current {selected_pod_count} pods, so update it when their count changes"
-        yield _patch_step(
-            FixKind.PDB, fix_text, pdb, [*operations, add_op(min_available, "spec", "minAvailable")], note
-        )
+        yield _patch_step(FixKind.PDB, fix_text, pdb, [*removals, add_op(min_available, "spec", "minAvailable")], note)
 
 
 def _is_singleton(deployment: Deployment) -> bool:
@@ -145,6 +165,7 @@ def _is_singleton(deployment: Deployment) -> bool:
 
 
 def _active_bounds(api_state: ApiState, deployment: Deployment) -> ReplicaBounds | None:
+    """Return the replica range of a Deployment's HPA or ScaledObject, or None if there is none or it is paused."""
     bounds = replica_bounds_by_workload(api_state).get(workload_key(deployment))
     return None if bounds is None or bounds.paused else bounds
 
@@ -166,17 +187,19 @@ def _scale_up_fix(deployment: Deployment, bounds: ReplicaBounds | None, count: i
 
 
 def _narrowed_selector(api_state: ApiState, pdb: PdbState) -> Iterator[ChangeStep]:
-    """Yield the selector of the only workload that a PDB is needed for, if it selects the pods of several."""
+    """Yield a fix that narrows a PDB to one workload, if other PDBs already protect all its other pods."""
     namespace = pdb.source.namespace
-    others = [pdb for pdb in api_state.all(PodDisruptionBudget) if pdb.namespace == namespace]
-    selectors = [parse_label_selector(other.spec.selector) for other in others if other.name != pdb.source.name]
+    namespace_pdbs = [other for other in api_state.all(PodDisruptionBudget) if other.namespace == namespace]
+    other_selectors = [
+        parse_label_selector(other.spec.selector) for other in namespace_pdbs if other.name != pdb.source.name
+    ]
     pods = [pod for pod in api_state.candidate_pods(namespace, pdb.selector).values() if pdb.selects(pod)]
-    own = {
+    dependent_workloads = {
         api_state.workload_of(pod)
         for pod in pods
-        if not any(selector.matches(pod.metadata.labels) for selector in selectors)
+        if not any(selector.matches(pod.metadata.labels) for selector in other_selectors)
     }
-    workload = api_state.ownership.workload(own.pop()) if len(own) == 1 else None
+    workload = api_state.ownership.workload(dependent_workloads.pop()) if len(dependent_workloads) == 1 else None
     if (
         isinstance(workload, Deployment | StatefulSet)
         and workload.spec.selector
@@ -220,6 +243,7 @@ def overlap_candidates(api_state: ApiState, pdbs: Sequence[PdbState]) -> Iterato
 def _patch_step(
     kind: FixKind, text: str, obj: TopLevel, operations: Sequence[Operation], note: str = ""
 ) -> ChangeStep:
+    """Return a step that patches one object. If a controller owns the object, the user must edit that owner."""
     owner = obj.metadata.controller
     return ChangeStep(
         kind,
@@ -231,8 +255,8 @@ def _patch_step(
     )
 
 
-def _sources(*steps: ChangeStep) -> str:
-    """Say where each of some patches belongs."""
+def _joined_change_in(*steps: ChangeStep) -> str:
+    """Return the `change_in` text for merged steps: their common owner or deploy tool, or one for each object."""
     if len({step.change_in for step in steps}) == 1:
         return steps[0].change_in
     return " and ".join(

@@ -1,4 +1,8 @@
-"""Word why a PodDisruptionBudget allows no eviction, and what to do about it."""
+"""Explain why a PodDisruptionBudget allows no eviction, and what to do about it.
+
+For example: "PDB shop/web allows no eviction, because minAvailable 2 needs both of its pods". The advice here is not
+tested. The fixes that a simulation can test are in `pdb_fixes.py`.
+"""
 
 from __future__ import annotations
 
@@ -23,16 +27,19 @@ def selected_pods(store: Store, pdb: PdbState) -> list[Pod]:
 
 
 def pdb_wording(store: Store, pdb: PdbState, blocking: BlockingPdb, facts: Sequence[str]) -> Wording:
-    """Word the only PDB of some pods, given its `pdb_facts`."""
-    evidence = [*map(as_sentence, facts), *_rounding(pdb)]
+    """Return the reason, evidence and advice for pods that a single PDB blocks. `facts` come from `pdb_facts`."""
+    evidence = [*map(as_sentence, facts), *_rounding_evidence(pdb)]
     if blocking.pending_pods:
         evidence.append(f"It is waiting for {format_names(blocking.pending_pods, 2)} to be scheduled.")
     evidence.append(f"The drain would wait forever to evict {format_names(blocking.pods, 2)}.")
-    advice, *commands = _advice(store, pdb, blocking)
-    return Wording(f"PDB {pdb.name} allows no eviction, because {_why(pdb)}", tuple(evidence), advice, tuple(commands))
+    advice, *commands = _advice_and_commands(store, pdb, blocking)
+    return Wording(
+        f"PDB {pdb.name} allows no eviction, because {_blocking_reason(pdb)}", tuple(evidence), advice, tuple(commands)
+    )
 
 
-def _why(pdb: PdbState) -> str:
+def _blocking_reason(pdb: PdbState) -> str:
+    """Return the clause that completes "PDB shop/web allows no eviction, because ..."."""
     spec = pdb.source.spec
     if spec.max_unavailable is None and spec.min_available is None:
         return "it sets neither minAvailable nor maxUnavailable"
@@ -56,11 +63,16 @@ def _why(pdb: PdbState) -> str:
     return f"{ready} and it has {rule}"
 
 
-def _rounding(pdb: PdbState) -> Iterator[str]:
-    minimum = pdb.source.spec.min_available
-    needs_all = 0 < pdb.expected_pods <= pdb.desired_healthy
-    if needs_all and isinstance(minimum, str) and (percent := scaled_value(minimum, 100, round_up=True)) < 100:
-        yield f"{minimum} rounds up, so it allows no eviction below {ceil(100 / (100 - percent))} replicas."
+def _rounding_evidence(pdb: PdbState) -> Iterator[str]:
+    """Yield a sentence if a minAvailable below 100% needs all pods because it rounds up, as 80% of 4 pods does."""
+    min_available = pdb.source.spec.min_available
+    needs_all_pods = 0 < pdb.expected_pods <= pdb.desired_healthy
+    if not needs_all_pods or not isinstance(min_available, str):
+        return
+    percent = scaled_value(min_available, 100, round_up=True)
+    if percent < 100:
+        min_replicas = ceil(100 / (100 - percent))
+        yield f"{min_available} rounds up, so it allows no eviction below {min_replicas} replicas."
 
 
 def pdb_facts(store: Store, pdb: PdbState, blocking: BlockingPdb, blocked: Sequence[Pod]) -> Iterator[str]:
@@ -79,7 +91,7 @@ def pdb_facts(store: Store, pdb: PdbState, blocking: BlockingPdb, blocked: Seque
 
 
 def _are_not_ready(names: Sequence[str]) -> str:
-    return f"pods {format_names(names, 2)} are not ready" if names[1:] else f"pod {names[0]} is not ready"
+    return f"pods {format_names(names, 2)} are not ready" if len(names) > 1 else f"pod {names[0]} is not ready"
 
 
 def _unhealthy_pods(store: Store, pdb: PdbState) -> list[Pod]:
@@ -94,7 +106,7 @@ def _uncounted_cause(store: Store, pdb_state: PdbState) -> Iterator[str]:
     owners = sorted({f"{ref.kind} {ref.name}" for pod in uncountable_pods if (ref := pod.metadata.controller)})
     text = "that rule needs the pods' replica count from a scale subresource"
     if owners and other_pods:
-        finished = "finished " * all(pod.is_terminal for pod in uncountable_pods)
+        finished = "finished " if all(pod.is_terminal for pod in uncountable_pods) else ""
         text += f", but its selector also matches {finished}pods of {format_names(owners)}, with no such count"
     elif owners:
         text += f", but their owner, {format_names(owners)}, reports none"
@@ -106,8 +118,8 @@ def _uncounted_cause(store: Store, pdb_state: PdbState) -> Iterator[str]:
             yield f"its condition says: {bounded(condition.message, 200)}"
 
 
-def _advice(store: Store, pdb: PdbState, blocking: BlockingPdb) -> list[str]:
-    """Return the advice, and then its commands."""
+def _advice_and_commands(store: Store, pdb: PdbState, blocking: BlockingPdb) -> list[str]:
+    """Return a list with the advice that suits a blocking PDB's state, followed by any commands for that advice."""
     spec = pdb.source.spec
     title = f"PDB {pdb.name}"
     describe = describe_command("pdb", pdb.source.namespace, pdb.source.name)

@@ -1,4 +1,9 @@
-"""The cause of pods that a ResourceQuota refuses."""
+"""Explain why a ResourceQuota rejects pods.
+
+The API server's message is about one pod, such as `requested: requests.cpu=1, used: 4, limited: 4`. The cause adds how
+much all the rejected pods need together, and why they need more than before: more replicas, the surge pod of a
+rollout, or the defaults of a LimitRange.
+"""
 
 from __future__ import annotations
 
@@ -53,13 +58,13 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     states_growth: bool = False
 
     def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
-        """Add how much the pods need together, and why."""
+        """Return a copy that knows how much quota the rejected pods need together, and why they need it."""
         if self.reason.unset_fields:
             return super().in_cluster(entry, cluster)
         shortages = self._shortages or _current_shortages(entry, cluster.session)
         cause = replace(self, reason=replace(self.reason, shortages=shortages))
         totals = cause._totals(entry, cluster)
-        demand = list(_demand(entry, cluster))
+        demand = list(_demand_remarks(entry, cluster))
         if any(limit.name == REPLICA_SET_COUNT for limit in shortages):
             text = "each new template needs a ReplicaSet, and the old ones that revisionHistoryLimit keeps count too"
             demand = [Remark("Revision", text)]
@@ -87,93 +92,115 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
 
     @property
     def _shortages(self) -> tuple[QuotaShortage, ...]:
+        """The limits that one more pod exceeds, from the simulation or else from the API server's message."""
         return self.reason.shortages or recorded_shortages(self.reason.server_message or self.reason.text)
 
     def _totals(self, entry: BlockedWorkload, cluster: SettledState) -> tuple[QuotaShortage, ...]:
-        """Workloads compete for a quota, so count the pods of all of them if the simulation has those."""
-        if cluster.result is not None and not entry.during and self.reason.blocker:
+        """Return the exceeded limits of the quota, each with what all the rejected pods request together.
+
+        Workloads compete for a quota, so the pods of all workloads count if the simulation has them. Otherwise one
+        pod's request is multiplied by the number of this workload's blocked pods.
+        """
+        blocker = self.reason.blocker
+        if cluster.result is not None and not entry.during and blocker:
             if "quota" not in cluster.cache:
                 pods = quota_blocked_pods(cluster.result.unscheduled)
                 cluster.cache["quota"] = cluster.session.quotas.exceeded_limits(pods)
-            key = self.reason.blocker[1:]
-            if own := [limit for quota, limit in cluster.cache["quota"] if (quota.namespace, quota.name) == key]:
-                return tuple(own)
+            limits = [
+                limit
+                for quota, limit in cluster.cache["quota"]
+                if quota.namespace == blocker.namespace and quota.name == blocker.name
+            ]
+            if limits:
+                return tuple(limits)
         return tuple(for_pods(limit, max(entry.pod_count, 1)) for limit in self._shortages)
 
     @property
-    def _quota(self) -> str:
+    def _quota_title(self) -> str:
         blocker = self.reason.blocker
         is_known = blocker and blocker.kind == self.rule_kind
         return blocker.in_words if blocker and is_known else f"a ResourceQuota in namespace {self.workload.namespace}"
 
     @property
     def words(self) -> Wording:
-        """See `StageCause.words`. Only a finding's words replace those from the amounts."""
+        """The explanation, with one exceeded limit in the headline and the other limits as evidence.
+
+        A wording that came with the reason is used only if it is a finding's, which names the workload itself.
+        """
         given = self.reason.wording
         if given and given.names_workload:
             return given
         if self.reason.unset_fields:
-            return self._unset_words()
+            return self._missing_fields_wording()
         if not (shortages := self._shortages):
             command = describe_command("ResourceQuota", self.workload.namespace)
             advice = "Find the limit that is reached, and ask the quota's owner to raise it"
-            return Wording(f"its new pods exceed {self._quota}", self.background, advice, (command,))
+            return Wording(f"its new pods exceed {self._quota_title}", self.background, advice, (command,))
         totals = self.totals or shortages
-        first = next((limit for limit in shortages if limit.name == f"requests.{self.too_large}"), shortages[0])
-        others = []
-        asides = []  # the next step has the amount that the quota needs
+        headline_limit = next(
+            (limit for limit in shortages if limit.name == f"requests.{self.too_large}"), shortages[0]
+        )
+        other_limits = []
+        asides = []  # The default view omits the total, because the advice already has the needed amount.
         for limit in totals:
             hard, used, requested = limit.formatted_amounts
-            if limit.name != first.name:
-                others.append(f"The quota also caps {limit.name} at {hard}, with {used} used.")
-            elif limit.requested != first.requested:
+            if limit.name != headline_limit.name:
+                other_limits.append(f"The quota also caps {limit.name} at {hard}, with {used} used.")
+            elif limit.requested != headline_limit.requested:
                 asides.append(f"Together, the rejected pods need {requested} more.")
-        advice = increase_advice(self._quota, {limit.name: str(limit.used + limit.requested) for limit in totals})
+        advice = increase_advice(
+            self._quota_title, {limit.name: str(limit.used + limit.requested) for limit in totals}
+        )
         if self.too_large:
             advice = (
                 f"Lower the {self.too_large} request. If it is right, the pod needs a larger node and a higher quota"
             )
-        return Wording(self._shortage_text(first), (*self.background, *asides, *others), advice, asides=tuple(asides))
+        return Wording(
+            self._shortage_text(headline_limit),
+            (*self.background, *asides, *other_limits),
+            advice,
+            asides=tuple(asides),
+        )
 
     def stated_changes(self) -> list[str]:
-        """See `BlockCause.stated_changes`."""
+        """Return the path of `replicas` if the evidence mentions their growth, so that a report does not repeat it."""
         return ["/spec/replicas"] if self.states_growth else []
 
     def _shortage_text(self, limit: QuotaShortage) -> str:
         hard, used, requested = limit.formatted_amounts
         if limit.hard.is_zero:
-            return f"{self._quota} allows no {limit.name}, and a new pod needs {requested}"
+            return f"{self._quota_title} allows no {limit.name}, and a new pod needs {requested}"
         if limit.requested > limit.hard:
-            return f"a new pod needs {requested} {limit.name}, but {self._quota} allows {hard} in total"
+            return f"a new pod needs {requested} {limit.name}, but {self._quota_title} allows {hard} in total"
         if limit.used > limit.hard:
-            return f"{self._quota} caps {limit.name} at {hard}, but the namespace already uses {used}"
+            return f"{self._quota_title} caps {limit.name} at {hard}, but the namespace already uses {used}"
         if limit.name in ("pods", "count/pods"):
-            return f"{self._quota} is full, with {used} of {hard} pods used"
+            return f"{self._quota_title} is full, with {used} of {hard} pods used"
         subject = "it" if _counts_controllers(limit) else "a new pod"
-        return f"{self._quota} caps {limit.name} at {hard}, with {used} used, and {subject} needs {requested}"
+        return f"{self._quota_title} caps {limit.name} at {hard}, with {used} used, and {subject} needs {requested}"
 
-    def _unset_words(self) -> Wording:
-        """No limit is high enough for pods that lack a field."""
+    def _missing_fields_wording(self) -> Wording:
+        """Explain that containers lack requests or limits that the quota counts. A higher quota would not help."""
         names = list(dict.fromkeys(self.reason.unset_fields))
         fields = ", ".join(names)
         is_long_list = len(names) > 2
         containers = self.reason.unset_in or "a container"
-        step = f"Set {'those fields' if is_long_list else fields} on every container and init container"
+        advice = f"Set {'those fields' if is_long_list else fields} on every container and init container"
         evidence: tuple[str, ...] = ("Every container must specify what a quota counts, however much of it is free.",)
         if container := self._injected_container or self._injected_sidecar():
             containers = f"the injected container {container}"
             evidence = self.reason.wording.evidence[:1] if self.reason.wording else evidence
-            step = f"Set requests and limits for {container} in its injector's settings"
+            advice = f"Set requests and limits for {container} in its injector's settings"
             if injector := injector_of(container):
                 keys = ", ".join([*injector.request_annotations.values(), *injector.limit_annotations.values()])
-                step = f"Annotate the pod template with {keys}"
+                advice = f"Annotate the pod template with {keys}"
         if is_long_list:
             evidence = (f"Every container must specify {fields}.", *(evidence if container else ()))
         required = "requests and limits" if is_long_list else " and ".join(names)
         return Wording(
-            f"{self._quota} requires {required}, missing in {containers}",
+            f"{self._quota_title} requires {required}, missing in {containers}",
             evidence,
-            f"{step}, or add a LimitRange with defaults to the namespace",
+            f"{advice}, or add a LimitRange with defaults to the namespace",
         )
 
     def _injected_sidecar(self) -> str:
@@ -185,7 +212,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         return name if injector_of(name) and not is_own else ""
 
     def key(self) -> str:
-        """See `BlockCause.key`."""
+        """Return a key that groups workloads by quota, but separates missing fields from exceeded limits."""
         return f"{super().key()} {bool(self.reason.unset_fields)}"
 
     def hint(self) -> str:
@@ -194,29 +221,30 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
 
 
 def increase_advice(quota: str, needed: Mapping[str, str]) -> str:
-    """Ask for exact limits, because a rounded one might not be enough."""
+    """Return the advice to raise a quota. The amounts are exact, because a rounded one might not be enough."""
     limits = " and ".join(f"{name} to at least {format_quantity(name, amount)}" for name, amount in needed.items())
     return f"Ask the owner of {quota} to raise {limits}"
 
 
 def for_pods(limit: QuotaShortage, pod_count: int) -> QuotaShortage:
-    """Scale what one pod requests. All the pods share their ReplicaSet or Job."""
+    """Scale one pod's shortage to `pod_count` pods, unless the limit counts controllers, which the pods share."""
     return limit if _counts_controllers(limit) else replace(limit, requested=multiply(limit.requested, pod_count))
 
 
 def _counts_controllers(limit: QuotaShortage) -> bool:
+    """Return whether a limit is an object count such as `count/replicasets.apps` or `count/jobs.batch`."""
     return limit.name.endswith((".apps", ".batch"))
 
 
 def _current_shortages(entry: BlockedWorkload, session: Session) -> tuple[QuotaShortage, ...]:
-    """Ask the ledger again, since a reason that has been through a report has no amounts."""
+    """Work out which quota limits the blocked pod exceeds, for a reason that has lost its amounts in a report."""
     if entry.pod is None or isinstance(admitted := session.admit(entry.pod), AdmissionRejection):
         return ()
     reason = session.quotas.block_reason(admitted)
     return reason.shortages if reason else tuple(limit for _, limit in session.quotas.exceeded_limits([(admitted, 1)]))
 
 
-def _demand(entry: BlockedWorkload, cluster: SettledState) -> Iterator[Remark]:
+def _demand_remarks(entry: BlockedWorkload, cluster: SettledState) -> Iterator[Remark]:
     """Say why the workload needs a further pod: as a replacement, for more replicas, or for a rollout."""
     result = cluster.result
     key = entry.workload
@@ -233,14 +261,17 @@ def _demand(entry: BlockedWorkload, cluster: SettledState) -> Iterator[Remark]:
     replicas = replica_count(workload) or 0
     if replicas > before:
         yield Remark("Growth", f"it grows from {before:,} to {plural(replicas, 'replica')}")
-    elif isinstance(workload, Deployment) and not resolve_fenceposts(workload, replicas)[1]:
-        is_simulated = entry.during == "rollout" or (
+    elif isinstance(workload, Deployment):
+        _, max_unavailable = resolve_fenceposts(workload, replicas)
+        if max_unavailable:
+            return  # The rollout can free quota by stopping an old pod first.
+        is_rollout_simulated = entry.during == "rollout" or (
             result and key in {rollout.workload for rollout in result.stuck_rollouts}
         )
-        wanted = sum(replica_count(replica_set) or 0 for replica_set in store.replica_sets_of(workload))
-        is_surging = wanted > replicas and sum(map(is_ready, store.descendant_pods(key))) >= replicas
-        is_rolling = not (workload.spec.strategy and workload.spec.strategy.type == "Recreate")
-        if is_rolling and (is_simulated or is_surging):
+        replica_set_total = sum(replica_count(replica_set) or 0 for replica_set in store.replica_sets_of(workload))
+        is_surging = replica_set_total > replicas and sum(map(is_ready, store.descendant_pods(key))) >= replicas
+        uses_rolling_update = not (workload.spec.strategy and workload.spec.strategy.type == "Recreate")
+        if uses_rolling_update and (is_rollout_simulated or is_surging):
             yield Remark(
                 "Surge",
                 "the rollout needs quota for a surge pod, because with maxUnavailable at 0, no old pod stops "
@@ -248,8 +279,11 @@ def _demand(entry: BlockedWorkload, cluster: SettledState) -> Iterator[Remark]:
             )
 
 
-def defaults_text(entries: Sequence[str], spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> str:
-    """Name the LimitRange defaults that count toward some entries of a quota, since the template lacks them."""
+def defaults_text(quota_entries: Sequence[str], spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> str:
+    """Say which LimitRange defaults a pod is charged for under `quota_entries`, or return "" if there are none.
+
+    For example: "LimitRange shop/defaults gives container app limits.cpu: 2 by default".
+    """
     items = [
         (limit_range, item)
         for limit_range in limit_ranges
@@ -257,7 +291,7 @@ def defaults_text(entries: Sequence[str], spec: PodSpec, limit_ranges: Sequence[
         if item.type == "Container"
     ]
     defaults: dict[str, list[str]] = {}
-    for name, (limit_range, item) in product(entries, items):
+    for name, (limit_range, item) in product(quota_entries, items):
         resource = name.removeprefix("limits.").removeprefix("requests.")
         is_limit = name.startswith("limits.")
         default = (item.default if is_limit else {**item.default, **item.default_request}).get(resource)
@@ -268,17 +302,22 @@ def defaults_text(entries: Sequence[str], spec: PodSpec, limit_ranges: Sequence[
             and (is_limit or resource not in container.resources.requests)
         ]
         if default is not None and unset:
-            containers = f"each of containers {format_names(unset)}" if unset[1:] else f"container {unset[0]}"
+            containers = f"each of containers {format_names(unset)}" if len(unset) > 1 else f"container {unset[0]}"
             source = f"LimitRange {limit_range.full_name} gives {containers}"
             defaults.setdefault(source, []).append(f"{name}: {default}")
     return next((f"{source} {' and '.join(values)} by default" for source, values in defaults.items()), "")
 
 
 def excess_requests(spec: PodSpec, session: Session) -> Iterator[tuple[str, str]]:
-    """Yield each resource whose request fits on no node, with the largest allocatable amount."""
-    for resource, quantity in () if session.has_autoscaler else pod_requests(spec).items():
-        if (column := session.cluster.resources.column(resource)) is not None:
-            largest = int(session.cluster.nodes.allocatable[:, column].max(initial=0))
-            requested = to_resource_units(resource, quantity)
-            if 0 < largest < requested:
-                yield resource, format_distinct_amounts(resource, (requested, largest))[1]
+    """Yield each resource whose request fits on no node, with the largest allocatable amount as text."""
+    if session.has_autoscaler:
+        return  # An autoscaler might add a larger node.
+    for resource, quantity in pod_requests(spec).items():
+        column = session.cluster.resources.column(resource)
+        if column is None:
+            continue
+        largest = int(session.cluster.nodes.allocatable[:, column].max(initial=0))
+        requested = to_resource_units(resource, quantity)
+        if 0 < largest < requested:
+            _, largest_text = format_distinct_amounts(resource, (requested, largest))
+            yield resource, largest_text

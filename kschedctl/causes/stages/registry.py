@@ -1,4 +1,4 @@
-"""The cause of each rule."""
+"""Choose the cause class for a `BlockReason`, such as `MissingReference` for the rule `namespace-missing`."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ CAUSE_BY_RULE: Final[dict[str, type[StageCause]]] = {
     "pvc-never-bound": start.SchedulerBypassed,
     "multi-attach": start.MultiAttach,
 }
-"""The keys are the codes of reasons and the ids of findings. Any other has only what its reason says."""
+"""The keys are the codes of reasons and the ids of findings. Other codes get a plain `StageCause`."""
 
 
 def cause_of_reason(reason: BlockReason, workload: WorkloadKey) -> StageCause:
@@ -52,6 +52,7 @@ def cause_of_reason(reason: BlockReason, workload: WorkloadKey) -> StageCause:
         reason = with_recorded_rule(reason, reason.server_message, workload.namespace)
     rule = str(reason.rule or reason.code)
     cause_type = CAUSE_BY_RULE.get(rule, holds.QueueHolds if rule.startswith("kueue-") else StageCause)
-    keeps_code = cause_type is admission.AdmissionDenied or reason.code == BlockCode.GATED  # as released
+    # Released reports give the general code instead of the rule in these two cases, and scripts may rely on that.
+    keeps_code = cause_type is admission.AdmissionDenied or reason.code == BlockCode.GATED
     code = str(reason.code) if keeps_code else rule
     return cause_type(code=code, workload=workload, reason=reason)

@@ -23,7 +23,10 @@ _TEMPLATE_FAULT: Final = re.compile(r"ErrImagePull|ImagePullBackOff|InvalidImage
 
 
 def is_template_fault(reason: BlockReason) -> bool:
-    """Return whether pods lack their image or ServiceAccount. One that crashes may already have migrated data."""
+    """Return whether pods fail for lack of their image or ServiceAccount, so that a rollback is safe to consider.
+
+    Such pods have never run. A pod that crashes does not count, because it may already have migrated data.
+    """
     return bool(reason.wording and reason.wording.advice and _TEMPLATE_FAULT.search(reason.text))
 
 

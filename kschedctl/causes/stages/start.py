@@ -1,4 +1,7 @@
-"""The causes that keep a pod with a node from starting."""
+"""The causes that keep a pod from starting although it has a node.
+
+For example, a pod with `spec.nodeName` bypasses the scheduler, and the kubelet of a full node rejects it as OutOfcpu.
+"""
 
 from __future__ import annotations
 
@@ -22,37 +25,44 @@ class KubeletRejects(StageCause, frozen=True, kw_only=True):
     field: str = "spec.nodeName"
 
     def own_words(self) -> Wording:
-        """See `StageCause.own_words`."""
+        """Explain the kubelet's rejection, whose text has the form `OutOfcpu: details`."""
         status, _, details = self.reason.text.partition(": ")
-        node = self.reason.blocker.name if self.reason.blocker else self.pod.spec.node_name if self.pod else ""
         if status == "NodeNotFound":
-            return Wording(
-                f"spec.nodeName ties it to node {node}, which does not exist", advice="Correct or remove spec.nodeName"
-            )
-        problem = "rejects it"
+            reason = f"spec.nodeName ties it to node {self._node_name}, which does not exist"
+            return Wording(reason, advice="Correct or remove spec.nodeName")
+        shortage = ""
         if status.startswith("OutOf"):
-            problem = f"has too little free {status.removeprefix('OutOf').replace('pods', 'pod capacity')}"
+            resource = status.removeprefix("OutOf").replace("pods", "pod capacity")
+            shortage = f"has too little free {resource}"
         rejection = f"The kubelet rejects the pod with {status}"
-        evidence = quotation(rejection, details) or (f"{rejection}.",)
-        if self.reason.blocker is None:  # a recorded rejection can also follow the scheduler's choice
-            if meaning := KUBELET_REJECTIONS.get(status):
-                return Wording(meaning.cause, (*evidence, self._retries), meaning.next_step)
-            advice = (
-                "Remove spec.nodeName if the template sets it, since it bypasses the scheduler. Otherwise, read the "
-                "kubelet's log on the node of the failed pods"
-            )
+        rejection_sentences = quotation(rejection, details) or (f"{rejection}.",)
+        evidence = (*rejection_sentences, self._retry_sentence)
+        if self.reason.blocker is not None:
+            problem = shortage or "rejects it"
             return Wording(
-                f"its pods fail on a node that {problem.replace(' it', ' them')}",
-                (*evidence, self._retries),
-                advice,
-                (describe_command(*self.workload),),
+                f"spec.nodeName bypasses the scheduler and ties it to {self._node_name}, which {problem}", evidence
             )
+
+        # The real cluster has recorded this rejection, so the scheduler may have chosen the node after all.
+        if meaning := KUBELET_REJECTIONS.get(status):
+            return Wording(meaning.cause, evidence, meaning.next_step)
+        problem = shortage or "rejects them"
+        advice = (
+            "Remove spec.nodeName if the template sets it, since it bypasses the scheduler. Otherwise, read the "
+            "kubelet's log on the node of the failed pods"
+        )
         return Wording(
-            f"spec.nodeName bypasses the scheduler and ties it to {node}, which {problem}", (*evidence, self._retries)
+            f"its pods fail on a node that {problem}", evidence, advice, (describe_command(*self.workload),)
         )
 
     @property
-    def _retries(self) -> str:
+    def _node_name(self) -> str:
+        if self.reason.blocker:
+            return self.reason.blocker.name
+        return self.pod.spec.node_name if self.pod else ""
+
+    @property
+    def _retry_sentence(self) -> str:
         match self.workload.kind:
             case "Pod":
                 return "No controller recreates it."
@@ -68,7 +78,7 @@ class SchedulerBypassed(StageCause, frozen=True, kw_only=True):
     is_typed_by_code = True
 
     def candidates(self) -> Iterator[CandidateStep]:
-        """See `BlockCause.candidates`."""
+        """Yield a fix that selects the same node by label, so that the scheduler sees the pod and binds the PVC."""
         for node in filter(None, (setting.value for setting in self.reason.settings)):
             patch = PodPatch((remove_op("spec", "nodeName"), add_op(node, "spec", "nodeSelector", HOSTNAME)))
             text = f"Replace nodeName with the nodeSelector {HOSTNAME}={node}"
@@ -84,5 +94,5 @@ class MultiAttach(StageCause, frozen=True, kw_only=True):
     field: str = "spec.accessModes"
 
     def key(self) -> str:
-        """See `BlockCause.key`."""
+        """Return the same key for every volume, so that a report groups all such workloads under one cause."""
         return self.code
