@@ -14,7 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix, FixReach, FixScope, Proof
 from kschedctl.causes.steps.step import Steps, changes_of
 from kschedctl.whatif.changes.changes import AddNode, Change

@@ -16,7 +16,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.question import Failures, WholeQuestion
 from kschedctl.advice.suspect_steps import passing_suspects, suspect_step
 from kschedctl.advice.trials import Trials

@@ -20,7 +20,7 @@ from kschedctl.objects.phrases import lower_first
 from kschedctl.workloads.workload import WorkloadKey
 
 if TYPE_CHECKING:
-    from kschedctl.advice.change_commands import Definitions
+    from kschedctl.advice.definitions import Definitions
     from kschedctl.advice.patch_target import PatchTarget
     from kschedctl.causes.steps.candidate import CandidateSteps
     from kschedctl.whatif.changes.changes import Change

@@ -15,7 +15,7 @@ from typing import Any, Final, TypeVar
 from msgspec.structs import replace
 
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
-from kschedctl.advice.change_commands import change_target
+from kschedctl.advice.definitions import change_target
 from kschedctl.causes.comparisons.nodes import compare_labels
 from kschedctl.causes.nodes.managed_labels import is_managed_label
 from kschedctl.causes.steps.kinds import RESERVED_NODES, FixKind, Harm, Risk, StepLoss

@@ -16,7 +16,7 @@ from functools import cached_property
 
 from msgspec import Struct
 
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import CandidateFix
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.pod_search import PodSearch

@@ -15,7 +15,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from kschedctl.advice.change_commands import Definitions, change_target
+from kschedctl.advice.change_commands import commands_of_change
+from kschedctl.advice.definitions import Definitions, change_target
 from kschedctl.advice.fix import CandidateFix, Fix, FixReach, PodDisplacement
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.causes.steps.candidate import pod_patches
@@ -151,7 +152,7 @@ def _unsafe_alone(changes: Sequence[Change], definitions: Definitions) -> list[C
     Their commands must be withheld too. Running them without that patch would do harm, or nothing at all.
     """
     live = [change for change in changes if _is_live(change, definitions)]
-    if all(definitions.commands(live_change) for live_change in live if isinstance(live_change, JsonPatch)):
+    if all(commands_of_change(live_change, definitions) for live_change in live if isinstance(live_change, JsonPatch)):
         return []
     return [live_change for live_change in live if isinstance(live_change, Delete) or is_recreated_by(live_change)]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from kschedctl.advice.answers import CommandAnswer, answered
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.definitions import Definitions
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.phrases import plural

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.answers import CommandAnswer, answered
 from kschedctl.advice.best_effort import best_effort, candidate_errors
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps

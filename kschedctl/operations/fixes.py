@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from kschedctl.advice.admission_steps import switch_steps
 from kschedctl.advice.best_effort import best_effort
-from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.confirmation import Confirmation
+from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.question import FailedSimulation, PodToFix, QuestionFailures, TrialInputs, WholeQuestion

@@ -48,7 +48,7 @@ def inspector(
 
 
 def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, session: Session) -> DecisionInspector:
-    from kschedctl.advice.change_commands import Definitions
+    from kschedctl.advice.definitions import Definitions
     from kschedctl.advice.fix_admission import FixAdmission
     from kschedctl.advice.patch_target import patch_target_for_pod
     from kschedctl.advice.pod_search import prepare_pod_search

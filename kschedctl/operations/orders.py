@@ -72,7 +72,7 @@ def _fixes_for_all_orders(
     """Return at most one fix, with its steps as a clause."""
     if comparison.failure.result is None or not (comparison.spare_runs and options.fixes):
         return []
-    from kschedctl.advice.change_commands import Definitions  # most questions do not depend on the order
+    from kschedctl.advice.definitions import Definitions  # most questions do not depend on the order
     from kschedctl.advice.fix_admission import FixAdmission
     from kschedctl.advice.question import QuestionFailures, WholeQuestion
     from kschedctl.advice.search import FixSearch
@@ -102,7 +102,7 @@ def order_fixes(
     if repeated.changes is None:
         return []
     from kschedctl.advice.answers import CommandAnswer, within
-    from kschedctl.advice.change_commands import Definitions
+    from kschedctl.advice.definitions import Definitions
     from kschedctl.advice.fix_admission import FixAdmission
     from kschedctl.reports.suggest.build import fix_report
 

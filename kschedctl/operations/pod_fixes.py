@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.answers import CommandAnswer, within
 from kschedctl.advice.best_effort import best_effort, candidate_errors
-from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.confirmation import Confirmation
+from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.question import FailedSimulation, PodToFix, QuestionFailures, TrialInputs, WholeQuestion

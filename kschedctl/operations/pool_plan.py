@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice.answers import CommandAnswer, answered
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.definitions import Definitions
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.errors import UsageError

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.answers import CommandAnswer, answered
 from kschedctl.advice.best_effort import best_effort
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.question import FailedSimulation, QuestionFailures, TrialInputs

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kschedctl.advice.answers import CommandAnswer, answered
 from kschedctl.advice.best_effort import best_effort, candidate_errors
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.trials import trial_options

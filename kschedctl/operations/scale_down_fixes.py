@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.answers import CommandAnswer, answered
 from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.apiserver.request import Refused
 from kschedctl.causes.steps.kinds import FixKind

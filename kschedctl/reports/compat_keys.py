@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix, PodDisplacement
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps

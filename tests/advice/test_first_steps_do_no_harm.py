@@ -3,7 +3,8 @@
 import msgspec
 import pytest
 
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.change_commands import commands_of_step
+from kschedctl.advice.definitions import Definitions
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_op
@@ -77,7 +78,7 @@ def test_replacing_a_stateful_sets_pvc_does_not_hang(storage_class, flag):
     change = JsonPatch(
         f"{namespace}/PersistentVolumeClaim/data-db-0", [add_op(storage_class, "spec", "storageClassName")]
     )
-    (commands,) = definitions.step_commands(ChangeStep(FixKind.STORAGE_CLASS, changes=(change,)))
+    (commands,) = commands_of_step(ChangeStep(FixKind.STORAGE_CLASS, changes=(change,)), definitions)
     assert flag in commands[0]
 
 

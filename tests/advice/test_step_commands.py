@@ -2,7 +2,8 @@
 
 import pytest
 
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.change_commands import commands_of_change
+from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.kubectl import for_all_nodes
 from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.reports.follow_up import with_context
@@ -25,7 +26,7 @@ SPREAD = m.zone_spread("web")["topologySpreadConstraints"]
 def command_for(manifest, operation):
     (obj,) = parsed(manifest)
     reference = "/".join(filter(None, [obj.metadata.namespace, obj.kind, obj.name]))
-    (command,) = Definitions(ManifestSet(), Store([obj])).commands(JsonPatch(reference, [operation]))
+    (command,) = commands_of_change(JsonPatch(reference, [operation]), Definitions(ManifestSet(), Store([obj])))
     return command
 
 
@@ -72,7 +73,7 @@ def test_pdb_selector_keeps_its_other_labels():
 @pytest.mark.parametrize("node", ["", "a1"])
 def test_deletion_selects_unscheduled_pods_only_if_the_pod_is_one(node):
     cluster = Store(parsed(m.pod("web", m.pod_spec(1, nodeName=node))))
-    (command,) = Definitions(ManifestSet(), cluster).commands(Delete("shop/Pod/web"))
+    (command,) = commands_of_change(Delete("shop/Pod/web"), Definitions(ManifestSet(), cluster))
     assert ("spec.nodeName=" in command) is (not node)
     assert command.startswith("saved=")
 

@@ -6,7 +6,8 @@ import jsonschema
 import pytest
 import yaml
 
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.change_commands import commands_of_change
+from kschedctl.advice.definitions import Definitions
 from kschedctl.simulation.store import Store
 from kschedctl.sources.custom_workloads import built_in_rules, pod_templates_schema
 from kschedctl.whatif.changes.object_changes import JsonPatch
@@ -204,7 +205,7 @@ def test_suggested_command_patches_the_manifest_or_names_the_api_group(simulated
     assert group["suggestions"][0]["commands"][0].startswith("kubectl patch --local -f release.yaml")
 
     live = Definitions(ManifestSet(), Store(load_manifests(["release.yaml"]).objects))
-    (command,) = live.commands(JsonPatch("default/Job/web", [{"op": "remove", "path": "/spec/queue"}]))
+    (command,) = commands_of_change(JsonPatch("default/Job/web", [{"op": "remove", "path": "/spec/queue"}]), live)
     assert command.startswith("kubectl patch job.batch.volcano.sh web -n default --type=json")
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.group_search import GroupAdvice
 from kschedctl.advice.pod_search import prepare_pod_search

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.answers import CommandAnswer, answered
 from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.trials import trial_options
 from kschedctl.causes.placement.rule_changes import rule_changes

@@ -8,7 +8,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.change_commands import Definitions, change_target, edits_claim_templates
+from kschedctl.advice.change_commands import commands_of_change, commands_of_step, edits_claim_templates
+from kschedctl.advice.definitions import Definitions, change_target
 from kschedctl.advice.fix import Fix, FixScope, joined_instructions
 from kschedctl.advice.kubectl import for_all_nodes
 from kschedctl.advice.workload_changes import merged_changes
@@ -185,7 +186,7 @@ def _named(key: WorkloadKey | Reference) -> NamedObject:
 
 
 def _change_reports(step: ChangeStep, definitions: Definitions) -> list[FixChange]:
-    pairs = zip(step.changes, definitions.step_commands(step), strict=True)
+    pairs = zip(step.changes, commands_of_step(step, definitions), strict=True)
     return [_change_report(change, commands, definitions) for change, commands in pairs]
 
 
@@ -269,7 +270,11 @@ def _recreation_sentence(step: ChangeStep, definitions: Definitions) -> str:
     for change in step.changes:
         if not (isinstance(change, JsonPatch) and with_recreation(change).recreate):
             continue
-        if (target := change_target(change)) and definitions.file_of(target) is None and definitions.commands(change):
+        if (
+            (target := change_target(change))
+            and definitions.file_of(target) is None
+            and commands_of_change(change, definitions)
+        ):
             return f"The command saves and recreates the {target.kind}."
     return ""
 

@@ -1,0 +1,168 @@
+"""Look up where the objects that a fix changes are defined, and whether the changes can be made there.
+
+The manifests that the user passes with `-f` are called the release. If the release has Deployment web, a fix for web
+edits that file. Otherwise the fix patches the live object in the cluster. An object that is in neither, such as a node
+that only the simulation added, cannot be changed by a fix at all.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+from typing import Any
+
+from msgspec import Struct
+
+from kschedctl.advice.fix_admission import FixAdmission
+from kschedctl.apiserver.request import AdmissionResponse, Admitted, Refused
+from kschedctl.causes.steps.edits import Reference
+from kschedctl.objects.json_patch import (
+    Operation,
+    add_op,
+    remove_op,
+    value_at,
+)
+from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.simulation.store import Store
+from kschedctl.sources.content import KUSTOMIZE_PREFIX
+from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Delete, EvictPod, LabelNodes, Scale, TaintNodes
+from kschedctl.whatif.changes.immutable_patches import with_recreation
+from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, manifest_index, reference_key
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
+
+
+def change_target(change: Change) -> Reference | None:
+    """Return the one object that a change edits, adds or deletes, or None for a change such as adding nodes."""
+    match change:
+        case JsonPatch() | AddObject() | Delete() | EvictPod():
+            return Reference(*reference_key(change.reference))
+        case Scale(workload):
+            return Reference(*reference_key(workload))
+        case Cordon() | LabelNodes() | TaintNodes():
+            return Reference("Node", "", change.nodes)
+    return None
+
+
+def _required_object(change: Change) -> Reference | None:
+    """Return the object that must exist for a change: its target, or the node that new nodes are copied from."""
+    if isinstance(change, AddObject):
+        return None
+    if isinstance(change, AddNode) and change.like:
+        return Reference("Node", "", change.like)
+    return change_target(change)
+
+
+class Definitions(Struct, frozen=True, dict=True):
+    """Where objects are defined: in the release, or else in the cluster as it was loaded."""
+
+    release: ManifestSet
+    cluster: Store
+    base: ManifestSet | None = None
+    """The base revision of the release, if there is one."""
+    admission: FixAdmission | None = None
+    """Checks the changes of a fix as the API server would. Without it, all changes object_count as admitted."""
+
+    def refuses(self, changes: Sequence[Change]) -> bool:
+        """Return whether the API server would refuse one of a fix's changes."""
+        return self._admission_answer(changes) is Refused
+
+    def may_refuse(self, changes: Sequence[Change]) -> bool:
+        """Return whether the API server would refuse one of the changes, or the input leaves that open."""
+        return self._admission_answer(changes) is not Admitted
+
+    def _admission_answer(self, changes: Sequence[Change]) -> type[AdmissionResponse]:
+        """Return the worst answer that admission gives to any of the changes."""
+        if self.admission is None:
+            return Admitted
+        targets = (change_target(change) for change in changes)
+        live_objects = (self.live_object(target) for target in targets if target is not None)
+        existing_objects = (obj for obj in live_objects if obj is not None)
+        return self.admission.answer([self.as_sent(change) for change in changes], existing_objects)
+
+    def as_sent(self, change: Change) -> Change:
+        """Return a change as it reaches the API server.
+
+        A patch of a live object's immutable fields is marked as a recreation, since the user deletes the object and
+        creates a patched copy. All other changes stay as they are.
+        """
+        if not isinstance(change, JsonPatch) or manifest_index(self.release.objects, change.reference) is not None:
+            return change
+        return with_recreation(change)
+
+    def file_of(self, target: Reference) -> str | None:
+        """Return the file that defines an object, if the release has it."""
+        index = manifest_index(self.release.objects, target.path)
+        locations = self.release.source_locations
+        return locations[index].file if locations and index is not None else None
+
+    def live_object(self, target: Reference) -> TopLevel | None:
+        """Return an object as it was loaded from the cluster, or None if it does not exist or its kind is unknown."""
+        kind = find_kind(target.kind)
+        return None if kind is None else self.cluster.find(kind.type, target.name, target.namespace)
+
+    def has(self, target: Reference) -> bool:
+        """Return whether the cluster or the release has an object. One that a simulation created is in neither."""
+        return self.live_object(target) is not None or manifest_index(self.release.objects, target.path) is not None
+
+    def can_make(self, changes: Sequence[Change]) -> bool:
+        """Return whether there are changes, and all the objects and fields that they need exist in the input."""
+        for change in changes:
+            required_object = _required_object(change)
+            if required_object is not None and not self.has(required_object):
+                return False
+        return bool(changes) and not any(self._removes_unwritten_field(change) for change in changes)
+
+    def _removes_unwritten_field(self, change: Change) -> bool:
+        """Return whether a patch of a manifest starts by removing a field that only the live object has."""
+        if not isinstance(change, JsonPatch):
+            return False
+        index = manifest_index(self.release.objects, change.reference)
+        if index is None:
+            return False
+        manifest = self._manifest_by_object_id.get(id(self.release.objects[index]))
+        if manifest is None:
+            return False
+        first_operation = change.operations[0]
+        return first_operation["op"] == "remove" and value_at(manifest, first_operation["path"]) is None
+
+    @cached_property
+    def _manifest_by_object_id(self) -> Mapping[int, Any]:
+        """Each manifest as the user wrote it, by the `id()` of the object that was decoded from it."""
+        return self.release.documents_by_id()
+
+    def pending_pods(self, workload: Reference) -> list[Pod]:
+        """Return the pods of a workload that wait for a node in the cluster."""
+        pods = self.cluster.descendant_pods(WorkloadKey(workload.kind, workload.namespace, workload.name))
+        return [pod for pod in pods if not (pod.spec.node_name or pod.is_terminating)]
+
+    def as_patch(self, change: Change) -> Sequence[Operation]:
+        """Return what a change does to one object as a JSON Patch, or nothing if it has no such form."""
+        match change:
+            case JsonPatch(_, operations):
+                return operations
+            case Scale(_, replicas):
+                return [add_op(replicas, "spec", "replicas")]
+            case Cordon(_, cordoned):
+                return [add_op(cordoned, "spec", "unschedulable")]
+            case LabelNodes(_, key, value):
+                return [add_op(value, "metadata", "labels", key)]
+            case TaintNodes(name, taint, remove=True):
+                node = self.cluster.find(Node, name)
+                if node is not None and taint in node.spec.taints:
+                    return [remove_op("spec", "taints", node.spec.taints.index(taint))]
+        return []
+
+    @cached_property
+    def unpatchable_files(self) -> set[str | None]:
+        """The inputs that `kubectl patch --local` cannot read again, or in which it would patch several objects."""
+        locations = (*self.release.source_locations, *(skipped.place for skipped in self.release.skipped_objects))
+        return {
+            file
+            for file, object_count in Counter(place.file or "" for place in locations).items()
+            if object_count > 1 or file == "stdin" or file.startswith((KUSTOMIZE_PREFIX, "/dev/", "/proc/"))
+        }
