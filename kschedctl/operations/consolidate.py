@@ -58,9 +58,14 @@ from kschedctl.whatif.node_planning.consolidation import (
 )
 from kschedctl.whatif.node_planning.consolidation import consolidate as shrink
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog, catalog_for_cluster
-from kschedctl.whatif.node_planning.present_safety import after_rollouts, already_failing, present_tolerance
+from kschedctl.whatif.node_planning.present_safety import already_failing, present_tolerance, protects_pods
 from kschedctl.whatif.node_planning.right_sized_shrink import RightSizedPlan, shrink_right_sized
-from kschedctl.whatif.node_planning.safe_shrink import lost_failure, safe_requirements, without_failing_pools
+from kschedctl.whatif.node_planning.safe_shrink import (
+    after_rollouts,
+    lost_failure,
+    safe_requirements,
+    without_failing_pools,
+)
 from kschedctl.whatif.node_planning.unremovable_nodes import SCALE_DOWN_REASONS, KeepReasonCode
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
@@ -189,16 +194,18 @@ class _ShrinkPlanner:
             return None
         pools = {pool_or_instance_type(removal.node) for removal in minimum.result.removals}
         nodes = [node.name for node in minimum.today.api_state.nodes if pool_or_instance_type(node) in pools]
-        if (tolerance := present_tolerance(minimum.today, nodes, self._question.fail_mode)) is None:
+        tolerance = present_tolerance(minimum.today, self._question.fail_mode)
+        if not protects_pods(tolerance, minimum.today, nodes):
             return None
-        if minimum.right_sized:
-            tolerance = after_rollouts(tolerance, minimum.result.simulation.simulator)
         safety = PlanSafety(as_today=True, already_failing=named_workloads(already_failing(tolerance)))
         failure = lost_failure(minimum.result, tolerance, self._prepared.scheduling)
         if failure is None and minimum.right_sized is None:  # resized pods can land elsewhere, which a search tries
             return replace(report, safety=safety)
-        safe = _search(self._prepared, safe_requirements(self.requirements, tolerance, minimum.result), self._observer)
-        if failure or safe.result.savings < minimum.result.savings:
+        requirements = safe_requirements(self.requirements, tolerance, minimum.result)
+        rolled_out = minimum.result.simulation.simulator
+        when_resized = after_rollouts(requirements, rolled_out) if minimum.right_sized else None
+        safe = _search(self._prepared, requirements, self._observer, when_resized)
+        if (failure and not minimum.right_sized) or safe.result.savings < minimum.result.savings:
             bare = BareMinimum(
                 nodes=report.total - len(report.nodes),
                 cost=report.cost_after if report.priced else None,
@@ -286,7 +293,10 @@ def _requirements(
 
 
 def _search(
-    prepared: PreparedSimulation, requirements: ConsolidationRequirements, observer: Observer
+    prepared: PreparedSimulation,
+    requirements: ConsolidationRequirements,
+    observer: Observer,
+    when_resized: ConsolidationRequirements | None = None,
 ) -> _FoundRemovals:
     """Return the removals. With right-sizing, also return the comparison with shrinking alone."""
     cluster = prepared.cluster
@@ -301,7 +311,7 @@ def _search(
     )
     if not any(isinstance(change, RightSize) for change in requirements.spec.changes):
         return _FoundRemovals(requirements, search(requirements))
-    right_sized = shrink_right_sized(cluster.session, prepared.scheduling, requirements, search)
+    right_sized = shrink_right_sized(cluster.session, prepared.scheduling, requirements, search, when_resized)
     return _FoundRemovals(requirements, right_sized.both, right_sized)
 
 

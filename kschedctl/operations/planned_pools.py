@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from math import ceil
 from typing import Final
 
@@ -11,15 +11,19 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import named
 from kschedctl.findings.subjects import NodeAutoscaling
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.observer import Observer
 from kschedctl.operations.pool_losses import PoolLosses
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.overview.build import loads_of
-from kschedctl.reports.plan.model import GrowthCoverage, NodePlan, PlannedPool
+from kschedctl.reports.plan.model import GrowthCoverage, NodePlan, PlannedPool, SizeLimit
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes.growth import Grow, growing_workloads
+from kschedctl.whatif.changes.pool_nodes import zone_of
+from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.growth.pools import MeasuredPool, node_pool_limits, pools_of
 from kschedctl.whatif.growth.room import measure_room
 from kschedctl.whatif.simulate import SimulationResult
@@ -51,6 +55,7 @@ def with_pools(
                     after=loads_of(pool.usage),
                     node_loss=losses.report(pool) if losses else None,
                     limits=loads_of(node_pool_limits(planned.session.cluster, pool.nodes)),
+                    size_limits=list(_size_limits(planned.api_state, before, pool)),
                 )
             )
     if growth and not (growth.workloads or changes[1:] or prepared.release.objects):
@@ -61,6 +66,21 @@ def with_pools(
         notes = cluster.caveats(NodeAutoscaling(cluster.session, skipped=hint))
         report = replace(report, cluster=with_caveats(report.cluster, *notes))
     return replace(report, pools=pools)
+
+
+def _size_limits(api_state: ApiState, before: MeasuredPool, after: MeasuredPool) -> Iterator[SizeLimit]:
+    """Yield the maximum of a pool that gets nodes, and then those of its zones if each has its own node group."""
+    if len(after.nodes) <= len(before.nodes):
+        return
+    rules = ScaleDownRules(api_state)
+    old_nodes = [node for node in api_state.nodes if node.name in before.nodes]
+    if not (total := rules.max_size(old_nodes)):
+        return
+    yield SizeLimit(zone="", maximum=total, nodes=len(after.nodes))
+    counts = Counter(zone_of(node) for node in api_state.nodes if node.name in after.nodes)
+    for zone, nodes in sorted(group_pairs((zone_of(node), node) for node in old_nodes).items()):
+        if (maximum := rules.max_size(nodes)) and maximum < total:
+            yield SizeLimit(zone=zone, maximum=maximum, nodes=counts[zone])
 
 
 def _coverage(prepared: PreparedSimulation, today: Sequence[MeasuredPool], percent: float) -> GrowthCoverage:

@@ -13,11 +13,13 @@ from kschedctl.advice.definitions import Definitions
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.errors import UsageError
+from kschedctl.findings.checks.cluster_input import missing_pod_findings
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.findings.checks.pool_replacements import ALLOCATABLE_ESTIMATED
 from kschedctl.findings.finding import Finding
 from kschedctl.findings.subjects import Disruptions
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
@@ -42,7 +44,12 @@ from kschedctl.whatif.changes.pool_types import type_of
 from kschedctl.whatif.changes.replace_pool import ReplacePool, merge_replacements
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
 from kschedctl.whatif.node_planning.pool_options import PoolOptions
-from kschedctl.whatif.node_planning.present_safety import accepting_present_losses, already_failing, present_tolerance
+from kschedctl.whatif.node_planning.present_safety import (
+    accepting_present_losses,
+    already_failing,
+    present_tolerance,
+    protects_pods,
+)
 from kschedctl.whatif.node_planning.replacement_check import PoolProblem, ReplacementCheck
 from kschedctl.whatif.node_planning.replacement_search import ReplacementSearch, TypeResult
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
@@ -104,7 +111,9 @@ class _PoolPlanner:
         self._prepared = prepared
         self._requirements = requirements
         self._observer = observer
-        self._options = PoolOptions(session, prepared.scheduling, spec, _request_among(changes))
+        gaps = {finding.check.id for finding in missing_pod_findings(prepared.cluster.input)}
+        lacks_pods = bool(session.loaded_pods and gaps.difference(prepared.cluster.allowed_caveats))
+        self._options = PoolOptions(session, prepared.scheduling, spec, _request_among(changes), lacks_pods=lacks_pods)
         self._is_searched = self._options.request.count is None
         pools = [change.pool for change in changes if isinstance(change, ReplacePool)]
         today = self._options.before.api_state
@@ -121,13 +130,15 @@ class _PoolPlanner:
         is_open = self._is_searched and not is_too_large(today)
         if survival.is_required or not (is_open or self._requirements.survive_as_today):
             return None
-        return present_tolerance(today, self._changed_nodes, survival.mode)
+        tolerance = present_tolerance(today, survival.mode)
+        has_min_size = self._options.lacks_pods or (self._options.has_all_workers and len(self._options.members) > 1)
+        return tolerance if has_min_size or protects_pods(tolerance, today, self._changed_nodes) else None
 
     def search(
         self, survival: FailureTolerance, *, is_safe_plan: bool = False
     ) -> tuple[ReplacementSearch, list[TypeResult]]:
         """Return a finished search and its results, the best first."""
-        search = ReplacementSearch(self._options, survival, self._requirements.max_cost)
+        search = ReplacementSearch(self._options, survival, self._requirements.max_cost, keeps_today=is_safe_plan)
         verifies_all = not (is_safe_plan or self._requirements.allows_estimates)
         results = search.run(self._requirements.max_trials, self._observer, verifies_all=verifies_all)
         if self._requirements.max_cost is not None and results[0].cost is None:
@@ -151,15 +162,7 @@ class _PoolPlanner:
     ) -> NodePlan:
         """Report the plan that keeps today's safety, with the bare `minimum` if that is less safe."""
         report = self.report(search, results)
-        bare = None
-        if minimum and minimum.fits and (problem := _lost_failure(search, minimum)):
-            bare = BareMinimum(
-                nodes=minimum.count,
-                node_type=minimum.change.node_type,
-                cost=minimum.cost,
-                verified=minimum.is_verified,
-                exposed=named_workloads(pod.workload for pod in problem.pods),
-            )
+        bare = _bare_minimum(search, minimum) if minimum and minimum.fits else None
         return replace(report, safety=replace(report.safety, as_today=True, minimum=bare))
 
     def report(self, search: ReplacementSearch, results: Sequence[TypeResult]) -> NodePlan:
@@ -188,7 +191,11 @@ class _PoolPlanner:
         options = [compared_option(result, search) for result in results]
         pool = replace(
             _pool_report(search, options, move, planned, is_searched=self._is_searched),
-            gives_up=list(_lost_margins(check.replacement, search.survival)),
+            gives_up=list(
+                _placement_risks(check.replacement, search.survival)
+                if check.is_swap
+                else _lost_margins(check.replacement, search.survival)
+            ),
             undecided=not report.possible and (best.fits or check.replacement.fits_only_if_larger),
         )
         price = _new_node_price(search, best, move)
@@ -206,6 +213,20 @@ class _PoolPlanner:
         )
         is_usable = report.possible and report.verdict != "no"
         return replace(report, fixes=[_fix(best.change, report, pool, planned)] if is_usable else [])
+
+
+def _bare_minimum(safe_search: ReplacementSearch, minimum: TypeResult) -> BareMinimum | None:
+    """Describe the cheapest result, unless it is as safe as today."""
+    problem = _lost_failure(safe_search, minimum)
+    if problem is None and minimum.count >= safe_search.min_count(minimum.pool_type):
+        return None
+    return BareMinimum(
+        nodes=minimum.count,
+        node_type=minimum.change.node_type,
+        cost=minimum.cost,
+        verified=minimum.is_verified,
+        exposed=named_workloads(pod.workload for pod in problem.pods) if problem else [],
+    )
 
 
 def _lost_failure(search: ReplacementSearch, result: TypeResult) -> PoolProblem | None:
@@ -306,6 +327,8 @@ def _pool_report(
         moved_elsewhere=sum(node not in own_nodes for node in targets),
         gives_up=[],
         undecided=False,
+        karpenter=NODE_POOL in move.members[0].metadata.labels,
+        keeps_capacity=is_searched and search.keeps_today and search.options.lacks_pods,
         control_plane_nodes=list(_control_plane_peers(search.options)),
     )
 
@@ -313,10 +336,18 @@ def _pool_report(
 def _control_plane_peers(options: PoolOptions) -> Iterator[str]:
     """Yield the control plane nodes that take ordinary pods, and that the overview counts as part of the pool."""
     pool = pool_or_instance_type(options.members[0])
-    for node in options.before.api_state.nodes:
+    for node in () if options.pool.is_control_plane else options.before.api_state.nodes:
         is_control_plane = not CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)
         if is_control_plane and not is_system_node(node) and pool_or_instance_type(node) == pool:
             yield node.name
+
+
+def _placement_risks(swap: ReplacementCheck, survival: FailureTolerance) -> Iterator[str]:
+    """Name a workload that the drains of a swap can leave worse off, although the pool keeps its capacity."""
+    problem = SurvivalCheck(swap, survival).problem_in_any_order
+    if problem and problem.failed and problem.pods:
+        name = problem.pods[0].workload.full_name
+        yield f"Any drain can leave {name} more exposed to a node loss, so run check afterward"
 
 
 def _lost_margins(check: ReplacementCheck, survival: FailureTolerance) -> Iterator[str]:

@@ -281,6 +281,7 @@ class ReportDocument(Struct, frozen=True):
         max_characters: The size at which Markdown leaves out the remaining blocks, if any.
         diagnostic: The evidence, next steps and doubts that follow the verdict.
         screen_blocks: The command's own tables, which the default terminal view shows in place of `blocks`.
+        prefers_tables: Whether those tables are the answer, so that a full screen only counts the further findings.
     """
 
     verdict: Headline = Headline(Tone.PLAIN, "")
@@ -298,6 +299,7 @@ class ReportDocument(Struct, frozen=True):
     max_characters: int | None = None
     diagnostic: Diagnostic | None = None
     screen_blocks: Sequence[Block] | None = None
+    prefers_tables: bool = False
 
 
 def blocks_for_medium(blocks: Iterable[Block], medium: OutputMedium) -> Iterator[RenderableBlock]:

@@ -20,6 +20,8 @@ Bound = Literal["low", "likely", "high"]
 _TOLERANCE: Final = 0.05
 _VISIBLE_FRACTION: Final = {"cpu": 1.0, "memory": 0.975}
 """Measured EKS and GKE nodes report 1.6% to 3.5% less memory than their type's nominal size."""
+_TOLERANCE_OF_SAME_SIZE: Final = {"cpu": 0.0, "memory": 0.02}
+"""A pool's kubelets reserve the same on machines of one nominal size, so only the visible memory varies."""
 _UNITS: Final = {"cpu": "m", "memory": "Mi"}
 _KUBELET_POD_LIMIT: Final = 110
 
@@ -62,6 +64,7 @@ def estimate_allocatable(
     """Estimate CPU and memory by a platform's formula, or else by the fraction that `old_node` reserves.
 
     If the formula is wrong for `old_node`, its pool may have kubelet settings of its own, so the range grows.
+    If `old_node` has the same nominal amount, its own allocatable amount is the estimate.
     """
     reservation = reservation and _for_version_of(old_node, reservation)
     old_type = old_node.metadata.first_label(INSTANCE_TYPE_LABELS) or ""
@@ -83,6 +86,14 @@ def estimate_allocatable(
         corrected = likely - error if old_size else likely
         low = min(likely, corrected) * (1 - _TOLERANCE)
         high = min(max(likely, corrected) * (1 + _TOLERANCE), size)
+        has_same_size = old_size == size if resource == "cpu" else 1 - _TOLERANCE <= old_size / (size or 1) <= 1
+        has_same_rules = reservation is None or reserved == _reserved(
+            reservation, resource, size, pod_limit(old_node), old_type
+        )
+        if has_same_size and has_same_rules:
+            likely = old_size - old_reserved
+            low = likely * (1 - _TOLERANCE_OF_SAME_SIZE[resource])
+            high = min(likely * (1 + _TOLERANCE_OF_SAME_SIZE[resource]), size)
         amounts = (f"{max(round(amount), 0)}{_UNITS[resource]}" for amount in (low, likely, high))
         estimates[resource] = Estimate(*amounts)
     return estimates

@@ -24,6 +24,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.report_object import Setting
+from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.wording import quotation
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey, workload_key
@@ -68,6 +69,14 @@ POOL_AUTOSCALED = register(
     "an autoscaler manages the pool",
     "Change the pool's node type and size limits in the autoscaler's settings too",
 )
+POOL_RUNS_CONTROL_PLANE = register(
+    "pool-runs-control-plane",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "A replaced pool runs the control plane. Its pods are counted, but the move of etcd is not simulated.",
+    "the move of the control plane is not simulated",
+    "Back up etcd, and join each new control plane node before you remove an old one",
+)
 POOL_LIMITS_SCALING = register(
     "pool-limits-scaling",
     Stage.SCHEDULE,
@@ -91,6 +100,7 @@ def replaced_pools(settled: SettledCluster) -> Iterator[Finding]:
         yield from _lost_labels(move, settled)
         yield from _lost_zones(move, api_state)
         yield from _new_architecture(move, api_state)
+        yield from _moved_control_plane(move)
         yield from _autoscaler_settings(move, settled, check.before.api_state)
     yield from _lost_data(check)
     yield from _assumed_labels(check)
@@ -222,6 +232,13 @@ def _new_architecture(move: PoolMove, api_state: ApiState) -> Iterator[Finding]:
             f"pool {move.pool} moves to {new}, which the images of its pods may not support",
             workloads,
             evidence=[f"No ready pod shows that {subject} can run on {new}."],
+        )
+
+
+def _moved_control_plane(move: PoolMove) -> Iterator[Finding]:
+    if names := [node.name for node in move.removed if not CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)]:
+        yield POOL_RUNS_CONTROL_PLANE.finding(
+            f"moving the control plane off {format_names(names, 1)} is not simulated"
         )
 
 

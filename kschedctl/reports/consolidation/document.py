@@ -51,6 +51,7 @@ def document(report: Consolidation, context: DocumentContext) -> ReportDocument:
         key_figures=consolidation_key_figures(plan),
         blocks=list(_blocks(plan)),
         screen_blocks=list(_screen_blocks(plan)),
+        prefers_tables=plan.right_sizing is not None,
     )
     # If only the bare minimum removes nodes, the exit code is still 0, so the headline must not be a no.
     judged = report if plan.verdict == "no" else plan

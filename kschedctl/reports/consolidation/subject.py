@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import count_of_total, lower_first, plural
 from kschedctl.reports.blocked import short_title
-from kschedctl.reports.consolidation.model import Consolidation
+from kschedctl.reports.consolidation.model import Consolidation, LostTolerance
 from kschedctl.reports.consolidation.right_sizing_document import right_sizing_sentences, right_sizing_step
 from kschedctl.reports.diagnostic.model import NextStep, StepAction
-from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.drain.scale_down_summary import autoscaler_removes_nodes, scale_down_outlook, with_scale_down
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.header import already_pending_warnings
@@ -103,7 +103,28 @@ def _without_safe_removals(subject: ScreenSubject, report: Consolidation, minimu
     elif report.right_sizing:
         result = "Right-sizing saves no node if the cluster is to survive a node loss as today"
     losses = [_minimum_sentence(report, minimum), *_lost_zone(report)]
-    return replace(subject, result=result, warnings=[*subject.warnings, *losses], steps=steps, is_qualified=True)
+    if report.right_sizing:  # its screen has no table of the kept nodes
+        losses = [*_next_node_sentences(report), _minimum_sentence(report, minimum)]
+        steps = steps or [
+            NextStep.untested("To use the freed capacity for growth, roll out the new requests (--save-fix)")
+        ]
+    return replace(
+        subject,
+        result=result,
+        warnings=[*subject.warnings, *losses],
+        steps=steps,
+        is_qualified=True,
+        minor_doubts=["hpa-load-unknown"],  # more replicas would free no node either
+    )
+
+
+def _next_node_sentences(report: Consolidation) -> Iterator[str]:
+    """Say what keeps the first node that the bare minimum would remove."""
+    stays = (report.safe_plan or report).stays
+    reasons = {node: group.text for group in stays if group.hold in ("failure", "restart") for node in group.nodes}
+    candidates = [node.name for node in report.nodes if node.name in reasons] or list(reasons)
+    for node in candidates[:1]:
+        yield f"The first node to go would be {node}, but {lower_first(reasons[node])}."
 
 
 def _untried_nodes(report: Consolidation) -> int:
@@ -224,8 +245,22 @@ def _removal_step(report: Consolidation) -> NextStep:
     return NextStep([StepAction(instruction, [price])])
 
 
+def _loss_from_rollout(report: Consolidation) -> LostTolerance | None:
+    """Return the worse node loss that a safe plan accepts, because the rollout alone brings it about."""
+    failing = set(map(short_name, report.safety.already_failing))
+    for loss in report.no_longer_survives if report.safety.as_today and report.right_sizing else ():
+        if loss.kind == "node" and failing.issuperset(map(short_title, loss.workloads)):
+            return loss
+    return None
+
+
 def _lost_margins(report: Consolidation) -> Iterator[str]:
-    if failures := report.no_longer_survives:
+    failures = report.no_longer_survives
+    if loss := _loss_from_rollout(report):
+        failures = [other for other in failures if other is not loss]
+        names = join_names(list(map(short_title, loss.workloads)), 2)
+        yield f"Even with all nodes, a rollout can expose more pods of {names} to a node loss."
+    if failures:
         losses = " or ".join(f"{loss.kind} {loss.name}" for loss in failures)
         pods = f"{'up to ' if failures[1:] else ''}{plural(max(loss.pods for loss in failures), 'pod')}"
         workloads = sorted({short_title(name) for failure in failures for name in failure.workloads})

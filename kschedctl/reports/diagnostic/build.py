@@ -29,9 +29,10 @@ def with_diagnostic(
     doubts = ranked_doubts(answer.caveats)
     unaccepted = [doubt for doubt in doubts if doubt.code not in allowed]
     notes = [caveat for caveat in dict.fromkeys(answer.caveats) if not (caveat.blocks or caveat.is_open)]
+    is_void = any(doubt.voids_pass for doubt in doubts) and not subject.allows_for_missing_pods
     if answer.simulated in ("no", "error") or any(caveat.blocks for caveat in answer.caveats):
         headline, diagnostic = _no(subject, answer, doubts, notes)
-    elif answer.simulated == "undecided" or any(doubt.voids_pass for doubt in doubts):
+    elif answer.simulated == "undecided" or is_void:
         headline, diagnostic = _unknown(subject, answer, doubts, notes)
     elif context.allowed_caveats is not None and unaccepted:
         headline, diagnostic = _withheld(subject, answer, unaccepted, notes)

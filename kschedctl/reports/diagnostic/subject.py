@@ -61,6 +61,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
         autoscale_hint: The sentence that points to --autoscale, unless the next step does.
         is_qualified: Whether a yes gets `!` in place of a check mark.
         minor_doubts: The ids of the doubts that hardly bear on a yes, and are listed below its headline.
+        allows_for_missing_pods: Whether a yes still means something if the input lacks pods.
         steps: The command's own next steps. They follow the fixes and the advice of the cause.
         failures: What fails without blocking a workload, such as an expectation about utilization.
         first_obstacle: What the user would run into before any of the causes. It leads the screen of a no.
@@ -76,6 +77,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
     autoscale_hint: str = ""
     is_qualified: bool = False
     minor_doubts: Sequence[str] = ()
+    allows_for_missing_pods: bool = False
     steps: Sequence[NextStep] = ()
     failures: Sequence[Statement] = ()
     first_obstacle: Statement | None = None

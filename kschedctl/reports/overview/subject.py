@@ -41,6 +41,9 @@ _IDLE_SHARE: Final = 0.3
 def overview_answer(report: CapacityOverview) -> Answer:
     """Return the causes and fixes. The tables of `--since` show what has changed, so no sentence repeats that."""
     answer = Answer.of(report)
+    if _competes_for_room(report):  # the free amounts after the growth would be taken for today's
+        blocked = [replace(entry, cause=replace(entry.cause, evidence=[])) for entry in answer.blocked]
+        answer = replace(answer, blocked=blocked)
     if report.since and any(pool.workloads for pool in report.since.pools):
         return replace(answer, caveats=[caveat for caveat in answer.caveats if caveat.code != "since-changed"])
     return answer
@@ -76,7 +79,7 @@ def overview_subject(report: CapacityOverview) -> ScreenSubject:
         evidence = []
         warnings = [*outlook, *warnings]
         if _competes_for_room(report):
-            warnings.insert(0, f"That shortage is after simulated growth of {report.growing_workloads} workloads.")
+            warnings.insert(0, f"That is with one step of growth in each of {report.growing_workloads} workloads.")
 
     def state(entry: Blocked) -> str:
         if not report.changes_fit or (report.changes and report.simulated_answer() != "no"):
@@ -113,7 +116,9 @@ def _leading_pool(report: CapacityOverview) -> PoolOverview:
     if report.since is None or report.stops_growth(most_urgent):
         return most_urgent
     pools = {pool.pool: pool for pool in report.pools}
-    changed = (trend.pool for trend in report.since.ranked_pools if trend.before != trend.after)
+    changed = [trend.pool for trend in report.since.ranked_pools if trend.before != trend.after]
+    if most_urgent.needs_room and most_urgent.pool in changed:
+        return most_urgent
     return next((pools[name] for name in changed if name in pools), most_urgent)
 
 
@@ -171,8 +176,9 @@ def _pool_warnings(report: CapacityOverview, leading: PoolOverview) -> Iterator[
 
 
 def _evidence(report: CapacityOverview, pool: PoolOverview) -> Iterator[str]:
-    # That a few small workloads could grow without limit says nothing about the cluster.
-    if report.growth is not None and (report.growth.limit or report.growing_share >= MIN_GROWING_SHARE):
+    # That a few small workloads could grow manifold says nothing about the cluster.
+    is_limited = report.growth is not None and report.growth.limit is not None and (report.growth.percent or 0) <= 100
+    if report.growth is not None and (is_limited or report.growing_share >= MIN_GROWING_SHARE):
         yield " ".join([f"{_growth_clause(report, report.growth)}.", *_limit_evidence(report.growth)])
     if pool.largest_pod:
         place = f" in {pool_name(pool)}" if report.pools[1:] else ""
@@ -209,7 +215,8 @@ def _warnings(report: CapacityOverview) -> Iterator[str]:
     if doubt := _loss_doubt(report):
         yield as_sentence(f"the result of a node loss is unknown, because {doubt.reason}")
     failing = filter(_fails_node_loss, report.ranked_pools)
-    if report.verdict != "no" and (pool := next(failing, None)):
+    has_other_nodes = sum(pool.nodes for pool in report.pools) > 1
+    if report.verdict != "no" and has_other_nodes and (pool := next(failing, None)):
         is_rescued = pool.node_loss is not None and pool.node_loss.survives_with_autoscaler
         yield loss_sentence(
             pool.pool, pool.node_loss, with_reason=not (is_rescued or pool.lacks_spare_node or pool.nodes == 1)

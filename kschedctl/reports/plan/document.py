@@ -64,6 +64,7 @@ def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
         build_charts=lambda: _build_charts(report),
         key_figures=[*plan_key_figures(report), *scale_up_figures(report.cluster)],
         blocks=list(_blocks(report)),
+        prefers_tables=is_about_pools(report),
         screen_blocks=[
             *([nodes_table(report)] if report.nodes else []),
             *pool_tables(report),
@@ -91,6 +92,7 @@ def _replacement_document(report: NodePlan, pool: PoolReplacement, context: Docu
             *utilization_blocks(report),
         ],
         screen_blocks=comparison or [facts],
+        prefers_tables=True,
     )
     return with_diagnostic(
         report_document, replacement.pool_subject(report, pool), replacement.pool_answer(report, pool), context

@@ -54,11 +54,22 @@ class BoughtNodes(ReportObject, frozen=True):
     like: Annotated[str, doc("Without a catalog, the copied node.")] = ""
 
 
+class SizeLimit(ReportObject, frozen=True, kw_only=True):
+    """Cluster Autoscaler's maximum size for a pool that a plan enlarges."""
+
+    zone: Annotated[str, doc("The zone that it applies to. Empty for the whole pool.")]
+    maximum: Annotated[int, doc("The most nodes that it allows.")]
+    nodes: Annotated[int, doc("The nodes that count against it after the plan.")]
+
+
 class PlannedPool(ComparedPool, frozen=True, kw_only=True):
     """One pool today and after a plan."""
 
     node_loss: Annotated[PoolNodeLoss | None, doc("Its worst node loss afterward. Tried only with `grow`.")] = None
     limits: Annotated[dict[str, Load], LIMITS_DOC] = {}
+    size_limits: Annotated[
+        list[SizeLimit], doc("Cluster Autoscaler's maximum for it, and for each zone that has its own.")
+    ] = []
 
 
 class GrowthCoverage(ReportObject, frozen=True, kw_only=True):
@@ -89,11 +100,15 @@ class SizeByRequests(ReportObject, frozen=True, kw_only=True):
     cost: Annotated[float | None, doc("Hourly cost of `count` nodes, if it is known.")]
 
 
-class VolumeObstacle(ReportObject, frozen=True, kw_only=True):
-    """Volumes that stop a simulated move, whatever the new nodes are."""
+class MoveObstacle(ReportObject, frozen=True, kw_only=True):
+    """What stops a simulated move, whatever the new nodes are."""
 
-    kind: Annotated[Literal["local", "not-collected"], doc("They are on the old nodes, or missing from the input.")]
-    workloads: Annotated[list[NamedObject], doc("The workloads that use them.")]
+    kind: Annotated[
+        Literal["local", "not-collected", "deleted", "pinned", "drain"],
+        doc("Local volumes, PVCs that the input lacks or in deletion, a selected node, or a refused drain."),
+    ]
+    workloads: Annotated[list[NamedObject], doc("The workloads that cannot move. Empty for `drain`.")]
+    reason: Annotated[str, doc("The obstacle as a clause.")]
 
 
 class PoolOption(ReportObject, frozen=True, kw_only=True):
@@ -111,7 +126,8 @@ class PoolOption(ReportObject, frozen=True, kw_only=True):
     by_requests: Annotated[SizeByRequests | None, doc("Null without a type, or if a pod is larger than a node.")] = (
         None
     )
-    obstacle: Annotated[VolumeObstacle | None, doc("Set if only volumes are behind `limitedBy`.")] = None
+    swap: Annotated[bool, doc("Whether each of today's nodes gives way to one that is at least as large.")] = False
+    obstacle: Annotated[MoveObstacle | None, doc("Set if `limitedBy` is not due to the type.")] = None
 
 
 class PoolReplacement(ReportObject, frozen=True, kw_only=True):
@@ -131,6 +147,8 @@ class PoolReplacement(ReportObject, frozen=True, kw_only=True):
     moved_elsewhere: Annotated[int, doc("Number of those that are scheduled outside the pool.")]
     gives_up: Annotated[list[str], doc("The margins that the cluster has only today.")]
     undecided: Annotated[bool, doc("Whether it fails only for an estimate of the new nodes' size.")]
+    keeps_capacity: Annotated[bool, doc("Whether the counts keep today's capacity, as the input lacks pods.")] = False
+    karpenter: Annotated[bool, doc("Whether Karpenter manages the pool.")] = False
     control_plane_nodes: Annotated[list[str], doc("Control plane nodes that share the pool's pods, and stay.")] = []
 
 

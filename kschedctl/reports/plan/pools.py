@@ -85,7 +85,7 @@ def coverage_sentences(report: NodePlan) -> Iterator[str]:
     share = f"{growth.share:.0%}" if growth.share >= 0.01 else "under 1%"
     grown = f"{plural(growth.workloads, 'workload')} with {share} of the requested cpu"
     if estimated_growth(report):
-        yield "That is an estimate from each pool's present mix of pods."
+        yield "The growth is estimated from each pool's present mix of pods."
         if growth.workloads:
             yield f"Replicas grow only in {grown}, and those fit today's nodes."
         yield f"To simulate a workload of a fixed size, use --grow NAMESPACE/KIND/NAME={growth.percent:g}%."
@@ -103,7 +103,7 @@ def pools_without_spare_node(report: NodePlan) -> Iterator[PlannedPool]:
 
 
 def pool_warnings(report: NodePlan) -> Iterator[str]:
-    """Name the NodePool limits that the new nodes exceed, or else the first pool that has no node to spare."""
+    """Name the limits that the new nodes exceed, or else the first pool that has no node to spare."""
     raised = []
     for pool in report.pools:
         for resource, limit in pool.limits.items():
@@ -112,9 +112,18 @@ def pool_warnings(report: NodePlan) -> Iterator[str]:
                 raised.append(f"{pool.pool} from {present} to {amount_text(resource, limit.requested)}")
     if raised:
         yield f"First raise the NodePool limit of {', and of '.join(raised)}."
-    elif tight := next(pools_without_spare_node(report), None):
+    if maxima := list(_exceeded_maxima(report)):
+        yield f"First raise Cluster Autoscaler's maximum for {', and for '.join(maxima)}."
+    if not (raised or maxima) and (tight := next(pools_without_spare_node(report), None)):
         subject = f"Pool {tight.pool}" if tight.pool else "The cluster"
         yield f"{subject} then has no spare node. {loss_sentence('', tight.node_loss)}"
+
+
+def _exceeded_maxima(report: NodePlan) -> Iterator[str]:
+    for pool in report.pools:
+        if limit := next((limit for limit in pool.size_limits if limit.nodes > limit.maximum), None):
+            place = f" in {limit.zone}" if limit.zone else ""
+            yield f"pool {pool_name(pool)}{place} from {limit.maximum} to {limit.nodes} nodes"
 
 
 def is_about_pools(report: NodePlan) -> bool:
@@ -153,6 +162,8 @@ def pool_tables(report: NodePlan) -> Iterator[Table]:
     table = TableBuilder(pools)
     table.add(Column("pool", CellKind.NAME_CUT), pool_name)
     table.add(Column("nodes", CellKind.NUMBER), lambda pool: change_phrase(pool.nodes_before, pool.nodes_after))
+    if any(pool.size_limits for pool in pools):
+        table.add(Column("max", CellKind.NUMBER), lambda pool: pool.size_limits[0].maximum if pool.size_limits else "")
     for resource in dict.fromkeys([*MAIN_RESOURCES, *(pool.fullest for pool in pools)]):
         table.add(Column(column_title(resource)), partial(share_change_text, resource))
     if any(pool.node_loss for pool in pools):

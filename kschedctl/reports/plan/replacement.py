@@ -10,19 +10,25 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.findings import untested_step
-from kschedctl.reports.diagnostic.model import NextStep, StepAction
-from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
+from kschedctl.reports.diagnostic.model import NextStep, Statement, StepAction
+from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject
 from kschedctl.reports.document import KeyFigure
 from kschedctl.reports.follow_up import follow_up_command
-from kschedctl.reports.plan.model import NodePlan, PoolOption, PoolReplacement, VolumeObstacle
+from kschedctl.reports.plan.model import MoveObstacle, NodePlan, PoolOption, PoolReplacement
 from kschedctl.reports.plan.subject import cost_limit_step, plan_answer, state_in_plan
 from kschedctl.reports.plan.warnings import preemption_warnings, safe_plan_command
-from kschedctl.reports.plan_safety import exposure_text, safety_sentences, workload_names
-from kschedctl.reports.prices import format_price
+from kschedctl.reports.plan_safety import exposure_text, safety_sentences
+from kschedctl.reports.prices import format_price, price_decimals
 from kschedctl.reports.table import CellKind, Column, Row, Table
 
-_MIN_SHOWN_TYPES: Final = 4
-_OBSTACLE_NAMES: Final = {"local": "local volumes", "not-collected": "unknown: PVCs not in the input"}
+_MIN_SHOWN_TYPES: Final = 3
+_OBSTACLE_NAMES: Final = {
+    "local": "local volumes",
+    "pinned": "pods that select a node",
+    "deleted": "PVCs in deletion",
+    "drain": "a refused drain",
+    "not-collected": "unknown: PVCs not in the input",
+}
 _EXPORT_VOLUMES: Final = "kubectl get pvc,pv,storageclasses -A -o yaml > volumes.yaml"
 
 
@@ -56,6 +62,8 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
         result=f"{failure}: {report.blocker}" if report.blocker else failure,
         question=f"whether pool {pool.pool} fits on {target}",
         failure=failure,
+        minor_doubts=VERSION_DOUBTS,
+        allows_for_missing_pods=pool.keeps_capacity,
         state=lambda entry: f"With {target} in pool {pool.pool}, {state_in_plan(report, entry)}",
     )
     if report.possible and report.verdict != "no":
@@ -66,11 +74,11 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
             warnings=[
                 *map(as_sentence, pool.gives_up),
                 *preemption_warnings(report.evictions),
-                *_swap_warnings(pool),
-                *_minimum_warnings(report, best),
+                *_minimum_warnings(report, pool),
                 *_scope_warnings(pool),
             ],
             steps=[_move_step(report, pool)] if pool.removed else [],
+            is_qualified=best.swap and bool(pool.gives_up),
         )
         return subject if pool.removed or report.nodes else _with_reason_to_keep(subject, report, pool)
     if best.fits and report.max_cost is not None and (best.cost or 0) > report.max_cost:
@@ -79,13 +87,25 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
         return replace(subject, result=result, steps=[cost_limit_step(best.cost or 0)])
     warnings = [f"{failure}."] if pool.searched and report.blocked_workloads else []
     if best.obstacle and not best.fits:
-        if size := best.by_requests:
-            nodes = _nodes_text(size.count, best.node_type) + _cost_text(size.cost)
-            warnings = [f"By requests alone, the pool needs {nodes}, and more for a margin."]
-        result = f"Pool {pool.pool} cannot be changed as asked: {_obstacle_text(best.obstacle)}"
-        return replace(subject, result=result, warnings=warnings, steps=_obstacle_steps(report, best.obstacle))
+        return _without_any_move(subject, report, pool, best.obstacle)
     steps = [] if report.fixes_for_question else [_other_types_step(report, pool)]
     return replace(subject, warnings=warnings, steps=steps)
+
+
+def _without_any_move(
+    subject: ScreenSubject, report: NodePlan, pool: PoolReplacement, obstacle: MoveObstacle
+) -> ScreenSubject:
+    """Lead with the cheapest size by requests, since the obstacle says nothing about any type."""
+    steps = _obstacle_steps(report, obstacle)
+    subject = replace(subject, result=f"Pool {pool.pool} cannot be changed as asked: {obstacle.reason}", steps=steps)
+    cheapest = min(pool.options, key=lambda option: _shown_size(option)[1] or inf)
+    count, cost = _shown_size(cheapest)
+    if not (count and pool.searched):
+        return subject
+    fit = f"The requests of pool {pool.pool} fit on {_nodes_text(count, cheapest.node_type)}{_cost_text(cost)}"
+    if obstacle.kind == "not-collected" or report.verdict != "no" or not pool.options[1:]:
+        return replace(subject, warnings=[f"{fit}."])
+    return replace(subject, first_obstacle=Statement(f"{fit}, but the move is blocked: {obstacle.reason}"))
 
 
 def _result_text(report: NodePlan, pool: PoolReplacement) -> str:
@@ -108,52 +128,26 @@ def _with_reason_to_keep(subject: ScreenSubject, report: NodePlan, pool: PoolRep
     obstacle = None if rival.fits else rival.obstacle
     if cost is None:
         return replace(subject, evidence=["No other node type fits all pods."])
-    if cost >= best.cost and _cheaper_swap(pool):
-        return replace(subject, evidence=[], is_qualified=True)
     if cost >= best.cost:
-        condition = " and survives a node loss as well" if report.safety.as_today else ""
+        condition = " and survives a node loss as well" if report.safety.as_today and not pool.keeps_capacity else ""
         evidence = [f"No other node type that was compared costs less{condition}."]
-        return replace(subject, evidence=[*evidence, *([as_sentence(_obstacle_text(obstacle))] if obstacle else [])])
+        return replace(subject, evidence=[*evidence, *([as_sentence(obstacle.reason)] if obstacle else [])])
     offer = _nodes_text(count, rival.node_type) + _saving_text(best.cost, cost)
     if obstacle:
         return _with_obstacle(replace(subject, steps=_obstacle_steps(report, obstacle)), pool, obstacle, offer)
-    warning = f"It could move to about {offer}, but that has a risk ({rival.uncertain})."
+    warning = f"It could move to {offer}, but that has a risk ({rival.uncertain})."
     step = NextStep.untested(f"Review the move to {rival.node_type}", _command_for(rival.node_type, report, pool))
     return replace(subject, evidence=[], warnings=[warning, *subject.warnings], steps=[step])
 
 
-def _cheaper_swap(pool: PoolReplacement) -> tuple[float, str] | None:
-    """Return the cost and the type of a node-for-node swap that would be cheapest, and that only just failed.
-
-    An estimated type must pass at the low end of its size, so it can need one more node than an equal, known type.
-    """
-    count = sum(pool.types_before.values())
-    best, *others = pool.options
-    swaps = []
-    for option in others:
-        needs_one_more = option.fits and not option.uncertain and option.count == count + 1
-        if needs_one_more and option.estimated and option.cost:
-            swaps.append((option.cost / option.count * count, option.node_type))
-    return min(swaps) if swaps and min(swaps)[0] < (best.cost or 0) else None
-
-
-def _swap_warnings(pool: PoolReplacement) -> Iterator[str]:
-    if swap := _cheaper_swap(pool):
-        cost, node_type = swap
-        nodes = _nodes_text(sum(pool.types_before.values()), node_type)
-        yield f"A swap to {nodes}{_cost_text(cost)}, is cheaper, but failed a trial with their estimated size."
-
-
-def _with_obstacle(
-    subject: ScreenSubject, pool: PoolReplacement, obstacle: VolumeObstacle, offer: str
-) -> ScreenSubject:
-    """Name a cheaper `offer` that volumes keep from being simulated. Only local ones are known to stop the move."""
-    if obstacle.kind == "local":
-        result = f"{subject.result}: {_obstacle_text(obstacle)}"
-        warning = f"Without them, its requests would fit on {offer}. Large pods and spread rules may need more nodes."
+def _with_obstacle(subject: ScreenSubject, pool: PoolReplacement, obstacle: MoveObstacle, offer: str) -> ScreenSubject:
+    """Name a cheaper `offer` that an obstacle keeps from being simulated. Missing PVCs may not stop the move."""
+    if obstacle.kind != "not-collected":
+        result = f"{subject.result}: {obstacle.reason}"
+        warning = f"Otherwise, its requests would fit on {offer}. Large pods and spread rules may need more nodes."
     else:
         result = f"The requests of pool {pool.pool} fit on {offer}"
-        warning = f"The move is not verified, because {_obstacle_text(obstacle)}."
+        warning = f"The move is not verified, because {obstacle.reason}."
     return replace(subject, result=result, evidence=[], warnings=[warning, *subject.warnings], is_qualified=True)
 
 
@@ -166,16 +160,11 @@ def _command_for(node_type: str, report: NodePlan, pool: PoolReplacement) -> str
     return follow_up_command(["plan", "--replace-pool", f"{pool.pool}={node_type}"], cluster, has_changes=True)
 
 
-def _obstacle_text(obstacle: VolumeObstacle) -> str:
-    names = workload_names(obstacle.workloads)
-    if obstacle.kind == "local":
-        return f"local volumes tie {names} to the present nodes"
-    return f"the input lacks the PVCs of {names}"
-
-
-def _obstacle_steps(report: NodePlan, obstacle: VolumeObstacle) -> list[NextStep]:
+def _obstacle_steps(report: NodePlan, obstacle: MoveObstacle) -> list[NextStep]:
     if obstacle.kind == "local":
         return [NextStep.untested("To replace or remove those nodes, migrate the data of the local volumes first")]
+    if obstacle.kind != "not-collected":
+        return [NextStep.untested("Resolve that first, and then run this again")]
     step = untested_step(
         "Export the volumes, and run this again with -c volumes.yaml", [_EXPORT_VOLUMES], report.cluster
     )
@@ -188,7 +177,9 @@ def _evidence(report: NodePlan, pool: PoolReplacement) -> Iterator[str]:
         yield "No cheaper plan survives the loss of a node as well as the pool does today."
     elif pool.options[1:] and not (is_unchanged or report.safety.minimum):
         yield f"Today it has {_today_text(pool)}."
-    if not (is_unchanged and report.safety.as_today):
+    if report.safety.as_today and pool.options[0].swap:
+        yield "The new nodes are at least as large as today's, so no spare capacity is lost."
+    elif not (report.safety.as_today and (is_unchanged or pool.keeps_capacity)):
         yield from safety_sentences(report.safety)
 
 
@@ -199,10 +190,18 @@ def _scope_warnings(pool: PoolReplacement) -> Iterator[str]:
         yield "The catalogue does not price all of today's nodes, so keeping them may cost less."
 
 
-def _minimum_warnings(report: NodePlan, best: PoolOption) -> Iterator[str]:
-    if (minimum := report.safety.minimum) and (minimum.cost or 0) < (best.cost or inf):
-        nodes = ("" if minimum.verified else "about ") + _nodes_text(minimum.nodes, minimum.node_type)
-        yield f"The bare minimum is {nodes}{_cost_text(minimum.cost)}, but then {exposure_text(minimum)}."
+def _minimum_warnings(report: NodePlan, pool: PoolReplacement) -> Iterator[str]:
+    if pool.keeps_capacity:
+        yield "Since pods may be missing, each type is sized to today's cpu and memory."
+    minimum = report.safety.minimum
+    if minimum is None or (minimum.cost or 0) >= (pool.options[0].cost or inf):
+        return
+    nodes = _nodes_text(minimum.nodes, minimum.node_type) + _cost_text(minimum.cost)
+    if pool.keeps_capacity:
+        yield f"The pods in the input alone fit on {nodes}."
+    else:
+        about = "" if minimum.verified or minimum.nodes == 1 else "about "
+        yield f"The bare minimum is {about}{nodes}, but then {exposure_text(minimum)}."
 
 
 def _failure_text(pool: PoolReplacement) -> str:
@@ -224,9 +223,12 @@ def _other_types_step(report: NodePlan, pool: PoolReplacement) -> NextStep:
 
 
 def _move_step(report: NodePlan, pool: PoolReplacement) -> NextStep:
-    is_whole = len(pool.removed) == sum(pool.types_before.values())
+    if pool.karpenter and report.nodes and (node_type := pool.options[0].node_type):
+        instruction = f"Require instance type {node_type} in NodePool {pool.pool}"
+        return NextStep([StepAction(instruction, ["Karpenter then replaces the nodes, but keeps no spare one."])])
+    is_whole = len(pool.removed) == sum(pool.types_before.values()) > 1
     nodes = "the old nodes" if is_whole else format_names(pool.removed, 4)
-    first = "Add the new nodes, cordon" if report.nodes else "Cordon"
+    first = f"Add the new {'nodes' if pool.options[0].count > 1 else 'node'}, cordon" if report.nodes else "Cordon"
     others = [change for change in report.changes if not change.startswith("replace-pool")]
     rollouts = f"roll out the other changes ({format_names(others)}), " if others else ""
     elsewhere = f", {pool.moved_elsewhere} of them to other pools" if pool.moved_elsewhere else ""
@@ -322,7 +324,8 @@ def _option_row(option: PoolOption, pool: PoolReplacement, *, has_prices: bool) 
         f"~{count}" if _is_estimate(option) else count or "-",
     ]
     if has_prices:
-        cells.append("-" if cost is None else format_price(cost))
+        decimals = price_decimals(_shown_size(other)[1] or 0 for other in pool.options)
+        cells.append("-" if cost is None else f"{cost:.{decimals}f}")
     if pool.cost_before:
         cells.append("-" if cost is None else f"{cost / pool.cost_before - 1:+.0%}")
     limit = option.limited_by if option.fits else f"no fit: {option.limited_by}"

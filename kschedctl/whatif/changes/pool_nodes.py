@@ -10,16 +10,13 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.instance_types.estimates import Bound
 from kschedctl.autoscaling.instance_types.labels import zone_from_labels
 from kschedctl.autoscaling.instance_types.new_node import node_name
-from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node, NodeSpec
 from kschedctl.objects.node_pools import node_pool, pool_or_instance_type
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
-from kschedctl.objects.units import format_total
 from kschedctl.objects.well_known import ARCH, HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS
 from kschedctl.products.node_types import is_machine_label
 from kschedctl.simulation.api_state import ApiState
@@ -42,29 +39,22 @@ def zone_of(node: Node) -> str:
 class PoolNodes:
     """The nodes of one pool. Like a drain, it leaves out those that other changes have added.
 
+    If a pool has both workers and control plane nodes, as k3s and RKE2 label them, only the workers are its members.
+
     Raises:
-        UsageError: The pool was not found, or it runs the control plane.
+        UsageError: The pool was not found.
     """
 
     def __init__(self, api_state: ApiState, name: str) -> None:
         self._api_state = api_state
         self.name = name
-        self.members = pool_members(api_state, name)
+        nodes = pool_members(api_state, name)
+        workers = [node for node in nodes if CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)]
+        self.members = workers or nodes
+        self.is_control_plane = not workers
         self._by_zone = group_pairs((zone_of(node), node) for node in self.members)
         # Karpenter chooses the labels of each node for its pods.
         self._uneven_keys = set() if NODE_POOL in self.members[0].metadata.labels else uneven_labels(self.members)
-        for node in self.members:
-            if not CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels):
-                hint = f"To replace such nodes one at a time, use drain --replace. {self._requests_text()}"
-                raise UsageError(f"cannot replace pool {name}: {node.name} is a control plane node", hint=hint)
-
-    def _requests_text(self) -> str:
-        requests = [pod_requests(pod.spec) for pod in self._api_state.pods_on(node.name for node in self.members)]
-        totals = []
-        for resource in ("cpu", "memory"):
-            total = sum(to_saturated_units(resource, own[resource]) for own in requests if resource in own)
-            totals.append(f"{format_total(resource, total)} {resource}")
-        return f"The new nodes need room for the {' and '.join(totals)} that the pool's pods in the input request."
 
     def zones_for(self, pool_type: PoolType) -> list[str]:
         """Return the pool's zones that offer a type."""
@@ -74,6 +64,12 @@ class PoolNodes:
         """Return the pods that a drain of some nodes evicts."""
         pods = self._api_state.pods_on(node.name for node in nodes)
         return [pod for pod in pods if not (is_daemon_set_pod(pod) or is_static_pod(pod))]
+
+    def is_pinned(self, pod: Pod) -> bool:
+        """Return whether a running pod selects its node by a label that new nodes do not inherit."""
+        node = next(node for node in self.members if node.name == pod.spec.node_name)
+        spec = replace(pod.spec, topology_spread_constraints=())
+        return bool(required_labels(spec, node, {HOSTNAME, *self._uneven_keys}))
 
     def spread(self, count: int, zones: Sequence[str], *, is_new_pool: bool) -> dict[str, int]:
         """Reach `count` from today's sizes, by adding to the smallest zone or taking from the largest.

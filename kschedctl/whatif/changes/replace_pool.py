@@ -57,6 +57,9 @@ class ReplacePool(Change):
             raise UsageError(f"no zone of pool {self.pool} offers {self.node_type}", hint=hint)
         suitable = [node for node in pool.members if not self.node_type or pool_type.describes(node)]
         count = len(pool.members) if self.count is None else self.count
+        if pool.is_control_plane and count < len(pool.members):
+            hint = f"Keep at least {plural(len(pool.members), 'node')}, so that etcd keeps its members."
+            raise UsageError(f"cannot shrink pool {self.pool}: it runs the control plane", hint=hint)
         move = PoolMove(self.pool, pool.members, pool_type.estimates, changes_type=len(suitable) < len(pool.members))
         move.assumed_labels = pool_type.assumed_labels
         for zone, size in pool.spread(count, zones, is_new_pool=not suitable).items():

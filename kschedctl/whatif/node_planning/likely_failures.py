@@ -33,9 +33,9 @@ class LikelyFailures:
         simulator.sync()
         for node in dict.fromkeys([*self._nodes, *_busiest_node(simulator)]):
             failure = FatalFailure((node,), (), nodes=(node,))
-            if self._tolerance.is_fatal_again(failure, simulator):
-                self.remember(failure)
-                return failure
+            if repeated := self._tolerance.fatal_again(failure, simulator):
+                self.remember(repeated)
+                return repeated
         return None
 
 

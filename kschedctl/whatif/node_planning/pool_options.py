@@ -15,6 +15,7 @@ from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
@@ -22,11 +23,15 @@ from kschedctl.whatif.changes.pool_nodes import PoolNodes
 from kschedctl.whatif.changes.pool_types import PoolType, PoolTypes, architecture, type_of
 from kschedctl.whatif.changes.replace_pool import MAX_POOL_SIZE, ReplacePool
 from kschedctl.whatif.changes.utilization import Utilization
+from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.replacement_check import ReplacementCheck
+from kschedctl.whatif.node_planning.swaps import can_stand_in
 from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.whatif.simulate import SimulationSpec
 
 _SIZES: Final = ("cpu", "memory")
+_SAME_CAPACITY: Final = 0.95
+"""Equal nominal totals differ by what each node reserves."""
 MAX_KEPT_CHECKS: Final = 16
 """Each check holds a few copies of the cluster."""
 
@@ -36,6 +41,7 @@ class PoolOptions:
 
     Attributes:
         request: The replacement whose type or count is open.
+        lacks_pods: Whether the input may lack some of the pool's pods.
         before: The cluster with all changes except the replacements.
         pool: The pool as it is.
         members: Its nodes, as they were loaded.
@@ -45,12 +51,19 @@ class PoolOptions:
     """
 
     def __init__(
-        self, session: Session, options: SchedulingOptions, spec: SimulationSpec, request: ReplacePool
+        self,
+        session: Session,
+        options: SchedulingOptions,
+        spec: SimulationSpec,
+        request: ReplacePool,
+        *,
+        lacks_pods: bool = False,
     ) -> None:
         self._session = session
         self._options = options
         self._spec = spec
         self.request = request
+        self.lacks_pods = lacks_pods
         self.before = ReplacementCheck(session, options, spec).before
         api_state = self.before.api_state
         self.pool = PoolNodes(api_state, request.pool)
@@ -87,8 +100,47 @@ class PoolOptions:
         return None if type_of(node) else self.types.price_by_size(node)
 
     def min_count(self, pool_type: PoolType) -> int:
-        """Return the smallest count that keeps a node in each zone."""
+        """Return the smallest count that keeps a node in each zone, and every member of the control plane."""
+        if self.pool.is_control_plane:
+            return len(self.members)
         return min(len(self.pool.zones_for(pool_type)), self.max_count(pool_type))
+
+    def min_safe_count(self, pool_type: PoolType) -> int:
+        """Return the smallest count to recommend, even if the pods in the input need fewer nodes.
+
+        A cluster keeps a second worker. If pods are missing from the input, the pool keeps its cpu and memory.
+        """
+        counts = [self.min_count(pool_type)]
+        if self.has_all_workers or self.lacks_pods:
+            counts.append(min(len(self.members), 2))
+        for name in _SIZES if self.lacks_pods else ():
+            total = sum(_size(allocatable_of(node), name) for node in self.members)
+            counts.append(ceil(total * _SAME_CAPACITY / (_size(pool_type.allocatable(), name) or inf)))
+        return min(max(counts), self.max_count(pool_type))
+
+    @cached_property
+    def has_all_workers(self) -> bool:
+        """Whether all nodes outside the pool belong to the control plane."""
+        names = {node.name for node in self.members}
+        others = (node for node in self.before.api_state.nodes if node.name not in names)
+        return not any(CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels) for node in others)
+
+    @cached_property
+    def autoscaler_maximum(self) -> int | None:
+        """The most nodes that Cluster Autoscaler allows the pool, if it manages it."""
+        return ScaleDownRules(self.before.api_state).max_size(self.members)
+
+    def exceeds_maximum(self, count: int) -> bool:
+        """Return whether a count takes the pool beyond Cluster Autoscaler's maximum."""
+        return count > len(self.members) and count > (self.autoscaler_maximum or inf)
+
+    def is_swap(self, type_name: str, count: int) -> bool:
+        """Return whether each node gives way to one that is at least as large, while no other pool changes."""
+        pool_type = self.types.get(type_name)
+        is_only_move = sum(isinstance(change, ReplacePool) for change in self._spec.changes) == 1
+        if not (type_name and is_only_move) or count < len(self.members) or self.is_present(pool_type):
+            return False
+        return can_stand_in(pool_type, self.members, self.before.api_state.loaded)
 
     def max_count(self, pool_type: PoolType) -> int:
         """Return the largest count that is sure to keep to the catalogue's limit on new nodes."""

@@ -20,13 +20,17 @@ from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_recreated
 
 
-def present_tolerance(today: Simulator, nodes: Collection[str], mode: FailMode) -> FailureTolerance | None:
-    """Return the requirement that no node loss does more harm than today.
+def present_tolerance(today: Simulator, mode: FailMode) -> FailureTolerance:
+    """Return the requirement that no node loss does more harm than today."""
+    return accepting_present_losses(FailureTolerance(nodes=1, mode=mode, accepts_placeholders=True), today)
 
-    Return None if the `nodes` have nothing to keep, because none of their workloads survives a node loss today.
-    """
-    tolerance = accepting_present_losses(FailureTolerance(nodes=1, mode=mode, accepts_placeholders=True), today)
-    return tolerance if workloads_on(today, nodes).difference(already_failing(tolerance)) else None
+
+def protects_pods(tolerance: FailureTolerance, today: Simulator, nodes: Collection[str]) -> bool:
+    """Return whether some workload of the `nodes` keeps a pod through every node loss, and so can get worse."""
+    return any(
+        tolerance.accepted.get((FailureUnit.NODES, key), -1) < len(today.api_state.descendant_pods(key))
+        for key in workloads_on(today, nodes)
+    )
 
 
 def accepting_present_losses(
@@ -41,16 +45,6 @@ def accepting_present_losses(
             for workload, pods in group_pairs((pod.workload, pod) for pod in failure.pending).items():
                 if workload not in in_plan:
                     accepted[unit, workload] = max(pod_count(pods), accepted.get((unit, workload), 0))
-    return replace(tolerance, accepted=accepted)
-
-
-def after_rollouts(tolerance: FailureTolerance, rolled_out: Simulator) -> FailureTolerance:
-    """Let the workloads that fail today lose as many pods as they do after some rollouts, with all nodes.
-
-    Any rollout changes how many replicas share a node, so that is no harm of the plan.
-    """
-    later = accepting_present_losses(tolerance, rolled_out).accepted
-    accepted = {key: max(count, later.get(key, 0)) for key, count in tolerance.accepted.items()}
     return replace(tolerance, accepted=accepted)
 
 

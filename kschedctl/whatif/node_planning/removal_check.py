@@ -19,6 +19,7 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.changes import Cordon
 from kschedctl.whatif.disruption.drain import DrainSimulation, drain
 from kschedctl.whatif.node_planning.likely_failures import LikelyFailures
+from kschedctl.whatif.node_planning.limit_names import limit_names
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
 from kschedctl.whatif.orders import can_repeat
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
@@ -69,7 +70,7 @@ class RemovalCheck(Struct, frozen=True):
         """Return the node that saves least among those with which a failure is survived, or else among all."""
         for name in reversed(drained.nodes):
             with _keeping(drained, [name]) as smaller:
-                if not self.survival.is_fatal_again(failure, smaller):
+                if not self.survival.fatal_again(failure, smaller):
                     return name
         return drained.nodes[-1]
 
@@ -115,9 +116,14 @@ class RemovalCheck(Struct, frozen=True):
 
 
 def failure_reason(failure: FatalFailure) -> KeepReason:
-    """Say that a node stays so that a failure is survived."""
-    text = failure.skip_reason or f"Needed to survive the loss of {' and '.join(failure.failed)}"
-    return KeepReason(KeepReasonCode.FAILURE, text)
+    """Say which workload needs a node to survive a failure, and what it would lack."""
+    if failure.skip_reason:
+        return KeepReason(KeepReasonCode.FAILURE, failure.skip_reason)
+    pod = next((pod for pod in failure.pending if pod.event_reasons), failure.pending[0])
+    lost = " and ".join(failure.failed) if failure.zones or failure.failed[1:] else "a node"
+    text = f"Without it, losing {lost} leaves {pod.workload.full_name} pending"
+    limits = ", ".join(limit_names(pod))
+    return KeepReason(KeepReasonCode.FAILURE, f"{text} ({limits})" if limits else text)
 
 
 def restart_reason(restart: BrokenRestart) -> KeepReason:

@@ -336,9 +336,9 @@ class RemovalSearch:
             if (
                 previous_failure
                 and set(previous_failure.failed).isdisjoint(removed_nodes)
-                and self._failure_tolerance.is_fatal_again(previous_failure, forked_simulator)
+                and (repeated := self._failure_tolerance.fatal_again(previous_failure, forked_simulator))
             ):
-                return previous_failure
+                return repeated
             fatal_failure = next(self._failure_tolerance.fatal_failures(forked_simulator), None)
         self._last_fatal_failure = fatal_failure or previous_failure
         return fatal_failure

@@ -16,6 +16,7 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.apps import CronJob, Deployment, StatefulSet
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
+from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.attachments import local_volumes_by_node
 from kschedctl.simulation.modes import ReplicaMode
@@ -31,6 +32,7 @@ from kschedctl.whatif.orders import Attempt, Question, attempts, can_repeat, des
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
+from kschedctl.workloads.controllers import is_static_pod
 from kschedctl.workloads.daemon_set import matches_node
 from kschedctl.workloads.uneven_labels import selected_label_keys
 from kschedctl.workloads.workload import is_scaled_to_zero, pod_template
@@ -49,6 +51,7 @@ class PoolProblem(Struct, frozen=True):
     pods: Sequence[TrackedPod] = ()
     restart: BrokenRestart | None = None
     failed: tuple[str, ...] = ()
+    blocks_drain: bool = False
 
 
 class ReplacementCheck:
@@ -216,6 +219,9 @@ class ReplacementCheck:
         before = self.before.api_state
         names = {name for _, reason in local_data_reasons(before) for name in reason.pods}
         pods = before.pods_on(sorted(self._removed_names), finished=True)
+        hosts = {node.name for node in before.nodes if not CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)}
+        # The move of the control plane has its own finding.
+        pods = [pod for pod in pods if not (is_static_pod(pod) and pod.spec.node_name in hosts)]
         return sorted({before.workload_of(pod) for pod in pods if pod.full_name in names})
 
     @cached_property
@@ -231,7 +237,7 @@ class ReplacementCheck:
         }
         for check_id, names in names_by_finding.items():
             if names and check_id not in self._session.admission_inputs.accepted:
-                return PoolProblem(f"{names[0]} keeps a node")
+                return PoolProblem(f"{names[0]} keeps a node", blocks_drain=True)
         return None
 
     @cached_property

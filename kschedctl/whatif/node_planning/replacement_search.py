@@ -64,11 +64,20 @@ class ReplacementSearch:
     """Chooses among the `options` of a pool that must survive some failures, and may cost at most `max_cost`.
 
     Attributes:
+        keeps_today: Whether `survival` stands for today's safety, which a swap keeps by itself.
         skipped: The types that were not compared.
         check: Returns the check of a type's name and a count.
     """
 
-    def __init__(self, options: PoolOptions, survival: FailureTolerance, max_cost: float | None = None) -> None:
+    def __init__(
+        self,
+        options: PoolOptions,
+        survival: FailureTolerance,
+        max_cost: float | None = None,
+        *,
+        keeps_today: bool = False,
+    ) -> None:
+        self.keeps_today = keeps_today
         self.options = options
         self.survival = survival
         self.skipped: list[str] = []
@@ -86,7 +95,12 @@ class ReplacementSearch:
 
     def _new_check(self, type_name: str, count: int) -> SurvivalCheck:
         self._tried.add((type_name, count))
-        return SurvivalCheck(self.options.check(type_name, count), self.survival)
+        is_swap = self.keeps_today and self.options.is_swap(type_name, count)
+        return SurvivalCheck(self.options.check(type_name, count), self.survival, is_swap=is_swap)
+
+    def min_count(self, pool_type: PoolType) -> int:
+        """Return the smallest count to try."""
+        return self.options.min_safe_count(pool_type) if self.keeps_today else self.options.min_count(pool_type)
 
     def run(self, max_trials: int, observer: Observer, *, verifies_all: bool = False) -> list[TypeResult]:
         """Return the result of each type. The best comes first. Only that is verified, unless `verifies_all` is set.
@@ -151,7 +165,7 @@ class ReplacementSearch:
 
         if problem_with(len(options.members)):
             return None
-        lowest = options.min_count(options.types.get(""))
+        lowest = min(self.min_count(options.types.get("")), len(options.members))
         count = _last_passing(problem_with, len(options.members), lowest)
         return self._result("", count, problem_with(count - 1) if count > lowest else None, in_all_orders=True)
 
@@ -172,10 +186,12 @@ class ReplacementSearch:
             # Room for a failure is nearly always room for a restart.
             return trial.capacity_problem if self.survival.is_required else trial.problem
 
-        lowest = options.min_count(pool_type)
+        lowest = self.min_count(pool_type)
         start = self._first_guess(pool_type, self._overhead)
         if self.survival.is_required and options.is_present(pool_type):
             start = min(len(options.members), options.max_count(pool_type))
+        elif self.keeps_today and options.is_swap(pool_type.name, start):
+            start = len(options.members)
         count = _first_passing(problem_with, start, min(2 * start + lowest, options.max_count(pool_type)))
         if count == start:
             count = _last_passing(problem_with, start, lowest)
@@ -208,7 +224,7 @@ class ReplacementSearch:
 
         pool_type = self.options.types.get(type_name)
         highest = self.options.max_count(pool_type)
-        lowest = self.options.min_count(pool_type)
+        lowest = self.min_count(pool_type)
         count = _enough_nodes(move_problem, self._first_guess(pool_type), highest)
         limit = None
         if move_problem(count) is None:
@@ -223,12 +239,14 @@ class ReplacementSearch:
         return self._result(type_name, count, limit, in_all_orders=in_all_orders)
 
     def _first_guess(self, pool_type: PoolType, overhead: float = 1.0) -> int:
-        count = max(self.options.min_count(pool_type), round(self.options.count_by_requests(pool_type) * overhead))
+        count = max(self.min_count(pool_type), round(self.options.count_by_requests(pool_type) * overhead))
         return min(count, self.options.max_count(pool_type))
 
     def _assumed_to_fit(self, pool_type: PoolType, count: int, limit: PoolProblem | None) -> TypeResult:
         change = self.options.change(pool_type.name, count)
-        return TypeResult(change, pool_type, True, self._cost(change, pool_type), limit, self._image_doubt(pool_type))
+        return TypeResult(
+            change, pool_type, True, self._cost(change, pool_type), limit, self._type_doubt(pool_type, count)
+        )
 
     def _result(self, type_name: str, count: int, limit: PoolProblem | None, *, in_all_orders: bool) -> TypeResult:
         pool_type = self.options.types.get(type_name)
@@ -237,7 +255,7 @@ class ReplacementSearch:
         cost = self._cost(change, pool_type)
         if problem := _certain_problem(check):
             return TypeResult(change, pool_type, False, cost, problem, "", is_verified=True)
-        doubt = self._image_doubt(pool_type) or _doubt_text(check, in_all_orders=in_all_orders)
+        doubt = self._type_doubt(pool_type, count) or _doubt_text(check, in_all_orders=in_all_orders)
         return TypeResult(change, pool_type, True, cost, limit, doubt, in_all_orders)
 
     def _cost(self, change: ReplacePool, pool_type: PoolType) -> float | None:
@@ -247,7 +265,10 @@ class ReplacementSearch:
         moves = self.options.check(change.node_type, count).result.api_state.pool_moves
         return self.options.cost_of(next(move for move in moves if move.pool == change.pool).nodes)
 
-    def _image_doubt(self, pool_type: PoolType) -> str:
+    def _type_doubt(self, pool_type: PoolType, count: int) -> str:
+        """Return the doubt that needs no simulation."""
+        if self.options.exceeds_maximum(count):
+            return f"over the pool's maximum of {self.options.autoscaler_maximum}"
         return f"needs {architecture(pool_type.labels)} images" if self.options.changes_architecture(pool_type) else ""
 
     def _is_too_dear(self, result: TypeResult) -> bool:
@@ -261,7 +282,8 @@ class ReplacementSearch:
         if not result.change.node_type and result.cost is not None:
             expense = (result.cost,)
             kept_nodes = len(self.options.members)
-        return not result.fits, shortfall, self._is_too_dear(result), bool(result.doubt), expense, -kept_nodes
+        exceeded_limits = (self._is_too_dear(result), self.options.exceeds_maximum(result.count))
+        return not result.fits, shortfall, exceeded_limits, bool(result.doubt), expense, -kept_nodes
 
 
 def _doubt_text(check: SurvivalCheck, *, in_all_orders: bool) -> str:

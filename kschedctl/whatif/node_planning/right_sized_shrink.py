@@ -61,14 +61,21 @@ class _SkipNextRuns(Assumption):
 
 
 def shrink_right_sized(
-    session: Session, options: SchedulingOptions, requirements: ConsolidationRequirements, shrink: Shrink
+    session: Session,
+    options: SchedulingOptions,
+    requirements: ConsolidationRequirements,
+    shrink: Shrink,
+    when_resized: ConsolidationRequirements | None = None,
 ) -> RightSizedPlan:
-    """Run `shrink` without and with the `RightSize` changes among the requirements."""
+    """Run `shrink` without and with the `RightSize` changes among the requirements.
+
+    `when_resized` replaces the requirements for the run with those changes.
+    """
     spec = requirements.spec
     other_changes = [change for change in spec.changes if not isinstance(change, RightSize)]
     alone = shrink(replace(requirements, spec=replace(spec, changes=other_changes)))
     skip_runs = _SkipNextRuns(frozenset(task.workload for task in alone.simulation.tasks))
-    requirements = replace(requirements, spec=replace(spec, changes=(*spec.changes, skip_runs)))
+    requirements = replace(when_resized or requirements, spec=replace(spec, changes=(*spec.changes, skip_runs)))
     both = shrink(requirements)
     if both.unscheduled_pods or both.failed:
         return RightSizedPlan(alone, both)

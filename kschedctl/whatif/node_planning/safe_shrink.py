@@ -16,6 +16,7 @@ from kschedctl.whatif.node_planning.consolidation import (
     ConsolidationRequirements,
     ConsolidationResult,
 )
+from kschedctl.whatif.node_planning.limit_names import lacking_resources
 from kschedctl.whatif.node_planning.present_safety import accepting_present_losses, already_failing, workloads_on
 from kschedctl.whatif.node_planning.removal_check import RemovalCheck
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
@@ -40,6 +41,26 @@ def safe_requirements(
         max_removal_orders=max(requirements.max_removal_orders // _ORDERS_DIVISOR, 1),
         max_orders_for_first_node=requirements.max_removal_orders,
     )
+
+
+def after_rollouts(requirements: ConsolidationRequirements, rolled_out: Simulator) -> ConsolidationRequirements:
+    """Adapt today's tolerance to a cluster whose rollouts have put more replicas of a failing workload on one node.
+
+    Any rollout can do that, so it does not rule out a plan. But if those replicas lack capacity, the higher figure
+    would also excuse the removal of their spare capacity. Their pool is therefore left alone.
+    """
+    tolerance = requirements.survival
+    pool_by_node = {node.name: pool_or_instance_type(node) for node in rolled_out.api_state.nodes}
+    left_alone = dict(requirements.left_alone)
+    for failure in tolerance.fatal_failures(rolled_out):
+        if pod := next(filter(lacking_resources, failure.pending), None):
+            resource = lacking_resources(pod)[-1]
+            text = f"Its pool already lacks the {resource} for {pod.workload.full_name} after a node loss"
+            peers = (name for name, pool in pool_by_node.items() if pool == pool_by_node[failure.nodes[0]])
+            left_alone |= dict.fromkeys(peers, KeepReason(KeepReasonCode.FAILURE, text))
+    later = accepting_present_losses(tolerance, rolled_out).accepted
+    accepted = {key: max(count, later.get(key, 0)) for key, count in tolerance.accepted.items()}
+    return replace(requirements, survival=replace(tolerance, accepted=accepted), left_alone=left_alone)
 
 
 def without_failing_pools(requirements: ConsolidationRequirements, today: Simulator) -> ConsolidationRequirements:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from functools import cached_property
 
+from kschedctl.autoscaling.instance_types.estimates import Bound
 from kschedctl.objects.phrases import format_names
 from kschedctl.whatif.node_planning.replacement_check import PoolProblem, ReplacementCheck, unfinished_move
 from kschedctl.whatif.orders import describe_unscheduled
@@ -16,21 +17,30 @@ from kschedctl.whatif.simulate import SimulationResult
 
 
 class SurvivalCheck:
-    """The trials of a `replacement` that must also survive some failures. Each runs when it is first read."""
+    """The trials of a `replacement` that must also survive some failures. Each runs when it is first read.
 
-    def __init__(self, replacement: ReplacementCheck, survival: FailureTolerance) -> None:
+    If it `is_swap`, only the move in the order of the input counts. See `swaps` for the reason.
+    """
+
+    def __init__(self, replacement: ReplacementCheck, survival: FailureTolerance, *, is_swap: bool = False) -> None:
         self.replacement = replacement
+        self.is_swap = is_swap
         self._survival = survival
 
     @cached_property
     def low(self) -> SurvivalCheck:
         """The check with all estimates at the low end of their range."""
-        return SurvivalCheck(self.replacement.at("low"), self._survival) if self.replacement.is_estimated else self
+        return self._at("low")
 
     @cached_property
     def high(self) -> SurvivalCheck:
         """The check with all estimates at the high end of their range."""
-        return SurvivalCheck(self.replacement.at("high"), self._survival) if self.replacement.is_estimated else self
+        return self._at("high")
+
+    def _at(self, bound: Bound) -> SurvivalCheck:
+        if self.is_swap or not self.replacement.is_estimated:
+            return self
+        return SurvivalCheck(self.replacement.at(bound), self._survival)
 
     @cached_property
     def capacity_problem(self) -> PoolProblem | None:
@@ -45,6 +55,8 @@ class SurvivalCheck:
     @cached_property
     def problem_in_any_order(self) -> PoolProblem | None:
         """The first problem in any order of events."""
+        if self.is_swap:
+            return self.problem
         replacement = self.replacement
         if self.problem or not self._survival.is_required:
             return self.problem or replacement.problem_in_any_order
@@ -59,7 +71,7 @@ class SurvivalCheck:
     def _capacity_problem_of(self, result: SimulationResult) -> PoolProblem | None:
         if problem := unfinished_move(result):
             return problem
-        if (failure := next(self._survival.fatal_failures(result.simulator), None)) is None:
+        if self.is_swap or (failure := next(self._survival.fatal_failures(result.simulator), None)) is None:
             return None
         outcome = failure.skip_reason or describe_unscheduled(failure.pending)
         text = f"after the loss of {format_names(failure.failed)}, {outcome}"

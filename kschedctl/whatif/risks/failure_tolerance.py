@@ -120,9 +120,10 @@ class FailureTolerance(Struct, frozen=True):
         lost = {key: pod_count(own) for key, own in group_pairs((pod.workload, pod) for pod in pods).items()}
         return tuple(pod for pod in pods if lost[pod.workload] > self.accepted.get((unit, pod.workload), -1))
 
-    def is_fatal_again(self, failure: FatalFailure, simulator: Simulator) -> bool:
-        """Return whether a failure that was found in another state of the cluster is fatal in this one too."""
-        return bool(self.unaccepted(failure, failure.disruption(self.mode).unscheduled_pods(simulator)))
+    def fatal_again(self, failure: FatalFailure, simulator: Simulator) -> FatalFailure | None:
+        """Repeat a failure that was found in another state of the cluster. Return it if it is fatal here too."""
+        pending = self.unaccepted(failure, failure.disruption(self.mode).unscheduled_pods(simulator))
+        return replace(failure, pending=pending) if pending else None
 
     def explain_failure(self, simulator: Simulator, failure: FatalFailure) -> FatalFailure:
         """Repeat a failure to record its pods' reasons, which the search skips for speed."""

@@ -35,11 +35,13 @@ class ScreenLimits(NamedTuple):
         entries: The entries of each list and table.
         causes: The further causes that are stated. Of the others, only the workloads are named.
         step_rows: The rows that the next step may take with its commands.
+        counts_findings: Whether one line counts the further causes, doubts and notes, and no second step is shown.
     """
 
     entries: int
     causes: int = _MAX_STATEMENTS
     step_rows: int = 17
+    counts_findings: bool = False
 
 
 def screen_passages(
@@ -47,10 +49,12 @@ def screen_passages(
 ) -> list[list[Paragraph]]:
     """Return the default view. `wide_command` prints the whole of it."""
     evidence = _leading_sentences(diagnostic.evidence[: min(_MAX_SENTENCES, limits.entries)], width)
+    if limits.counts_findings:
+        diagnostic = replace(diagnostic, steps=diagnostic.steps[:1])
     passages = [
         paragraphs.evidence_paragraphs(evidence, diagnostic.warnings),
         list(_steps(diagnostic, width, limits.step_rows, wide_command)),
-        list(_statements(diagnostic, limits)),
+        list(_counts(diagnostic) if limits.counts_findings else _statements(diagnostic, limits)),
     ]
     return list(filter(None, passages))
 
@@ -109,6 +113,12 @@ def _statements(diagnostic: Diagnostic, limits: ScreenLimits) -> Iterator[Paragr
             count = plural(len(omitted), f"more {_NOUNS[label]}")
             names = list(dict.fromkeys(statement.workload for statement in omitted if statement.workload))
             yield Paragraph(f"{count} ({format_names(names, 4)}), see -o wide" if names else f"{count}, see -o wide")
+
+
+def _counts(diagnostic: Diagnostic) -> Iterator[Paragraph]:
+    labeled = paragraphs.labeled_statements(diagnostic)
+    if counts := [plural(len(statements), f"more {_NOUNS[label]}") for label, statements in labeled if statements]:
+        yield Paragraph(f"{', '.join(counts)}, see -o wide")
 
 
 def _row_count(passage: Iterable[Paragraph], width: int) -> int:

@@ -57,6 +57,10 @@ _LIMITS: Final = (
     ScreenLimits(1, causes=0, step_rows=8),
 )
 """From the longest screen to the shortest."""
+_LIMITS_FOR_TABLES: Final = (
+    *map(ScreenLimits, (12, 8, 5, 4)),
+    *(ScreenLimits(entries, step_rows=8, counts_findings=True) for entries in (8, 5, 4, 3, 2, 1)),
+)
 _COLOR_CODE: Final = re.compile(r"\x1b\[[0-9;]*m")
 _MAX_CHANGES_LINES: Final = 1
 _MARKS: Final = MappingProxyType(
@@ -145,7 +149,7 @@ def _on_one_screen(document: ReportDocument, display: DisplayOptions) -> str:
     if document.diagnostic is not None and document.diagnostic.lists_all_steps:
         return render_to_string(_screen_parts(document, display, _LIMITS[0]), display)
     standard = replace(display, width=max(display.width, SCREEN_WIDTH))
-    for limits in _LIMITS:
+    for limits in _LIMITS_FOR_TABLES if document.prefers_tables else _LIMITS:
         text = render_to_string(_screen_parts(document, standard, limits), standard)
         lines = _COLOR_CODE.sub("", text).splitlines()
         if sum(ceil(cell_len(line) / standard.width) or 1 for line in lines) <= SCREEN_LINES:

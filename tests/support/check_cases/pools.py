@@ -12,6 +12,8 @@ from tests.support.node_pools import GKE_POOL, NOMINAL, POOL, WEB, hpa, shape
 
 move = partial(node_pools.move, command="simulate --orders 1")
 
+CONTROL_PLANE = {"node-role.kubernetes.io/control-plane": ""}
+
 
 def estimated(cpu):
     return move("nominal", app("web", "a1", cpu=cpu), nodes=GKE_POOL, shapes=NOMINAL)
@@ -62,6 +64,10 @@ CASES = {
         "new type, its nodes counted": (UNKNOWN, autoscaled("large", options="--autoscale")),
         "same type": (NOTHING, autoscaled("3")),
         "fixed size": (NOTHING, move("large")),
+    },
+    "pool-runs-control-plane": {
+        "only such nodes": (UNKNOWN, move("large", nodes=[labeled(node, CONTROL_PLANE) for node in POOL])),
+        "also workers": (NOTHING, move("large", nodes=[labeled(POOL[0], CONTROL_PLANE), *POOL[1:]])),
     },
     "pool-limits-scaling": {
         "maximum lost": (NOTE, move("3", [*WEB, hpa(8)])),

@@ -9,7 +9,7 @@ from tests.support.autoscaled_nodes import cluster_autoscaler, karpenter
 from tests.support.cases import Case, container
 from tests.support.check_clusters import NODES, app, hpa, nodes, running
 from tests.support.findings import unknown_codes
-from tests.support.node_pools import GKE_POOL, POOL, RECREATE, move, shape
+from tests.support.node_pools import POOL, RECREATE, move
 from tests.support.recommendations import scan
 
 pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
@@ -46,14 +46,6 @@ def test_count_above_the_maximum_of_the_node_groups_is_uncertain(count, exceeds)
     members = nodes()
     case = move(f"large:{count}", cluster_autoscaler(members, 1), "plan --orders 1", nodes=members, pool="general-a")
     assert ("pool-autoscaled" in unknown_codes(case.report())) is exceeds
-
-
-@pytest.mark.parametrize(("price", "is_named"), [(0.19, True), (0.21, False)])
-def test_cheaper_swap_that_fails_only_narrowly_is_named(price, is_named):
-    shapes = [shape("medium", 4, 0.2), shape("twin", 4, price, field="capacity")]
-    web = app("web", *list(NODES) * 3, cpu=955, strategy=RECREATE)
-    case = move("", web, "plan --orders 1", nodes=GKE_POOL, shapes=shapes)
-    assert ("A swap to 4 twin nodes" in screen(case)) is is_named
 
 
 @pytest.mark.parametrize(("spare", "added"), [(2, (2, "c4")), (4, (1, "c16")), (0, (1, "c16"))])

@@ -53,7 +53,7 @@ def test_minimum_that_is_safe_has_nothing_beside_it(ask):
 @both_plans
 def test_pool_that_survives_no_loss_today_has_no_safe_plan(ask):
     pinned = app("web", "a1", pod={"nodeSelector": {m.HOSTNAME: "a1"}})
-    assert ask(objects=pinned).report["safePlan"] is None
+    assert ask(objects=[*pinned, *STORE]).report["safePlan"] is None
 
 
 @pytest.mark.slow(keep=2)

@@ -1,0 +1,82 @@
+"""Equal node types get equal counts, and small or limited pools get a plan that can be carried out."""
+
+import pytest
+
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support.autoscaled_nodes import cluster_autoscaler
+from tests.support.cases import Case, labeled
+from tests.support.check_clusters import NODES, app, nodes
+from tests.support.node_pools import GKE_POOL, POOL, RECREATE, SHAPES, TYPE, move, shape
+
+pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
+
+SAFE_PLAN = "plan --orders 1 --survive today"
+
+
+def options(case):
+    return case.run().report["replacement"]["options"]
+
+
+@pytest.mark.parametrize(("price", "best"), [(0.19, "twin"), (0.21, "medium")])
+def test_type_of_the_same_nominal_size_gets_the_same_count(price, best):
+    shapes = [shape("medium", 4, 0.2), shape("twin", 4, price, field="capacity")]
+    web = app("web", *list(NODES) * 3, cpu=955, strategy=RECREATE)
+    rows = options(move("", web, SAFE_PLAN, nodes=GKE_POOL, shapes=shapes))
+    assert (rows[0]["nodeType"], [row["count"] for row in rows]) == (best, [4, 4])
+
+
+@pytest.mark.parametrize(
+    ("cpu", "pods", "count", "is_swap"), [(8, 110, 4, True), (8, 50, 4, False), (3, 110, 4, False), (8, 110, 3, False)]
+)
+def test_swap_needs_as_much_of_everything(cpu, pods, count, is_swap):
+    (row,) = options(move(f"new:{count}", command=SAFE_PLAN, shapes=[shape("new", cpu, 1, pods=pods)]))
+    assert row["swap"] is is_swap
+
+
+@pytest.mark.parametrize(("spare", "best"), [(0, "medium"), (4, "small")])
+def test_count_above_the_autoscalers_maximum_does_not_rank_first(spare, best):
+    members = [labeled(m.node(name, "a"), {TYPE: "medium"}) for name in "xy"]
+    objects = [*cluster_autoscaler(members, spare), *app("web", *"xxyy", cpu=1500, strategy=RECREATE)]
+    shapes = [shape("small", 2, 0.05), shape("medium", 4, 0.2)]
+    rows = options(move("", objects, "plan --orders 1", nodes=members, pool="general-a", shapes=shapes))
+    assert rows[0]["nodeType"] == best
+
+
+def test_growth_plan_has_the_autoscalers_maximum():
+    members = nodes()[:2]
+    cluster = [*members, *cluster_autoscaler(members, 1), *app("web", "a1", "a2", cpu=3000)]
+    (pool,) = Case("plan --grow 100%", cluster).report()["pools"]
+    assert pool["sizeLimits"] == [{"zone": "", "maximum": 3, "nodes": 4}]
+
+
+def test_pool_that_already_lacks_capacity_keeps_what_it_has():
+    cluster = [m.node("big", cpu=12000), m.node("used"), m.node("spare")]
+    cluster += app("web", "big", "big", "big", "used", cpu=3900, strategy=RECREATE)
+    report = Case("plan --shrink --orders 1", cluster).report()
+    safe = report["safePlan"]
+    assert (len(report["nodes"]), safe["nodes"]) == (1, [])
+    assert any("shop/web pending (cpu)" in group["text"] for group in safe["stays"])
+
+
+def test_cluster_keeps_a_second_worker():
+    report = move("", [], "plan --orders 1", nodes=POOL[:2]).report()
+    assert [plan["replacement"]["options"][0]["count"] for plan in (report, report["safePlan"])] == [1, 2]
+
+
+def test_control_plane_keeps_its_size():
+    members = [labeled(node, {"node-role.kubernetes.io/control-plane": ""}) for node in POOL[:3]]
+    assert {row["count"] for row in options(move("", [], "plan --orders 1", nodes=members))} == {3}
+    assert "cannot shrink" in cli.run(*move("large:2", [], nodes=members).arguments).stderr
+
+
+@pytest.mark.parametrize(
+    ("objects", "kind"),
+    [
+        (app("web", "a1", pod={"nodeSelector": {m.HOSTNAME: "a1"}}), "pinned"),
+        ([*app("web", "a1"), m.pdb("web", maxUnavailable=0)], "drain"),
+    ],
+)
+def test_obstacle_to_every_move_leaves_a_size_by_requests(objects, kind):
+    (row,) = options(move("", objects, "plan --orders 1 --no-fixes", shapes=SHAPES[:1]))
+    assert (row["obstacle"]["kind"], row["byRequests"]["count"]) == (kind, 2)
