@@ -59,7 +59,7 @@ def safety_sentences(safety: PlanSafety) -> Iterator[str]:
     """Say what a plan survives, and what fails with or without it."""
     names = workload_names(safety.already_failing)
     if safety.as_today and safety.already_failing:
-        yield f"A node loss then does no more harm than today, when it already affects {names}."
+        yield f"The plan survives a node loss as well as today (already at risk: {names})."
     elif safety.as_today:
         yield "Afterward, all pods still come back from the loss of any one node."
     elif safety.already_failing:

@@ -70,9 +70,9 @@ def right_sizing_blocks(report: Consolidation) -> Iterator[Block]:
         yield _pools_table(comparison.pools)
     yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: _sizes_table(comparison, has_prices=report.priced))
     if comparison.both and comparison.workloads:
-        # A doubt about the saving needs those rows of the screen.
+        # A doubt about the saving, or a second plan, needs those rows of the screen.
         has_sure_saving = report.verdict == "yes" and comparison.both.cost < comparison.shrink_alone.cost
-        if has_sure_saving and (leaders := _leaders(comparison.workloads)):
+        if has_sure_saving and not report.safety.minimum and (leaders := _leaders(comparison.workloads)):
             yield MediaSpecificBlock(DEFAULT_MEDIA, lambda: _workloads_table(leaders))
         yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: _workloads_table(comparison.workloads))
     if comparison.remarks:

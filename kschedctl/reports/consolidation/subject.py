@@ -119,12 +119,18 @@ def _without_safe_removals(subject: ScreenSubject, report: Consolidation, minimu
 
 
 def _next_node_sentences(report: Consolidation) -> Iterator[str]:
-    """Say what keeps the first node that the bare minimum would remove."""
-    stays = (report.safe_plan or report).stays
-    reasons = {node: group.text for group in stays if group.hold in ("failure", "restart") for node in group.nodes}
-    candidates = [node.name for node in report.nodes if node.name in reasons] or list(reasons)
-    for node in candidates[:1]:
-        yield f"The first node to go would be {node}, but {lower_first(reasons[node])}."
+    """Say what the removal of one node saves and risks. A node in a right-sized pool comes first."""
+    plan = report.safe_plan or report
+    reasons = {
+        node: group.text for group in plan.stays if group.hold in ("failure", "restart") for node in group.nodes
+    }
+    resized_pools = {pool.name for pool in plan.right_sizing.pools} if plan.right_sizing else set()
+    if candidates := [node for node in report.nodes if node.name in reasons]:
+        node = max(candidates, key=lambda node: node.pool in resized_pools)
+        saving = f" would save {format_price(node.price_per_hour)}" if report.priced else " would work"
+        yield f"Removing only {node.name}{saving}, but {lower_first(reasons[node.name])}."
+    elif name := next(iter(reasons), None):
+        yield f"Node {name} stays, because {lower_first(reasons[name])}."
 
 
 def _untried_nodes(report: Consolidation) -> int:
@@ -262,7 +268,7 @@ def _lost_margins(report: Consolidation) -> Iterator[str]:
         yield f"Even with all nodes, a rollout can expose more pods of {names} to a node loss."
     if failures:
         losses = " or ".join(f"{loss.kind} {loss.name}" for loss in failures)
-        pods = f"{'up to ' if failures[1:] else ''}{plural(max(loss.pods for loss in failures), 'pod')}"
+        pods = f"{'up to ' if failures[1:] else 'at least '}{plural(max(loss.pods for loss in failures), 'pod')}"
         workloads = sorted({short_title(name) for failure in failures for name in failure.workloads})
         victims = f", {'for example ' if workloads[1:] else ''}of {workloads[0]}" if workloads else ""
         option = f"--survive {failures[0].kind}s=1"

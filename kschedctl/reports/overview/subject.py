@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.diagnostic.findings import untested_step
-from kschedctl.reports.diagnostic.model import NextStep
+from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.model import Blocked, Caveat
@@ -41,12 +41,19 @@ _IDLE_SHARE: Final = 0.3
 def overview_answer(report: CapacityOverview) -> Answer:
     """Return the causes and fixes. The tables of `--since` show what has changed, so no sentence repeats that."""
     answer = Answer.of(report)
-    if _competes_for_room(report):  # the free amounts after the growth would be taken for today's
-        blocked = [replace(entry, cause=replace(entry.cause, evidence=[])) for entry in answer.blocked]
-        answer = replace(answer, blocked=blocked)
+    if _competes_for_room(report):
+        answer = replace(answer, blocked=list(map(_after_joint_growth, answer.blocked)))
     if report.since and any(pool.workloads for pool in report.since.pools):
         return replace(answer, caveats=[caveat for caveat in answer.caveats if caveat.code != "since-changed"])
     return answer
+
+
+def _after_joint_growth(entry: Blocked) -> Blocked:
+    """Reword a shortage, so that the free amounts after simulated growth are not taken for today's."""
+    reason = entry.cause.reason
+    if reason.endswith(" free"):
+        reason += " after that growth"
+    return replace(entry, cause=replace(entry.cause, reason=reason, evidence=[]))
 
 
 def overview_subject(report: CapacityOverview) -> ScreenSubject:
@@ -63,11 +70,18 @@ def overview_subject(report: CapacityOverview) -> ScreenSubject:
     warnings = list(_pending_warnings(report))
     if not report.since:
         warnings += [*_pool_warnings(report, pool), *_warnings(report)]
+    history = report.since and f"{lead}, and total {_trend_clause(report.since)} since {report.since.source}"
+    # The question of --since is what has changed, even if no further growth fits.
+    first_statement = (
+        Statement(history)
+        if history and not report.changes and report.changes_fit and report.simulated_answer() == "no"
+        else None
+    )
     if report.simulated_answer() != "yes":
         result = "No growth fits" if report.changes_fit else "The changes do not fit"
         failure = result
-    elif report.since:
-        result = f"{lead}, and total {_trend_clause(report.since)} since {report.since.source}"
+    elif history:
+        result = history
         evidence = outlook
     elif report.namespace and report.growth:
         evidence = [*_limit_evidence(report.growth), f"{result}."]
@@ -78,29 +92,31 @@ def overview_subject(report: CapacityOverview) -> ScreenSubject:
     if report.verdict == "no" or report.simulated_answer() != "yes":
         evidence = []
         warnings = [*outlook, *warnings]
-        if _competes_for_room(report):
-            warnings.insert(0, f"That is with one step of growth in each of {report.growing_workloads} workloads.")
-
-    def state(entry: Blocked) -> str:
-        if not report.changes_fit or (report.changes and report.simulated_answer() != "no"):
-            return f"After the changes, {predicted_state(entry)}"
-        is_rescued = any(fix.kinds == ["autoscale"] for fix in report.fixes)
-        if _competes_for_room(report):
-            outcome = "needs a new node" if is_rescued else "does not fit"
-            return f"{lead}; if all workloads grow, {short_name(entry.workload)} {outcome}"
-        return f"{lead}, and {short_name(entry.workload)} {'grows only on new nodes' if is_rescued else 'cannot grow'}"
-
     return ScreenSubject(
         result=result,
         question="how much more fits",
         failure=failure,
-        state=state,
+        state=partial(_blocked_state, report, "" if first_statement else lead),
+        first_obstacle=first_statement,
         evidence=evidence,
         warnings=warnings,
         is_qualified=pool.is_nearly_full or bool(report.pending_pods) or _fails_node_loss(pool),
         minor_doubts=VERSION_DOUBTS,
         steps=[] if report.fixes else list(_steps(report, pool)),
     )
+
+
+def _blocked_state(report: CapacityOverview, lead: str, entry: Blocked) -> str:
+    """Say what happens to a workload that cannot grow, after the `lead` about its pool if there is one."""
+    if not report.changes_fit or (report.changes and report.simulated_answer() != "no"):
+        return f"After the changes, {predicted_state(entry)}"
+    name = short_name(entry.workload)
+    is_rescued = any(fix.kinds == ["autoscale"] for fix in report.fixes)
+    if _competes_for_room(report):
+        state = f"if all workloads grow, {name} {'needs a new node' if is_rescued else 'does not fit'}"
+        return f"{lead}; {state}" if lead else state
+    state = f"{name} {'grows only on new nodes' if is_rescued else 'cannot grow'}"
+    return f"{lead}, and {state}" if lead else state
 
 
 def _competes_for_room(report: CapacityOverview) -> bool:
@@ -113,13 +129,12 @@ def _competes_for_room(report: CapacityOverview) -> bool:
 
 def _leading_pool(report: CapacityOverview) -> PoolOverview:
     most_urgent = report.ranked_pools[0]
-    if report.since is None or report.stops_growth(most_urgent):
+    if report.since is None or (report.changes and report.stops_growth(most_urgent)):
         return most_urgent
     pools = {pool.pool: pool for pool in report.pools}
-    changed = [trend.pool for trend in report.since.ranked_pools if trend.before != trend.after]
-    if most_urgent.needs_room and most_urgent.pool in changed:
-        return most_urgent
-    return next((pools[name] for name in changed if name in pools), most_urgent)
+    trends = (trend for trend in report.since.ranked_pools if trend.before != trend.after)
+    changed = [pools[trend.pool] for trend in trends if trend.pool in pools]
+    return max(changed, key=lambda pool: pool.needs_room, default=most_urgent)
 
 
 def _lead_clause(report: CapacityOverview, pool: PoolOverview) -> str:
@@ -129,7 +144,12 @@ def _lead_clause(report: CapacityOverview, pool: PoolOverview) -> str:
         resource = trend.fullest if pool.is_nearly_full or report.stops_growth(pool) else trend.most_changed
         before, after = (f"{load.share:.0%}" for load in trend.loads(resource))
         if trend.pool == pool.pool and trend.nodes_before and before != after:
-            return f"{title} went from {before} to {after} full ({resource_title(resource)})"
+            nodes = (
+                f" on {plural(pool.nodes, 'node')} instead of {trend.nodes_before}"
+                if pool.nodes != trend.nodes_before
+                else ""
+            )
+            return f"{title} went from {before} to {after} full ({resource_title(resource)}){nodes}"
     return fullness_clause(pool, title)
 
 

@@ -238,7 +238,7 @@ def _move_step(report: NodePlan, pool: PoolReplacement) -> NextStep:
     action = StepAction(instruction, [price])
     if report.safety.minimum:
         command = safe_plan_command(["plan"], ["--save-fix", "pool-plan.yaml"], report.cluster)
-        action = StepAction(instruction, [price, "This saves the plan for --changes."], [command])
+        action = StepAction(instruction, [price, "To save the plan:"], [command])
     return NextStep([action], "tested" if report.verdict == "yes" else "")
 
 
@@ -286,7 +286,9 @@ def comparison_table(pool: PoolReplacement) -> Table:
     columns = [Column("node type", CellKind.NAME), Column("min", CellKind.NUMBER), Column("nodes", CellKind.NUMBER)]
     columns += [Column("hourly", CellKind.NUMBER)] if has_prices else []
     columns += [Column("change", CellKind.NUMBER)] if pool.cost_before else []
-    rows = [_option_row(option, pool, has_prices=has_prices) for option in pool.options]
+    # The search ranks the types that fit. The others follow by what their requests alone would cost.
+    options = sorted(pool.options, key=lambda option: 0 if option.fits else _shown_size(option)[1] or inf)
+    rows = [_option_row(option, pool, has_prices=has_prices) for option in options]
     return Table([*columns, Column("limited by")], rows, row_noun="node type", notes=notes, min_rows=_MIN_SHOWN_TYPES)
 
 

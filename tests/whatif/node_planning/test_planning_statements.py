@@ -99,3 +99,11 @@ def test_running_pods_do_not_pile_up_on_the_only_node(names, piles_up):
 )
 def test_container_logs_are_not_data(path, is_system):
     assert has_only_system_paths({"spec": {"volumes": [{"name": "host", "hostPath": {"path": path}}]}}) is is_system
+
+
+def test_history_leads_even_if_no_growth_fits():
+    def cluster(cpu):
+        return [m.node("a"), *app("web", *"aa", cpu=cpu)]
+
+    headline = screen(Case("capacity --since old.json", cluster(1800), old=cluster(900))).partition("old.json")[0]
+    assert "total cpu requests rose 100%" in headline
