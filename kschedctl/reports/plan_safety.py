@@ -48,11 +48,7 @@ def workload_names(workloads: Sequence[NamedObject]) -> str:
 
 def exposure_text(minimum: BareMinimum) -> str:
     """Say what the bare minimum gives up."""
-    if minimum.exposed[1:]:
-        example = workload_names(minimum.exposed[:1])
-        return f"a node loss can leave pods of {len(minimum.exposed)} workloads pending, such as {example}"
-    pods = f"pods of {workload_names(minimum.exposed)}" if minimum.exposed else "pods"
-    return f"a node loss can leave {pods} pending"
+    return f"a node loss can leave {workload_names(minimum.exposed) if minimum.exposed else 'pods'} pending"
 
 
 def safety_sentences(safety: PlanSafety) -> Iterator[str]:
