@@ -11,8 +11,8 @@ from tests.support.builders import node, pod
 from tests.support.karpenter import ec2
 
 BARE_MINIMUM = (
-    "warning: -o name prints the bare minimum, with which a node loss can leave pods of 2 workloads pending, "
-    "such as shop/search. Add --survive today for the recommended plan.\n"
+    "warning: -o name prints the bare minimum, with which a node loss can leave shop/search and 1 more pending. "
+    "Add --survive today for the recommended plan.\n"
 )
 STORED = Path(__file__).parent / "golden"
 RELEASE = ("fixtures/plan/release.yaml", "-c", "fixtures/plan/cluster.yaml")

@@ -90,7 +90,7 @@ def estimate_allocatable(
         has_same_rules = reservation is None or reserved == _reserved(
             reservation, resource, size, pod_limit(old_node), old_type
         )
-        if has_same_size and has_same_rules:
+        if has_same_size and has_same_rules and old_reserved > 0:
             likely = old_size - old_reserved
             low = likely * (1 - _TOLERANCE_OF_SAME_SIZE[resource])
             high = min(likely * (1 + _TOLERANCE_OF_SAME_SIZE[resource]), size)

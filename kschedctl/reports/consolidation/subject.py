@@ -83,14 +83,17 @@ def _with_removals(subject: ScreenSubject, report: Consolidation) -> ScreenSubje
     losses = list(_lost_margins(report))
     if report.safety.minimum:
         losses.append(_minimum_sentence(report, report.safety.minimum))
-    # If it is in doubt which nodes can go, that finding has the step.
-    is_in_doubt = any(caveat.code == "right-size-placement" and caveat.is_open for caveat in report.cluster.caveats)
     return replace(
         subject,
         result=f"{lead}{nodes} can be removed{_saving_text(report, report.cost_after)}",
         warnings=[*subject.warnings, *losses] if report.right_sizing else [*losses, *subject.warnings],
-        steps=[] if is_in_doubt else [_removal_step(report)],
+        steps=[] if _is_placement_in_doubt(report) else [_removal_step(report)],
     )
+
+
+def _is_placement_in_doubt(report: Consolidation) -> bool:
+    """Return whether it is in doubt which nodes can go. That finding then has the next step."""
+    return any(caveat.code == "right-size-placement" and caveat.is_open for caveat in report.cluster.caveats)
 
 
 def _without_safe_removals(subject: ScreenSubject, report: Consolidation, minimum: BareMinimum) -> ScreenSubject:
@@ -104,10 +107,11 @@ def _without_safe_removals(subject: ScreenSubject, report: Consolidation, minimu
         result = "Right-sizing saves no node if the cluster is to survive a node loss as today"
     losses = [_minimum_sentence(report, minimum), *_lost_zone(report)]
     if report.right_sizing:  # its screen has no table of the kept nodes
-        losses = [*_next_node_sentences(report), _minimum_sentence(report, minimum)]
-        steps = steps or [
-            NextStep.untested("To use the freed capacity for growth, roll out the new requests (--save-fix)")
-        ]
+        next_node = list(_next_node_sentences(report))
+        is_whole_minimum = next_node and len(report.nodes) == 1
+        losses = next_node if is_whole_minimum else [*next_node, _minimum_sentence(report, minimum)]
+        if not (steps or _is_placement_in_doubt(report)):
+            steps = [NextStep.untested("To use the freed capacity for growth, roll out the new requests (--save-fix)")]
     return replace(
         subject,
         result=result,
@@ -127,7 +131,9 @@ def _next_node_sentences(report: Consolidation) -> Iterator[str]:
     resized_pools = {pool.name for pool in plan.right_sizing.pools} if plan.right_sizing else set()
     if candidates := [node for node in report.nodes if node.name in reasons]:
         node = max(candidates, key=lambda node: node.pool in resized_pools)
-        saving = f" would save {format_price(node.price_per_hour)}" if report.priced else " would work"
+        saving = (
+            f" would save {format_price(node.price_per_hour)}" if report.priced else " would leave room for all pods"
+        )
         yield f"Removing only {node.name}{saving}, but {lower_first(reasons[node.name])}."
     elif name := next(iter(reasons), None):
         yield f"Node {name} stays, because {lower_first(reasons[name])}."

@@ -67,7 +67,7 @@ def test_cluster_keeps_a_second_worker():
 def test_control_plane_keeps_its_size():
     members = [labeled(node, {"node-role.kubernetes.io/control-plane": ""}) for node in POOL[:3]]
     assert {row["count"] for row in options(move("", [], "plan --orders 1", nodes=members))} == {3}
-    assert "cannot shrink" in cli.run(*move("large:2", [], nodes=members).arguments).stderr
+    assert "cannot shrink" in cli.run(*move("large:2", [], nodes=members).arguments, exit_codes=(2,)).stderr
 
 
 @pytest.mark.parametrize(
