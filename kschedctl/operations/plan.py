@@ -44,6 +44,7 @@ from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.plan.build import plan_report
 from kschedctl.reports.plan.model import NodePlan
+from kschedctl.reports.plan_safety import PlanSafety, named_workloads
 from kschedctl.reports.simulate.pending_inspection import Inspector
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.simulation.modes import FailMode
@@ -56,6 +57,7 @@ from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.joined_pools import with_joined_pools, without_new_architectures
 from kschedctl.whatif.node_planning.mix_trials import order_trials
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType, NodeTypeCatalog, catalog_for_cluster
+from kschedctl.whatif.node_planning.present_safety import accepting_zonal_volumes, already_failing
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.orders import Course, Question
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
@@ -150,6 +152,9 @@ def _plan(
     catalog, first_results = _node_types(
         prepared, spec, type_file, inspector, observer, for_failures=tolerance.is_required
     )
+    if tolerance.zones:
+        today = simulate(cluster.session, prepared.scheduling, SimulationSpec()).simulator
+        tolerance = accepting_zonal_volumes(tolerance, today, first_results[0])
     node_templates = [node_type.template for node_type in catalog.shapes if node_type.template is not None]
     warn_without_pod_limit(node_templates, observer)
     check_resources(question.headroom, [*prepared.changed.nodes, *node_templates])
@@ -165,6 +170,7 @@ def _plan(
         # Growth comes over time, in an order that no one controls.
         wants_all_orders=any(isinstance(change, Grow) for change in question.changes),
         max_cost=question.max_cost,
+        accepted_losses=tolerance.accepted,
     )
     node_plan = find_cheapest_mix(cluster.session, prepared.scheduling, requirements, inspector.inspect, observer)
     if type_file is None and (limited := _types_within_pool_limits(cluster, catalog, node_plan)):
@@ -198,7 +204,8 @@ def _plan(
         )
         if node_plan.meets_requirements:
             report = with_pools(report, prepared, planned, question.fail_mode, observer)
-        return replace(report, fixes=_new_node_fixes(node_plan, catalog, report.cluster.caveats))
+        safety = PlanSafety(already_failing=named_workloads(already_failing(tolerance)))
+        return replace(report, safety=safety, fixes=_new_node_fixes(node_plan, catalog, report.cluster.caveats))
 
     simulated = replace(
         planned_question(prepared, planned, node_plan.failed, question.fail_mode),

@@ -27,7 +27,10 @@ def failure_step(
     for domain in failed_domains:
         options += ["--fail-domain", f"{ZONE}={domain}"] if domain in zones else ["--remove-node", domain]
     if cluster is not None and cluster.arguments is not None:
-        return NextStep.untested("Search for fixes", follow_up_command(["simulate"], cluster, further_changes=options))
+        return NextStep.untested(
+            "Search for fixes with kschedctl simulate",
+            follow_up_command(["simulate"], cluster, further_changes=options),
+        )
     options += ["--fail-mode", fail_mode] if fail_mode != "gone" else []
     return NextStep.untested(
         f"To search for fixes, simulate the same cluster, manifests and changes with {shlex.join(options)}"

@@ -25,6 +25,7 @@ from kschedctl.reports.plan import replacement
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, PoolReplacement
 from kschedctl.reports.plan.pools import is_about_pools, pool_tables, purchase_table
 from kschedctl.reports.plan.subject import plan_answer, plan_subject
+from kschedctl.reports.plan_safety import workload_names
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.scale_up.document import (
     scale_up_blocks,
@@ -159,7 +160,7 @@ def _added_nodes_table(report: NodePlan) -> Table:
         return Row([*cells, added_nodes.pods, ", ".join(added_nodes.full), unused_text])
 
     rows = [added_nodes_row(added_nodes) for added_nodes in report.nodes]
-    return Table(columns, rows, row_noun="node type")
+    return Table(columns, rows, row_noun="row")
 
 
 def requirement_rows(report: NodePlan | Consolidation, suffix: str = "") -> Iterator[tuple[str, str]]:
@@ -167,6 +168,8 @@ def requirement_rows(report: NodePlan | Consolidation, suffix: str = "") -> Iter
     failures = [plural(count, kind.removesuffix("s")) for kind, count in report.survives.items() if count]
     if failures and report.possible:
         yield "survives", f"the loss of any {' or '.join(failures)} ({FailMode(report.fail_mode).assumption}){suffix}"
+        if workloads := report.safety.already_failing:
+            yield "except", f"{workload_names(workloads)}, already at risk today"
     if report.headroom:
         yield "headroom", f"{', '.join(report.headroom)} stays free on every node"
 

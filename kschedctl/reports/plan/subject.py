@@ -62,7 +62,9 @@ def plan_subject(report: NodePlan) -> ScreenSubject:
             *_warnings(report),
             *preemption_warnings(report.evictions),
         ],
-        is_qualified=any(pool_warnings(report)) or estimated_growth(report) is not None,
+        is_qualified=bool(report.safety.already_failing)
+        or any(pool_warnings(report))
+        or estimated_growth(report) is not None,
         minor_doubts=[*VERSION_DOUBTS, "replicas-not-applied"] if estimated_growth(report) else VERSION_DOUBTS,
         steps=list(_steps(report)),
     )

@@ -64,7 +64,10 @@ class MixSimulator:
         self._columns = columns
         self._headroom_changes = headroom_changes
         self._tolerance = FailureTolerance(
-            requirements.survive_nodes, requirements.survive_zones, requirements.fail_mode
+            requirements.survive_nodes,
+            requirements.survive_zones,
+            requirements.fail_mode,
+            accepted=requirements.accepted_losses,
         )
 
     def simulate(

@@ -14,10 +14,12 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_recreated
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
 
 
 def present_tolerance(today: Simulator, mode: FailMode) -> FailureTolerance:
@@ -45,6 +47,40 @@ def accepting_present_losses(
             for workload, pods in group_pairs((pod.workload, pod) for pod in failure.pending).items():
                 if workload not in in_plan:
                     accepted[unit, workload] = max(pod_count(pods), accepted.get((unit, workload), 0))
+    return replace(tolerance, accepted=accepted)
+
+
+def accepting_zonal_volumes(
+    tolerance: FailureTolerance, today: Simulator, changed: SimulationResult
+) -> FailureTolerance:
+    """Narrow a requirement to the pools of the new pods, if other workloads' zonal volumes make it impossible.
+
+    No added node helps a pod whose volume is in the lost zone. Those pods are then accepted, and so is what already
+    fails on the nodes that the new pods do not use.
+    """
+    api_state = changed.api_state
+    new_pods = {
+        task.workload: task.pod for task in changed.tasks if not (task.was_pending or is_daemon_set_pod(task.pod))
+    }
+    if not new_pods:
+        return tolerance
+    used_nodes = {name for pod in new_pods.values() for name in own_nodes(pod, api_state.nodes, api_state.find).names}
+    accepted: dict[tuple[FailureUnit, WorkloadKey], int] = {}
+    for failure in replace(tolerance, nodes=0).fatal_failures(today):
+        tied = (
+            task
+            for task in failure.pending
+            if task.workload not in new_pods
+            and any(volume.persistent_volume_claim for volume in task.pod.spec.volumes)
+            and set(own_nodes(task.pod, today.api_state.nodes, today.api_state.find).names) <= set(failure.nodes)
+        )
+        for workload, pods in group_pairs((task.workload, task) for task in tied).items():
+            key = (FailureUnit.ZONES, workload)
+            accepted[key] = max(pod_count(pods), accepted.get(key, 0))
+    if not accepted:
+        return tolerance
+    elsewhere = accepting_present_losses(tolerance, today, used_nodes).accepted
+    accepted |= {(unit, key): count for (unit, key), count in elsewhere.items() if key not in new_pods}
     return replace(tolerance, accepted=accepted)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -12,7 +12,9 @@ from kschedctl.whatif.capacity.headroom import Headroom
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.packing_problem import NodeTypeInZone
 from kschedctl.whatif.orders import Question
+from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.workloads import WorkloadKey
 
 NodeMix = tuple[int, ...]
 """The number of nodes in each column."""
@@ -37,6 +39,7 @@ class PlanRequirements(Struct, frozen=True):
         keeps_margin: Stop at the first mix with which the `questions` succeed, even if a smaller one would do.
         wants_all_orders: Add nodes until the mix also holds in other orders of events.
         max_cost: The cost above which the mix does without those additional nodes, if any.
+        accepted_losses: See `FailureTolerance.accepted`.
     """
 
     spec: SimulationSpec
@@ -52,6 +55,7 @@ class PlanRequirements(Struct, frozen=True):
     keeps_margin: bool = False
     wants_all_orders: bool = False
     max_cost: float | None = None
+    accepted_losses: Mapping[tuple[FailureUnit, WorkloadKey], int] = {}
 
 
 class NodePlanResult(Struct, frozen=True):

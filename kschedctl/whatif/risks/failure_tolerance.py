@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import combinations
 from math import comb, inf
 
@@ -25,9 +26,10 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
-from kschedctl.whatif.orders import Course, Question, slack_of, tightest
+from kschedctl.whatif.orders import Course, Question, describe_failure, describe_unscheduled, slack_of, tightest
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains, pending_first
 from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads.workload import WorkloadKey
 
 _MAX_TRIALS = 20_000
@@ -138,8 +140,20 @@ class FailureTolerance(Struct, frozen=True):
         for failure in survived:
             title = f"the loss of {' and '.join(failure.failed)}"
             run = failure.disruption(self.mode).after_changes
-            trials.append((failure.slack, Question(run, title=title, passed=failure.course)))
+            trials.append(
+                (
+                    failure.slack,
+                    Question(run, partial(self._problem_after, failure), title=title, passed=failure.course),
+                )
+            )
         return tightest(trials)
+
+    def _problem_after(self, failure: FatalFailure, result: SimulationResult) -> str:
+        """Describe what a repeat of a failure does beyond what is `accepted`."""
+        if not (self.accepted and result.unscheduled):
+            return describe_failure(result)
+        pods = self.unaccepted(failure, tuple(result.unscheduled))
+        return describe_unscheduled(pods) if pods else ""
 
     def fatal_only_if_unreachable(
         self, simulator: Simulator, *, is_survived: bool = False, workloads: Container[WorkloadKey] | None = None
@@ -280,7 +294,7 @@ def _simulate_failure(
         loss = Disruption(event, failed_domains, fail_mode=fail_mode)
         with loss.trial(simulator, measures_slack=measures_slack) as result:
             unscheduled_pods = pending_first(result.unscheduled)
-            if measures_slack and result.succeeds:
+            if measures_slack and (result.succeeds or unscheduled_pods):  # the caller may accept those pods
                 course = Course.of(result, passes=True)
         slack = slack_of(result.simulator)
     return FatalFailure(

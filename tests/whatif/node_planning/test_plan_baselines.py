@@ -60,3 +60,12 @@ def test_drainable_is_what_a_plan_without_the_protections_removes():
     report = Case("plan --shrink --orders 3", [*protected, *web]).run().report
     unprotected = Case("plan --shrink --orders 3", [*POOL, *web]).report()
     assert (report["drainable"], report["drainableEstimate"]) == (len(unprotected["nodes"]), None)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("change", "accepted"), [("--scale deploy/web=6 -n shop", ["db"]), ("", [])])
+def test_volume_in_a_lost_zone_does_not_stop_the_plan_for_another_workload(change, accepted):
+    objects = [*POOL, *DATABASE, *local_volume("a1"), *app("web", *NODES, cpu=1500)]
+    report = Case(f"{PLAN} --survive zones=1 {change}", objects).report()
+    assert [workload["name"] for workload in report["safety"]["alreadyFailing"]] == accepted
+    assert report["possible"] is bool(accepted)
