@@ -272,3 +272,11 @@ def test_gate_notes_replicas_that_a_rollout_brings_together(before, spec, is_not
     code, report, _ = run("gate --strict-caveats", cluster, m.deployment("web", 2, spec))
 
     assert (code, "replicas-end-together" in codes(report)) == (0, is_noted)
+
+
+def test_pods_after_a_simulated_change_are_a_prediction():
+    template = next(iter(UNEVEN.values()))[1]
+    code, report, screen = run(f"{WEB} --scale shop/deploy/web=4", [*NODES, *placed(APART, template)])
+
+    assert (code, report["running"]["ready"]) == (0, 4)
+    assert "would have 4 of 4 pods ready" in screen

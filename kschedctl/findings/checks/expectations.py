@@ -33,7 +33,7 @@ BASE_UNREADABLE = register(
     "base-unreadable",
     Stage.APPLY,
     Weight.UNKNOWN,
-    "The base revision is invalid, so a gate deleted nothing and excused no failure.",
+    "The base revision is invalid, so a gate deleted nothing and ignored no existing failure.",
     "the base revision was ignored",
     "Pass a valid revision as --base, such as the one that is deployed",
 )

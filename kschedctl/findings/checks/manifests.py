@@ -29,7 +29,7 @@ DOCUMENT_INVALID = register(
     "document-invalid",
     Stage.APPLY,
     Weight.UNKNOWN,
-    "A gate skipped an invalid document, which is the same in the base revision. It is excused unless Helm deploys.",
+    "A gate skipped an invalid document, which is the same in the base revision. It is ignored unless Helm deploys.",
     "an invalid document was skipped",
     "Correct that document, so that it is checked too",
 )

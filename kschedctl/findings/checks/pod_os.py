@@ -50,7 +50,7 @@ KUBELET_SUPPORT = register(
     Stage.START,
     Weight.UNKNOWN,
     "A new pod has an unsafe sysctl or a security setting that its node must support, and no running pod in that "
-    "node pool has it. A blocker if every kubelet refuses it.",
+    "node pool has it. The answer is no if every kubelet refuses it.",
     "the kubelet may refuse the pods of {}",
     "Remove the setting, or run the pods on nodes that support it",
 )

@@ -36,8 +36,8 @@ QUEUE_NOT_EVALUATED = register(
     "queue-not-evaluated",
     Stage.HOLD,
     Weight.UNKNOWN,
-    "A workload is in a Kueue queue, but the input lacks some of Kueue's objects. A blocker if a snapshot shows "
-    "that the cluster has ClusterQueues but no LocalQueue.",
+    "A workload is in a Kueue queue, but the input lacks some of Kueue's objects. The answer is no if a snapshot "
+    "shows that the cluster has ClusterQueues but no LocalQueue.",
     "Kueue may not admit {}",
     "Take a new snapshot with the role that kschedctl snapshot rbac prints, which can read Kueue's objects",
 )

@@ -51,7 +51,7 @@ RECORDED_CREATE_FAILURE = register(
     "recorded-create-failure",
     Stage.CREATE,
     Weight.UNKNOWN,
-    "The API server refuses pods that the simulation admits. A blocker in a simulation without changes.",
+    "The API server refuses pods that the simulation admits. A simulation without changes answers no.",
     "the cluster refuses such pods now",
     "Correct what the recorded message names, and confirm that on the live cluster with --server-dry-run",
 )
@@ -93,8 +93,8 @@ RECORDED_START_FAILURE = register(
     "recorded-start-failure",
     Stage.START,
     Weight.UNKNOWN,
-    "Pods with the same workload, image, node, PVC or StorageClass do not start, or a node is not ready. A blocker "
-    "if the question is about the workload of a failing pod, and that pod stays.",
+    "Pods with the same workload, image, node, PVC or StorageClass do not start, or a node is not ready. "
+    "The answer is no if the question is about the workload of a failing pod, and that pod stays.",
     "such pods do not start now",
     "Read the Events of that object, and correct what they name",
 )

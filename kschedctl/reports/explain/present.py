@@ -152,20 +152,22 @@ def _own_node_text(report: Explanation) -> str:
     )
 
 
-def running_state(running: RunningPods) -> str:
-    """Say how many pods a workload has."""
+def running_state(running: RunningPods, *, is_simulated: bool = False) -> str:
+    """Say how many pods a workload has. After simulated changes, that is a prediction and not today's state."""
     name = short_name(running.workload)
+    has = "would have" if is_simulated else "has"
     if running.desired:
-        return f"{name} has {running.ready:,} of {running.desired:,} pods ready"
+        return f"{name} {has} {running.ready:,} of {running.desired:,} pods ready"
     if running.desired == 0 and not running.nodes:
-        return f"{name} is scaled to 0"
+        return f"{name} {'would be' if is_simulated else 'is'} scaled to 0"
     count = plural(running.ready, "running pod") if running.ready else "no running pod"
-    return f"{running.workload.kind} {name} has {count}"
+    return f"{running.workload.kind} {name} {has} {count}"
 
 
 def _with_running_workload(subject: ScreenSubject, report: Explanation, running: RunningPods) -> ScreenSubject:
     """Lead with a workload's ready pods and where they run. One more pod comes after those."""
-    state = running_state(running)
+    is_simulated = bool(report.cluster.changes)
+    state = running_state(running, is_simulated=is_simulated)
     uneven = running.uneven
     next_pod = _next_pod_text(report, running)
     # The other warnings are about the victims of a pod that nobody has asked for.
@@ -179,7 +181,7 @@ def _with_running_workload(subject: ScreenSubject, report: Explanation, running:
             steps=_spreading_steps(report, uneven),
             is_qualified=True,
         )
-    evidence = list(_place_sentences(running))
+    evidence = list(_place_sentences(running, is_simulated=is_simulated))
     if uneven is not None:
         evidence = [as_sentence(uneven.wording.reason), *uneven.wording.evidence]
     if report.verdict == "no":
@@ -210,15 +212,15 @@ def _next_pod_text(report: Explanation, running: RunningPods, node_phrase: str =
     return f"{pod} would go to {node_phrase or report.selected_node}"
 
 
-def _place_sentences(running: RunningPods) -> Iterator[str]:
+def _place_sentences(running: RunningPods, *, is_simulated: bool = False) -> Iterator[str]:
     nodes = running.nodes
-    name = running.workload.name
+    noun, verb = ("pod", "is") if sum(nodes.values()) == 1 else ("pods", "are")
+    opening = f"The {noun} of {running.workload.name} {'would be' if is_simulated else verb} on"
     if len(nodes) == 1:
-        pods = f"pod of {name} is" if sum(nodes.values()) == 1 else f"pods of {name} are"
-        yield f"The {pods} on {next(iter(nodes))}."
+        yield f"{opening} {next(iter(nodes))}."
     elif nodes:
         places = _counts_phrase(nodes, "on") or _counts_phrase(running.zones, "in")
-        yield f"The pods of {name} are on {len(nodes):,} nodes{f': {places}' if places else ''}."
+        yield f"{opening} {len(nodes):,} nodes{f': {places}' if places else ''}."
 
 
 def _counts_phrase(counts: dict[str, int], preposition: str) -> str:

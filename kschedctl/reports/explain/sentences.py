@@ -100,7 +100,10 @@ def selection_text(report: Explanation) -> str:
     node_count = report.cluster.nodes
     if report.feasible == 1:
         return f"{'No other node fits' if node_count > 1 else 'It is the only node'}, so kube-scheduler skips scoring"
-    fitting = f"All {node_count:,} nodes fit" if report.feasible == node_count else _fitting_text(report)
+    all_nodes = "Both nodes" if node_count == 2 else f"All {node_count:,} nodes"
+    fitting = f"{all_nodes} fit" if report.feasible == node_count else _fitting_text(report)
+    if report.ties is not None and len(report.ties.nodes) == node_count == 2:
+        return f"{fitting} and have the same score, so kube-scheduler may pick either"
     if report.ties is not None:
         return f"{fitting}, and kube-scheduler may pick any of the {len(report.ties.nodes):,} with the best score"
     if report.comparison is None or not report.comparison.gaps:
