@@ -23,6 +23,7 @@ _WITHOUT_EFFECT: Final = frozenset({"apiVersion", "kind", HASH_LABEL})
 _IGNORED_KEYS: Final = _WITHOUT_EFFECT | {"status"}
 _PARTLY_STORED: Final = ("containers", "initContainers", "volumes", "volumeMounts", "webhooks")
 """A snapshot keeps only some fields of the entries of these lists."""
+_LABEL_MAPS: Final = ("labels", "matchLabels", "nodeSelector")
 _AMOUNT: Final = re.compile(r"(\d+(?:\.\d+)?)(m|[kMGTPE]|[KMGTPE]i|%)?")
 
 
@@ -46,7 +47,10 @@ def field_differences(old: Any, new: Any, path: Tokens, is_exact: bool) -> Itera
         return
     if path[-1:] == ("volumeMounts",):  # Mounts are undone together with their volumes.
         return
-    if isinstance(old, dict) and isinstance(new, dict):
+    are_maps = isinstance(old, dict) and isinstance(new, dict)
+    if are_maps and path and path[-1] in _LABEL_MAPS:
+        yield from _label_differences(old, new, path)
+    elif are_maps:
         ignored_keys = _WITHOUT_EFFECT if is_exact and not path else _IGNORED_KEYS
         for key in dict.fromkeys([*new, *old]):
             if key not in ignored_keys and not key.startswith("kschedctl"):
@@ -68,6 +72,14 @@ def field_differences(old: Any, new: Any, path: Tokens, is_exact: bool) -> Itera
             yield FieldDifference(path, old, None)
     elif not _is_same_amount(old, new):
         yield FieldDifference(path, old, new)
+
+
+def _label_differences(old: dict[str, Any], new: dict[str, Any], path: Tokens) -> Iterator[FieldDifference]:
+    """Yield the labels that differ. Labels are plain text: one may be named `status`, and `1.10` is not `1.1`."""
+    for key in dict.fromkeys([*new, *old]):
+        is_generated = key == HASH_LABEL or key.startswith("kschedctl")
+        if old.get(key) != new.get(key) and not is_generated:
+            yield FieldDifference((*path, key), old.get(key), new.get(key))
 
 
 def _may_be_incomplete(entries: Any, path: Tokens, is_exact: bool) -> bool:
