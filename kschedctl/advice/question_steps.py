@@ -166,8 +166,12 @@ def uncordon_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     spare_nodes = _spare_cordoned_nodes(failures, former_nodes)
     if not spare_nodes or failures.are_misconfigured:
         return
+    # The user's changes come before those of a fix, and may have removed a node.
+    simulation, failed_result = failures.failing[0]
+    spare_nodes = [name for name in spare_nodes if name in failed_result.session.cluster.nodes.row_of]
+    if not spare_nodes:
+        return
     uncordon_all = ChangeStep(FixKind.UNCORDON, changes=tuple(Cordon(name, cordoned=False) for name in spare_nodes))
-    simulation, _ = failures.failing[0]
     result = trials.result(simulation.question, (*failures.steps, uncordon_all))
     used_nodes = sorted(
         {pod.node for pod in result.tasks if pod.node in spare_nodes and not is_daemon_set_pod(pod.pod)}

@@ -61,3 +61,14 @@ def test_drained_node_is_uncordoned_after_a_free_fix_and_before_a_new_node(cpu, 
     fixes = Case("explain", cluster, [web(1, 100)]).run().report["fixes"]
 
     assert [fix["kinds"] for fix in fixes[:2]] == kinds
+
+
+@pytest.mark.parametrize("removal", ["--remove-node b1", "--fail-domain kubernetes.io/hostname=b1"])
+def test_only_a_node_that_still_exists_is_uncordoned(removal):
+    cordoned = [m.node(name) | {"spec": {"unschedulable": True}} for name in ("a2", "b1")]
+    cluster = [m.node("a1"), *cordoned, *app("api", "a1", "b1", cpu=3000)]
+
+    result = Case(f"simulate {removal}", cluster).run()
+
+    assert "internal error" not in result.stderr
+    assert [change["object"]["name"] for change in result.report["fixes"][0]["changes"]] == ["a2"]
