@@ -26,7 +26,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.growth import MAX_GROWTH, Grow
 from kschedctl.whatif.changes.utilization import ResourceUsage
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
-from kschedctl.whatif.growth.placeholders import harmed_workloads
+from kschedctl.whatif.growth.placeholders import displace_placeholders, harmed_workloads
 from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE, MeasuredPool, pool_usage
 from kschedctl.whatif.growth.trial import Demands, GrowthTrial, prepare_growth, settle_for_growth
 from kschedctl.whatif.orders import ENOUGH_SLACK, can_repeat, options_for_order, slack_of
@@ -359,7 +359,7 @@ class GrowthSearch(Generic[T]):
                     else not scope.lost_nodes and slack_of(fork) >= ENOUGH_SLACK
                 )
             obstacle = obstacle or own
-            has_passed = has_passed or own is None
+            has_passed = has_passed or (own is None and not self._allows_preemption(seed))
             if obstacle and stops_at_failure:
                 break
             if is_clear or (obstacle and (has_passed or (obstacle.lost_node and seed >= _ORDERS_FOR_FAILED_LOSS))):
@@ -371,8 +371,19 @@ class GrowthSearch(Generic[T]):
             order = EventOrder(abs(self._options.seed) + seed)
             options = options_for_order(self._session, self._options, order)
             self._simulators[seed] = settle_for_growth(self._session, options, replace(self._spec, order=order))
-            prepare_growth(self._simulators[seed], self.workloads)
+            if self._allows_preemption(seed):
+                displace_placeholders(self._simulators[seed], self.workloads)
+            else:
+                prepare_growth(self._simulators[seed], self.workloads)
         return self._simulators[seed]
+
+    def _allows_preemption(self, seed: int) -> bool:
+        """Return whether pods may preempt in an order, which then only counts against a growth.
+
+        Growth must fit without preemption. But on a real cluster, a pod preempts before an autoscaler adds a node,
+        and the victims may pack worse. So with an autoscaler, every second order tries that too.
+        """
+        return self._session.autoscaling.enabled and seed % 2 == 1
 
     def _obstacle(
         self,
