@@ -1,9 +1,9 @@
-"""Subclasses of `BlockCause` that declare its former fields, or that yield a `ChangeStep` as a candidate."""
+"""Subclasses of `BlockCause` that use its former fields, or that yield a `ChangeStep` as a candidate."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, Final
 
 from msgspec.structs import force_setattr
 
@@ -12,18 +12,48 @@ from kschedctl.causes.facts import Origins
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.step import ChangeStep
 
+_OLD_STEP_FIELDS: Final = (
+    "kind",
+    "text",
+    "edits",
+    "changes",
+    "risk",
+    "consequence",
+    "harms",
+    "is_assumed",
+    "evidence",
+    "subject",
+    "workloads",
+    "places",
+    "change_in",
+    "scaled",
+    "is_manual",
+    "manual",
+    "parts",
+    "cost_factor",
+    "dedup_key",
+    "node_row",
+    "fits_on",
+    "with_node_count",
+)
+"""The released fields of `ChangeStep`, in the order of its positional arguments."""
 
-def step_with_edits(*args: Any, **fields: Any) -> CandidateStep:
-    """Return the candidate that a `ChangeStep` with edits has become."""
-    if "changes" in fields:
-        fields["explicit_changes"] = fields.pop("changes")
-    return CandidateStep(*args, **fields)
+
+def step_as_candidate(*args: Any, **kwargs: Any) -> CandidateStep:
+    """Return the candidate for the released arguments of `ChangeStep`."""
+    fields = dict(zip(_OLD_STEP_FIELDS, args, strict=False), **kwargs)
+    fields["explicit_changes"] = fields.pop("changes", ())
+    if fields.pop("manual", ()):
+        fields["is_manual"] = True  # A candidate cannot withhold the commands of only some changes.
+    # These fields describe a finished step, which the search builds from the candidate.
+    for name in ("subject", "places", "scaled", "parts"):
+        fields.pop(name, None)
+    return CandidateStep(**fields)
 
 
 def adapt_subclass(subclass: Any) -> None:
     """Let a subclass work that may have been written for an earlier release."""
-    if vars(subclass).keys() & {"hint_first", "has_all_fixes", "needs_pod_deletion"}:
-        _translate_old_fields(subclass)
+    _translate_old_fields(subclass)
     if "candidates" in vars(subclass):
         _convert_steps_to_candidates(subclass)
 
@@ -42,14 +72,14 @@ def _translate_old_fields(subclass: Any) -> None:
     """Make each instance of a subclass derive the current fields from the old ones."""
     own_post_init = getattr(subclass, "__post_init__", None)
 
-    def post_init(cause: BlockCause) -> None:
+    def post_init(cause: Any) -> None:
         if own_post_init is not None:
             own_post_init(cause)
-        if getattr(cause, "has_all_fixes", False):
+        if cause.has_all_fixes:
             force_setattr(cause, "fix_order", FixOrder.CANDIDATES_THEN_HINT)
-        elif getattr(cause, "hint_first", False):
+        elif cause.hint_first:
             force_setattr(cause, "fix_order", FixOrder.HINT_THEN_TESTED)
-        if getattr(cause, "needs_pod_deletion", False):
+        if cause.needs_pod_deletion:
             force_setattr(cause, "after_hint", Origins(outlives_template=True).after_template_change)
 
     subclass.__post_init__ = post_init

@@ -532,6 +532,8 @@ MOVED: Final = {
     "advice.question:FailedPart": "advice.question:FailedSimulation",
     "advice.question:Review": "advice.question:QuestionFailures",
     "advice.workload_changes:screened_fixes": "advice.workload_changes:one_pod_fixes",
+    "causes.cluster_changes": "causes.lost_zones",
+    "causes.cluster_changes:growth": "causes.workload_growth",
     "causes.steps.step:patch_step": "causes.steps.candidate:patch_candidate",
     "causes.steps.step:pod_patches": "causes.steps.candidate",
     "causes.volumes.claims:unusable_claim_origin": "causes.volumes.unusable_claims",

@@ -10,11 +10,11 @@ from operator import attrgetter
 from types import ModuleType
 from typing import Any
 
-from kschedctl._compat.signatures import OLD_CALLS, OLD_MEMBERS, OLD_SUBCLASSES, IsOldCall
+from kschedctl._compat.signatures import OLD_CALLS, OLD_MEMBERS, OLD_SUBCLASSES, OLD_SWITCHES, IsOldCall
 
 
 def patch_module(module: ModuleType) -> None:
-    """Apply the module's entries in `OLD_MEMBERS`, `OLD_CALLS` and `OLD_SUBCLASSES`."""
+    """Apply the module's entries in `OLD_MEMBERS`, `OLD_CALLS`, `OLD_SWITCHES` and `OLD_SUBCLASSES`."""
     key = module.__name__.partition(".")[2]
     for old, new in OLD_MEMBERS.get(key, {}).items():
         setattr(*_owner_and_name(module, old), _OldMember(f"{module.__name__}.{old}", new))
@@ -26,8 +26,28 @@ def patch_module(module: ModuleType) -> None:
             continue
         wrapper = _accepting_old_calls(getattr(current, "__func__", current), is_old, target)
         setattr(owner, name, classmethod(wrapper) if isinstance(current, classmethod) else wrapper)
+    for name, switches in OLD_SWITCHES.get(key, {}).items():
+        _add_old_switches(module, getattr(module, name), switches)
     for name, target in OLD_SUBCLASSES.get(key, {}).items():
         _adapt_old_subclasses(getattr(module, name), target)
+
+
+def _add_old_switches(module: ModuleType, base: type, switches: tuple[str, ...]) -> None:
+    """Replace a struct with a subclass that has more bool fields, since a struct cannot gain fields once defined.
+
+    The module's own subclasses of the struct are replaced too, so that they inherit from the new base.
+    """
+    from msgspec import defstruct  # Importing kschedctl alone must not load msgspec.
+
+    def replace_struct(struct: type, bases: tuple[type, ...], fields: list[Any]) -> None:
+        namespace = {"__module__": module.__name__, "__doc__": struct.__doc__}
+        replacement = defstruct(struct.__name__, fields, bases=bases, namespace=namespace, kw_only=True)
+        setattr(module, struct.__name__, replacement)
+
+    own_subclasses: list[type] = base.__subclasses__()
+    replace_struct(base, (base,), [(name, bool, False) for name in switches])
+    for subclass in own_subclasses:
+        replace_struct(subclass, (subclass, getattr(module, base.__name__)), [])
 
 
 def _adapt_old_subclasses(base: Any, target: str) -> None:

@@ -132,10 +132,17 @@ def _has_old_plugins(args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
     )
 
 
-def _passes_edits(args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
-    """Match a call of `ChangeStep` with edits, whose position now belongs to the changes."""
-    changes_or_edits = args[2] if len(args) > 2 else ()
-    return "edits" in kwargs or any(type(item).__module__.endswith(".steps.edits") for item in changes_or_edits)
+def _passes_old_step_fields(args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
+    """Match a call of `ChangeStep` with a field that it has lost. The position of `edits` now belongs to `changes`."""
+    lost_fields = ("edits", "manual", "parts", "cost_factor", "dedup_key", "node_row", "fits_on", "with_node_count")
+    if not kwargs.keys().isdisjoint(lost_fields):
+        return True
+    if len(args) < 3:
+        return False
+    changes_or_edits = args[2]
+    if not changes_or_edits:
+        return any(args[3:4]) or "changes" in kwargs  # The changes follow empty edits.
+    return any(type(item).__module__.endswith(".steps.edits") for item in changes_or_edits)
 
 
 def _validators(*names: str) -> dict[str, tuple[IsOldCall, str]]:
@@ -186,7 +193,7 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
         )
     },
     "scheduler.framework.runtime": {"Framework.__init__": (_has_old_plugins, "framework:init_framework")},
-    "causes.steps.step": {"ChangeStep": (_passes_edits, "causes:step_with_edits")},
+    "causes.steps.step": {"ChangeStep": (_passes_old_step_fields, "causes:step_as_candidate")},
     "live.errors": {"tls_trouble": _renamed("error", "reason")},
     "objects.pod_requests": {
         name: (_passes("in_place_pod_level"), f"framework:{name}")
@@ -206,6 +213,9 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
     },
 }
 """Module -> function, method or struct -> the test for an old call, and `module:adapter` or `old=new` keywords."""
+
+OLD_SWITCHES: Final = {"causes.base": {"BlockCause": ("recurs", "hint_first", "has_all_fixes", "needs_pod_deletion")}}
+"""Module -> base struct -> its former bool fields, which the adapter in `OLD_SUBCLASSES` gives their effect."""
 
 OLD_SUBCLASSES: Final = {"causes.base": {"BlockCause": "causes:adapt_subclass"}}
 """Module -> base class -> the `module:adapter` that receives each subclass from outside kschedctl."""

@@ -1,15 +1,20 @@
 """A cause that was written for an earlier release keeps the effect of its fields and its candidates."""
 
+import pickle
+
 import pytest
 from msgspec import defstruct
+from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockCause, FixOrder
+from kschedctl.causes.base import BlockCause, ComparisonCause, FixOrder
+from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.reports.cause.build import cause_report
 from kschedctl.whatif.changes.changes import Cordon
+from tests.support.builders import old
 
 
 def cause_with_default(field, value):
@@ -51,3 +56,82 @@ def test_released_steps_become_candidates():
         CandidateStep(FixKind.SETTING, edits=edits, explicit_changes=changes),
         CandidateStep(FixKind.UNCORDON, explicit_changes=changes),
     ]
+
+
+class PlainCause(BlockCause, frozen=True, kw_only=True):
+    code: str = "RetiredTier"
+
+    def text(self):
+        return "tier tin was retired"
+
+    def hint(self):
+        return "Select tier gold"
+
+
+@pytest.mark.parametrize("value", [True, False])
+@pytest.mark.parametrize("field", EFFECT_BY_FIELD)
+def test_released_field_can_be_passed_to_the_constructor(field, value):
+    cause = PlainCause(**{field: value})
+
+    for version in (cause, replace(PlainCause(), **{field: value}), pickle.loads(pickle.dumps(cause))):
+        assert getattr(version, field) is value
+        assert EFFECT_BY_FIELD[field](version) is value
+
+
+def test_stage_cause_accepts_the_released_fields():
+    class Unaudited(StageCause, frozen=True, kw_only=True):
+        pass
+
+    cause = Unaudited(code="Unaudited", workload=None, reason=None, hint_first=True, recurs=True)
+
+    assert (cause.fix_order, cause.recurs) == (FixOrder.HINT_THEN_TESTED, True)
+
+
+def test_comparison_cause_accepts_the_released_fields():
+    class WrongTier(ComparisonCause, frozen=True, kw_only=True):
+        pass
+
+    cause = WrongTier(code="WrongTier", hint_first=True, recurs=True)
+
+    assert isinstance(cause, BlockCause)
+    assert (cause.fix_order, cause.recurs, cause.is_comparison) == (FixOrder.HINT_THEN_TESTED, True, True)
+
+
+def test_current_overrides_win_over_unused_released_fields():
+    class Recurring(BlockCause, frozen=True, kw_only=True):
+        fix_order: FixOrder = FixOrder.SAFE_FIX_THEN_HINT
+
+        @property
+        def recurs(self):
+            return True
+
+    cause = Recurring(code="Recurring")
+
+    assert (cause.fix_order, cause.recurs) == (FixOrder.SAFE_FIX_THEN_HINT, True)
+
+
+EDITS = (PodPatch(({"op": "remove", "path": "/spec/nodeSelector"},)),)
+CHANGES = (Cordon("n1", False),)
+
+
+@pytest.mark.parametrize(
+    ("args", "fields", "expected"),
+    [
+        ((EDITS,), {"subject": "web", "places": ("web",), "scaled": None, "parts": ()}, {"edits": EDITS}),
+        ((EDITS, (), None, "Costs more."), {}, {"edits": EDITS, "consequence": "Costs more."}),
+        (((), CHANGES), {}, {"explicit_changes": CHANGES}),
+        ((), {"changes": CHANGES, "fits_on": "n1"}, {"explicit_changes": CHANGES, "fits_on": "n1"}),
+        ((), {"changes": CHANGES, "manual": CHANGES}, {"explicit_changes": CHANGES, "is_manual": True}),
+    ],
+)
+def test_step_accepts_its_released_arguments(args, fields, expected):
+    with pytest.deprecated_call():
+        step = ChangeStep(FixKind.SETTING, "Select any tier", *args, **fields)
+
+    assert step == CandidateStep(FixKind.SETTING, "Select any tier", **expected)
+
+
+@pytest.mark.parametrize("name", ["LostZone", "lost_zone", "zone_share", "growth"])
+def test_cluster_changes_keeps_its_import_path(name):
+    with pytest.deprecated_call():
+        assert callable(old(f"causes.cluster_changes:{name}"))
