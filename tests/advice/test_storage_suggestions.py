@@ -377,3 +377,24 @@ def test_request_is_lowered_before_a_disk_is_enlarged_many_times():
 
 def test_decimal_capacity_is_not_taken_for_a_wrong_unit():
     assert _fixes_for_selected_volume(size="5G")[0].text == "Lower the size of PVC data to 5G"
+
+
+_STATIC_CLASS = _class(provisioner="kubernetes.io/no-provisioner")
+
+
+def test_bound_volumes_do_not_hide_the_size_of_a_free_one():
+    objects = [node("n1"), _STATIC_CLASS, _claim(), _volume("free", size="2Gi")]
+    for name, size in (("first", "4Gi"), ("second", "3Gi")):
+        objects.append(_volume(name, size=size, phase="Bound", claimRef={"namespace": "default", "name": name}))
+        objects.append(_claim(name, volume=name))
+
+    assert "Lower the size of PVC data to 2Gi" in [fix.text for fix in _suggested(objects, _mounting("data"))]
+
+
+def test_volume_may_name_its_class_in_the_annotation():
+    volume = _volume(storage_class="", size="4Gi")
+    volume["metadata"]["annotations"] = {"volume.beta.kubernetes.io/storage-class": "fast"}
+
+    fixes = _suggested([node("n1"), _STATIC_CLASS, _claim(), volume], _mounting("data"))
+
+    assert "Lower the size of PVC data to 4Gi" in [fix.text for fix in fixes]

@@ -349,3 +349,48 @@ def test_huge_device_count_is_lowered_to_the_available_devices():
     texts = _texts(objects, pod("train", cpu="2", resourceClaims=[{"name": "c", "resourceClaimName": "c"}]))
 
     assert texts[0] == "Lower the cpu request to 900m and lower request r of ResourceClaim c from 2147483647 to 30"
+
+
+@pytest.mark.parametrize("written_port", [{}, {"hostPort": 80}])
+def test_host_network_pod_frees_its_port_only_without_host_network(written_port):
+    holder = {"name": "main", "image": "x", "ports": [{"containerPort": 80, "hostPort": 80}]}
+    container = holder | {"ports": [{"containerPort": 80} | written_port]}
+    objects = [node("n1"), pod("p", "n1", containers=[holder])]
+
+    texts = _texts(objects, pod("new", hostNetwork=True, containers=[container]))
+
+    removed = "hostNetwork and hostPort 80/TCP" if written_port else "hostNetwork (port 80/TCP)"
+    assert [text for text in texts if text.startswith("Remove host")] == [f"Remove {removed}"]
+
+
+@pytest.mark.parametrize("term_count", [1, 2])
+def test_affinity_with_empty_terms_is_removed_by_one_fix(term_count):
+    affinity = {"nodeAffinity": {_REQUIRED: {"nodeSelectorTerms": [{}] * term_count}}}
+
+    (text,) = _texts([node("n1")], pod("new", affinity=affinity))
+
+    assert ("its empty term" if term_count == 1 else "all 2 terms") in text
+
+
+@pytest.mark.parametrize(
+    ("excluded", "spread_fields", "tested_rack"),
+    [
+        pytest.param(("rack", "b"), {}, "a", id="the pod excludes the empty rack"),
+        pytest.param(("kubernetes.io/hostname", "n2"), {"minDomains": 2}, "b", id="minDomains needs another rack"),
+    ],
+)
+def test_unlabeled_node_is_tested_in_a_domain_that_helps(excluded, spread_fields, tested_rack):
+    nodes = [node("n1", labels={"rack": "a"}), node("n2", labels={"rack": "b"}), node("n3")]
+    key, value = excluded
+    candidate = pod(
+        "new",
+        cpu="1",
+        labels={"app": "web"},
+        affinity={"nodeAffinity": {_REQUIRED: {"nodeSelectorTerms": [_term(key, "NotIn", value)]}}},
+        topologySpreadConstraints=[_SPREAD | {"topologyKey": "rack"} | spread_fields],
+    )
+
+    fixes = _suggested([*nodes, pod("p", "n1", cpu="4", labels={"app": "web"})], candidate)
+
+    ((step,),) = [fix.steps for fix in fixes if "label n3" in fix.text]
+    assert step.consequence.endswith(f"The test used {tested_rack}.")

@@ -140,7 +140,7 @@ def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[CandidateSteps]
         for steps in _term_fixes(required_affinity, term_index, term, node):
             yield (*selector_steps, *steps)
     terms = required_affinity.node_selector_terms
-    if len(terms) > 1 or not any(term.match_expressions or term.match_fields for term in terms):
+    if len(terms) != 1:  # `_term_fixes` offers the removal of an only term.
         reason = f"all {len(terms)} terms" if terms else "without terms it matches nothing"
         fix_text = f"Remove the required node affinity ({reason})"
         patch = PodPatch((remove_op("spec", *_REQUIRED_AFFINITY_PATH),))

@@ -35,18 +35,20 @@ def host_port_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateS
 
 
 def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> CandidateStep:
-    """Return the step that gives up host ports. A port without a written hostPort requires removing hostNetwork."""
+    """Return the step that gives up host ports.
+
+    With hostNetwork, the API server defaults each hostPort to its containerPort, so hostNetwork must go too.
+    """
     operations: list[Operation] = []
-    drops_host_network = False
     for containers_field, container_index, port_index in _port_locations(context, ports):
-        has_host_port = "hostPort" in context.document["spec"][containers_field][container_index]["ports"][port_index]
-        drops_host_network |= not has_host_port
-        if has_host_port:
+        if "hostPort" in context.document["spec"][containers_field][container_index]["ports"][port_index]:
             operations.append(remove_op("spec", containers_field, container_index, "ports", port_index, "hostPort"))
-    if drops_host_network:
-        operations.append(remove_op("spec", "hostNetwork"))
     ports_text = " and ".join(f"{number}/{protocol}" for _, protocol, number in sorted(ports))
-    fix_text = f"Remove hostNetwork (port {ports_text})" if drops_host_network else f"Remove hostPort {ports_text}"
+    fix_text = f"Remove hostPort {ports_text}"
+    if context.spec.host_network:
+        ports_suffix = f"and hostPort {ports_text}" if operations else f"(port {ports_text})"
+        fix_text = f"Remove hostNetwork {ports_suffix}"
+        operations.append(remove_op("spec", "hostNetwork"))
     return CandidateStep(FixKind.HOST_PORT, fix_text, (PodPatch(tuple(operations)),), cost_factor=len(ports))
 
 

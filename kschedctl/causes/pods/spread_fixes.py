@@ -160,6 +160,20 @@ def _override_defaults(context: FixContext) -> Iterator[CandidateStep]:
         yield CandidateStep(FixKind.SPREAD_DROP, fix_text, (PodPatch((operation,)),))
 
 
+def _emptiest_domain(constraint_counts: HardConstraintCounts) -> str:
+    """Return the eligible domain with the fewest matching pods. At least one node must have the topology key.
+
+    An ineligible domain always counts 0 pods, and the pod's node affinity may exclude it. Such a domain is considered
+    only if the constraint needs more eligible domains than it has.
+    """
+    constraint = constraint_counts.constraint
+    counts = constraint_counts.counts
+    domain_codes = np.flatnonzero(constraint_counts.eligible_domains)
+    if len(domain_codes) < max(constraint.min_domains, 1):
+        domain_codes = np.arange(len(counts))
+    return constraint.column.values[int(domain_codes[counts[domain_codes].argmin()])]
+
+
 def _label_fixes(
     context: FixContext, rejecting_constraints: list[HardConstraintCounts], node_rows: Ints
 ) -> Iterator[CandidateStep]:
@@ -172,7 +186,7 @@ def _label_fixes(
         for row in context.closest_rows(unlabeled_rows, 2).tolist():
             node = context.cluster.nodes.objects[row]
             domain_values = constraint.column.values
-            domain_value = domain_values[int(constraint_counts.counts.argmin())] if len(domain_values) else node.name
+            domain_value = _emptiest_domain(constraint_counts) if len(domain_values) else node.name
             # Only the user knows the node's real domain, so there is no command.
             others_text = ", and the other unlabeled nodes with theirs" if len(unlabeled_rows) > 1 else ""
             fix_text = f"If {constraint.topology_key} is the right key, label {node.name} with its value{others_text}"

@@ -25,7 +25,7 @@ from kschedctl.objects.storage import (
     VolumeResourceRequirements,
 )
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
-from kschedctl.scheduler.volumes.claims import ClaimUse
+from kschedctl.scheduler.volumes.claims import ClaimUse, volume_class_name
 from kschedctl.scheduler.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
 from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
 from kschedctl.simulation.pvc_binding import sync_unbound_claim
@@ -98,7 +98,7 @@ def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> Candi
     If the existing PVs of that class share one CSI driver, that driver is the provisioner. Otherwise, the simulation
     uses a stand-in, and the candidate is manual, which means that no command is printed.
     """
-    volume_specs = (volume.spec for volume in catalog.volumes.values() if volume.spec.storage_class_name == class_name)
+    volume_specs = (volume.spec for volume in catalog.volumes.values() if volume_class_name(volume) == class_name)
     drivers = {spec.csi.driver for spec in volume_specs if spec.csi}
     known_driver = drivers.pop() if len(drivers) == 1 else ""
     provisioner = known_driver or next(

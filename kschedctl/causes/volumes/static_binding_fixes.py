@@ -36,7 +36,7 @@ from kschedctl.objects.storage import (
 )
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.arrays import Ints
-from kschedctl.scheduler.volumes.claims import claim_class_name
+from kschedctl.scheduler.volumes.claims import claim_class_name, volume_class_name
 from kschedctl.scheduler.volumes.near_misses import near_misses
 from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
 from kschedctl.workloads.workload import replica_count
@@ -55,7 +55,7 @@ def volume_match_fixes(
     class_volumes = [
         volume
         for volume in context.cluster.objects.all(PersistentVolume).values()
-        if volume.spec.storage_class_name == class_name
+        if volume_class_name(volume) == class_name
     ]
     selector_labels = claim.spec.selector.match_labels if claim.spec.selector else {}
     has_mislabeled_volume = False
@@ -236,11 +236,10 @@ def _shrink_claim(
     mistake, so the cut to that size is only a trade-off.
     """
     requested_bytes = storage_bytes(claim.spec.resources.requests)
-    size_text_by_bytes = _offered_sizes(context, claim_class_name(claim), class_volumes)
+    volumes = [volume for volume in class_volumes if not _belongs_to_other_claim(context, volume, claim)]
+    size_text_by_bytes = _offered_sizes(context, claim_class_name(claim), volumes)
     smaller_sizes = sorted((size for size in size_text_by_bytes if 0 < size < requested_bytes), reverse=True)
-    selected_sizes = [
-        storage_bytes(volume.spec.capacity) for volume in class_volumes if is_oversized_for(claim, volume)
-    ]
+    selected_sizes = [storage_bytes(volume.spec.capacity) for volume in volumes if is_oversized_for(claim, volume)]
     for size_bytes in smaller_sizes[:_MAX_SIZES]:
         is_selected = size_bytes in selected_sizes
         condition = ", if that is enough for its data" if is_selected else ""
@@ -253,6 +252,14 @@ def _shrink_claim(
             risk=Risk.TRADE_OFF if is_selected else risk_of_reduction(requested_bytes, size_bytes),
             dedup_key=f"size of {claim.name}",
         )
+
+
+def _belongs_to_other_claim(context: FixContext, volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+    """Return whether a PV is bound to, or reserved for, an existing PVC other than `claim`."""
+    claim_ref = volume.spec.claim_ref
+    if claim_ref is None or _is_released(context, volume):
+        return False
+    return (claim_ref.namespace, claim_ref.name) != (claim.namespace, claim.name)
 
 
 def _offered_sizes(context: FixContext, class_name: str, class_volumes: Sequence[PersistentVolume]) -> dict[int, str]:

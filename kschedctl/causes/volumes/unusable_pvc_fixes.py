@@ -29,7 +29,7 @@ from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.meta import LabelSelector
 from kschedctl.objects.storage import PersistentVolumeClaim, PersistentVolumeClaimSpec, VolumeResourceRequirements
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
-from kschedctl.scheduler.volumes.claims import ClaimUse, claim_class_name
+from kschedctl.scheduler.volumes.claims import ClaimUse, claim_class_name, volume_class_name
 from kschedctl.workloads.generated_claims import ephemeral_claim
 
 
@@ -100,7 +100,7 @@ def _claim_free_volume(context: FixContext, claim_use: ClaimUse, catalog: Storag
         access_modes=volume.spec.access_modes,
         selector=LabelSelector(match_labels=labels),
         resources=VolumeResourceRequirements(requests=volume.spec.capacity),
-        storage_class_name=volume.spec.storage_class_name,
+        storage_class_name=volume_class_name(volume),
     )
     yield CandidateStep(
         FixKind.CLAIM,
