@@ -354,6 +354,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         rejects_only_some_nodes = nodes.scope is None
         if rejects_only_some_nodes:
             return f"{origin.demand}, which rules out {nodes}"
+        if origin.bound_claim and origin.is_on_one_host:
+            return f"{origin.demand}, which no other node can reach"
         matching_reserved_nodes = self.origins.bystanders.difference(reason.nodes)
         no_node = f"no node {USABLE}" if matching_reserved_nodes else "no node"
         verb = "can reach" if origin.bound_claim else "matches"

@@ -341,3 +341,26 @@ def test_chain_ends_at_a_preemption():
 
     assert chain_of(entry) == (["PodAffinity"], "web", "Preempted")
     assert settings_of(entry)[0] == ("root", PRIORITY)
+
+
+@pytest.mark.parametrize(("replicas", "is_blamed"), [(57, True), (58, False)])
+def test_preemptor_is_blamed_only_if_every_pending_pod_fits_without_it(replicas, is_blamed):
+    preemptor_spec = m.pod_spec(4000, priorityClassName="urgent")
+    spec = m.pod_spec(70, nodeSelector={m.HOSTNAME: "a1"})  # The empty node holds 57 such pods.
+
+    entry = blocked(BY_NAME, after_preemption(preemptor_spec, spec, replicas))
+
+    assert (entry["cause"]["type"] == "Preempted") is is_blamed
+
+
+def test_own_pending_pod_does_not_hide_the_fifth_quota_holder():
+    failure = "exceeded quota: team, requested: cpu=2, used: cpu=11, limited: cpu=12"
+    deployment, replica_set = s.deployment("api", 2, m.pod_spec(2000), failure=failure)
+    objects = [m.quota({"cpu": "12"}), deployment, replica_set]
+    objects.append(s.pod("api-abc-1", replica_set, age=1, waiting="ContainerCreating"))
+    for index in range(4):
+        objects += c.pending(f"other{index}", m.pod_spec(10, nodeSelector={"pool": "none"}))
+
+    entry = blocked(f"explain deployment/api -n {m.NAMESPACE}", [*objects, *c.oversized()], name="api")
+
+    assert chain_of(entry) == (["QuotaHolder"], "root", "InsufficientResource")

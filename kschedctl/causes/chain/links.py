@@ -301,8 +301,10 @@ def _quota_holders(entry: BlockedWorkload, states: WorkloadStates) -> Iterator[L
     text = f"The stuck pods of $awaited use up ResourceQuota {reason.blocker.name}, which $waiter needs too."
     missing_pod_count = max(entry.pod_count, 1)
     pending_by_workload = states.pending_by_workload(entry.workload.namespace)
-    for workload, pending_pods in islice(pending_by_workload.items(), _MAX_QUOTA_HOLDERS):
-        holder = states.blocked(workload, entry.during) if workload != entry.workload else None
+    other_workloads = (workload for workload in pending_by_workload if workload != entry.workload)
+    for workload in islice(other_workloads, _MAX_QUOTA_HOLDERS):
+        pending_pods = pending_by_workload[workload]
+        holder = states.blocked(workload, entry.during)
         if holder is None:
             continue
         # After a repair, oversized pods shrink and jobs finish. Other workloads give back only a rollout's surge.

@@ -154,6 +154,7 @@ class WorkloadStates:
         known_entry = self._known_entries.get((key, during))
         if known_entry is not None and _concerns_node(node, known_entry.pod):
             return known_entry
+        # A new diagnosis reads only `self.cluster`, so it is the same for every value of `during`.
         if (key, node) not in self._diagnoses:
             entry = self._simulated_failure(key, node) or self._recorded_failure(key, node)
             self._diagnoses[key, node] = self.cluster.traced(entry) if entry else None

@@ -115,14 +115,15 @@ def _selector_fault(
     """
     spec = agent.spec.template.spec
     missing_keys = missing_label_keys(spec, nodes)
-    rule = f"the {'node affinity' if spec.affinity else 'nodeSelector'} of DaemonSet {agent.full_name}"
+    blames_affinity = _is_affinity_at_fault(spec, nodes, missing_keys)
+    rule = f"the {'node affinity' if blames_affinity else 'nodeSelector'} of DaemonSet {agent.full_name}"
     if traces_labels:
         for key in missing_keys:
             for labeler in label_providers(cluster, key):
                 if fault := daemon_set_fault(cluster, labeler, nodes, is_direct_provider=False):
                     dependency = f"{rule} needs label {key}, which DaemonSet {labeler.name} sets"
                     return fault._replace(facts=(dependency, *fault.facts), state="does not run there")
-    if typo := _selector_typo(agent, nodes, rule):
+    if typo := _selector_typo(agent, nodes):
         return typo
 
     hint = f"Give the nodes the label that DaemonSet {agent.full_name} selects, or correct its selector"
@@ -133,17 +134,31 @@ def _selector_fault(
     else:
         # The nodes have the labels with other values, such as the name of another pool.
         facts = [f"{rule} does not match {nodes_text(nodes)}"]
-        if spec.affinity:
+        if blames_affinity:
             hint = f"Extend the node affinity of DaemonSet {agent.full_name} to those nodes"
-    field = f"spec.template.spec.{'affinity' if spec.affinity else 'nodeSelector'}"
+    field = f"spec.template.spec.{'affinity' if blames_affinity else 'nodeSelector'}"
     return DaemonSetFault(tuple(facts), hint, agent, field)
 
 
-def _selector_typo(agent: DaemonSet, nodes: Sequence[Node], rule_text: str) -> DaemonSetFault | None:
+def _is_affinity_at_fault(spec: PodSpec, nodes: Sequence[Node], missing_keys: Sequence[str]) -> bool:
+    """Return whether to blame the required node affinity, and not the nodeSelector, for matching none of `nodes`.
+
+    If labels are missing, the report names them, so the rule that asks for the first one is blamed.
+    """
+    if required_node_affinity(spec) is None:
+        return False
+    selector = spec.node_selector or {}
+    if missing_keys:
+        return missing_keys[0] not in selector
+    return any(selector.items() <= node.metadata.labels.items() for node in nodes)
+
+
+def _selector_typo(agent: DaemonSet, nodes: Sequence[Node]) -> DaemonSetFault | None:
     """Return a fault if a value in the agent's nodeSelector nearly matches the label of some of `nodes`.
 
     The repair changes the agent and not the nodes, because other pods may select the value that the nodes have.
     """
+    rule_text = f"the nodeSelector of DaemonSet {agent.full_name}"
     for key, wanted in (agent.spec.template.spec.node_selector or {}).items():
         node_values = {node.metadata.labels.get(key, "") for node in nodes}
         if similar := closest_name(wanted, node_values):

@@ -33,7 +33,6 @@ from kschedctl.workloads import WorkloadKey
 
 _PRIORITY_CLASS_PATH: Final = "/spec/priorityClassName"
 _MAX_SINGLE_TRIALS: Final = 3
-_MAX_TRIED_PODS: Final = 50
 
 
 class PreemptorsInTheWay(Remark, frozen=True, kw_only=True):
@@ -188,7 +187,7 @@ def _node_if_all_fit_without(
 ) -> str | None:
     """Schedule the `pending` pods in turn on a fork of the cluster that lacks the `removed` pods.
 
-    Return the name of the first pod's node, or None if any tried pod is unschedulable. The cluster does not change.
+    Return the name of the first pod's node, or None if any pod is unschedulable. The cluster does not change.
     """
     session = facts.session
     cluster = session.cluster
@@ -196,7 +195,7 @@ def _node_if_all_fit_without(
     with cluster.fork():
         for record in {record.id: record for record in removed}.values():
             remove_existing_pod(session, record)
-        for record in pending[:_MAX_TRIED_PODS]:
+        for record in pending:
             with evaluate_pod(session, record) as decision:
                 node = decision.selected_node if isinstance(decision, Decision) else None
             if node is None:

@@ -35,7 +35,7 @@ from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause
 from kschedctl.scheduler.volumes.claims import SELECTED_NODE_ANNOTATION, claim_class_name
-from kschedctl.scheduler.volumes.near_misses import static_volumes
+from kschedctl.scheduler.volumes.near_misses import static_volumes, unfit_fields
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 
 _MAX_PV_NAME_LENGTH: Final = 30
@@ -48,9 +48,10 @@ def unmatched_claim_origin(cause: Cause, _: AdmittedPod, objects: ObjectStore) -
         return
     if origin := unbound_claim_origin(claim, objects):
         yield origin
-    volumes = static_volumes(claim_class_name(claim), objects)  # Unbound PVs come first.
-    if volumes and not volumes[0].spec.claim_ref:
-        yield _unreachable_volume_origin(volumes[0], cause.name)
+    for volume in static_volumes(claim_class_name(claim), objects):
+        if volume.spec.claim_ref is None and not any(unfit_fields(volume, claim)):
+            yield _unreachable_volume_origin(volume, cause.name)
+            return
 
 
 def _unreachable_volume_origin(volume: PersistentVolume, claim_name: str) -> Origin:
