@@ -65,7 +65,7 @@ class Definitions(Struct, frozen=True, dict=True):
     base: ManifestSet | None = None
     """The base revision of the release, if there is one."""
     admission: FixAdmission | None = None
-    """Checks the changes of a fix as the API server would. Without it, all changes object_count as admitted."""
+    """Checks the changes of a fix as the API server would. Without it, all changes count as admitted."""
 
     def refuses(self, changes: Sequence[Change]) -> bool:
         """Return whether the API server would refuse one of a fix's changes."""
@@ -118,7 +118,7 @@ class Definitions(Struct, frozen=True, dict=True):
         return bool(changes) and not any(self._removes_unwritten_field(change) for change in changes)
 
     def _removes_unwritten_field(self, change: Change) -> bool:
-        """Return whether a patch of a manifest starts by removing a field that only the live object has."""
+        """Return whether a patch of a manifest removes a field that only the live object has."""
         if not isinstance(change, JsonPatch):
             return False
         index = manifest_index(self.release.objects, change.reference)
@@ -127,8 +127,14 @@ class Definitions(Struct, frozen=True, dict=True):
         manifest = self._manifest_by_object_id.get(id(self.release.objects[index]))
         if manifest is None:
             return False
-        first_operation = change.operations[0]
-        return first_operation["op"] == "remove" and value_at(manifest, first_operation["path"]) is None
+        written_paths: list[str] = []
+        for operation in change.operations:
+            path = operation["path"]
+            if operation["op"] != "remove":
+                written_paths.append(f"{path}/")
+            elif value_at(manifest, path) is None and not f"{path}/".startswith(tuple(written_paths)):
+                return True
+        return False
 
     @cached_property
     def _manifest_by_object_id(self) -> Mapping[int, Any]:

@@ -167,7 +167,7 @@ class PodSearch:
     ) -> None:
         self._verifier = verifier
         self._limits = search_limits
-        self._costs = costs
+        self.costs = costs
         self._required_node = node
         self._candidates = sorted(candidates, key=lambda steps: candidate_rank(steps, costs))
         self._last_resorts = sorted(last_resorts, key=lambda steps: fix_cost(steps, costs))
@@ -175,9 +175,9 @@ class PodSearch:
     def run(self, confirm: Confirm | None = None, known: Iterable[CandidateFix] = ()) -> list[CandidateFix]:
         """Return the best fixes, cheapest first and disruptive ones last. `known` fixes compete without a test."""
         limits = self._limits
-        fix_by_idea = {idea_key(fix.steps): with_final_cost(fix, self._costs) for fix in known}
+        fix_by_idea = {idea_key(fix.steps): with_final_cost(fix, self.costs) for fix in known}
         for steps in self._candidates:
-            rank = candidate_rank(steps, self._costs)
+            rank = candidate_rank(steps, self.costs)
             complete_fixes = {idea: fix for idea, fix in fix_by_idea.items() if not _unscheduled_count(fix)}
             if count_at_least_as_good(complete_fixes.values(), rank) >= limits.max_fixes:
                 break
@@ -193,7 +193,7 @@ class PodSearch:
             idea = idea_key(step for step in fix.steps if step.kind is not FixKind.ROLLOUT)
             if idea not in fix_by_idea or _unscheduled_count(fix) < _unscheduled_count(fix_by_idea[idea]):
                 fix_by_idea[idea] = fix
-        return best_fixes(fix_by_idea.values(), limits, self._costs) or self._first_last_resort(confirm)
+        return best_fixes(fix_by_idea.values(), limits, self.costs) or self._first_last_resort(confirm)
 
     def _first_last_resort(self, confirm: Confirm | None) -> list[CandidateFix]:
         """Return a list with the cheapest last resort that leaves no replica unscheduled, or an empty list."""
@@ -208,7 +208,7 @@ class PodSearch:
         fix = self._test_for_one_pod(steps)
         if fix is not None and confirm is not None:
             fix = confirm(fix)
-        return None if fix is None else with_final_cost(fix, self._costs)
+        return None if fix is None else with_final_cost(fix, self.costs)
 
     def _test_for_one_pod(self, steps: CandidateSteps) -> CandidateFix | None:
         """Return the needed steps as a fix, or None if the pod does not fit or the evictions are unacceptable."""

@@ -212,6 +212,7 @@ class FixSearch:
         autoscaler_fix = None if scale_up is None else self._autoscaler_fix(confirmation, scale_up)
         if autoscaler_fix is None:
             return [*corrections, *fixes]
+        autoscaler_fix = replace(autoscaler_fix, cost=fix_cost(autoscaler_fix.steps, blocked.pod_search.costs))
         still_useful = [fix for fix in fixes if FixKind.NEW_NODE not in fix.kinds and not fix.steps[0].is_last_resort]
         return [*corrections, autoscaler_fix, *still_useful]
 
@@ -220,7 +221,7 @@ class FixSearch:
         for candidate in self._autoscaler_candidates(confirmation, scale_up):
             fix = confirmation.confirm(candidate)
             if fix is not None and not fix.verification.unscheduled_replicas:
-                return replace(fix, cost=fix_cost(fix.steps))
+                return fix
         return None
 
     def _autoscaler_candidates(self, confirmation: Confirmation, scale_up: ScaleUpOutcome) -> Iterator[CandidateFix]:

@@ -247,5 +247,5 @@ def _schedule_replacements(fork: Simulator, evicted_pods: Sequence[_EvictedPod])
 
 
 def _cache_key(steps: Sequence[CandidateStep], allow_preemption: bool) -> object:
-    """Identify a test by its instructions, in any order. The edits themselves are not hashable."""
-    return frozenset((step.kind, step.text) for step in steps), allow_preemption
+    """Identify a test by its steps, in any order. Edits are not hashable, so their `repr` stands for them."""
+    return frozenset((step.kind, step.text, repr(step.edits)) for step in steps), allow_preemption

@@ -288,16 +288,19 @@ def _node_changes(
     node is stored in `patched_nodes`, as the base for the next patch.
     """
     old = patched_nodes.get(target) or definitions.live_object(target)
-    edits_labels_or_spec = all(
-        operation["path"].startswith(("/metadata/labels", "/spec/")) for operation in operations
-    )
-    if not isinstance(old, Node) or not edits_labels_or_spec:
+    known_paths = ("/metadata/labels", "/spec/taints", "/spec/unschedulable")
+    edits_known_paths = all(operation["path"].startswith(known_paths) for operation in operations)
+    if not isinstance(old, Node) or not edits_known_paths:
         return []
     try:
         new = msgspec.convert(apply_patch(to_document(old), operations), Node)
     except LookupError:  # The patch was written for the node as the user's own changes leave it.
         return []
     patched_nodes[target] = new
+    removes_label = any(key not in new.metadata.labels for key in old.metadata.labels)
+    adds_taint = any(taint not in old.spec.taints for taint in new.spec.taints)
+    if removes_label or adds_taint:
+        return []
 
     changes: list[Change] = []
     if old.spec.unschedulable != new.spec.unschedulable:
