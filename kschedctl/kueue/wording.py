@@ -11,7 +11,7 @@ from kschedctl.kueue.waiting import FlavorMismatch, FlavorProblem, Shortage, Wai
 from kschedctl.kueue.workload_info import WorkloadInfo
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.units import format_distinct_amounts
-from kschedctl.objects.wording import Wording, describe_command
+from kschedctl.objects.wording import Wording, describe_command, quotation
 
 _INVALID: Final = ("Kueue rejects its requests, as {detail}", "Correct those requests, and recreate the workload")
 _REASON_AND_ADVICE: Final = {
@@ -74,6 +74,17 @@ _NEEDS_INSPECTION: Final = (
     WaitCode.CLUSTER_QUEUE_INACTIVE,
     WaitCode.QUOTA_IN_USE,
 )
+
+
+def recorded_wait_wording(namespace: str, status: str) -> Wording:
+    """Word a wait that only the `status` of a Workload in the real cluster explains."""
+    return unexplained_wait_wording(namespace, "Kueue has not admitted it", quotation("Its status says", status))
+
+
+def unexplained_wait_wording(namespace: str, reason: str, evidence: tuple[str, ...] = ()) -> Wording:
+    """Word a wait for which the only advice is to inspect the Workload."""
+    command = describe_command("workloads.kueue.x-k8s.io", namespace)
+    return Wording(reason, evidence, "Read the conditions of its Workload", (command,))
 
 
 def wait_wording(manager: QueueManager, workload: WorkloadInfo) -> Wording:

@@ -12,6 +12,7 @@ from kschedctl.findings.checks.queues import admission_findings
 from kschedctl.findings.finding import Finding
 from kschedctl.kueue.diagnosis import owner_key, recorded_status
 from kschedctl.kueue.unmodeled import UnmodeledFeatures
+from kschedctl.kueue.wording import recorded_wait_wording
 from kschedctl.kueue.workload_info import WorkloadInfo
 from kschedctl.objects.apps import Job
 from kschedctl.objects.kueue import KueueWorkload, is_queued
@@ -152,7 +153,9 @@ def _without_queues(
     for source in sources:
         status = recorded_status(source)
         queue = WorkloadKey("LocalQueue", source.namespace, source.spec.queue_name)
-        reason = BlockReason(Stage.HOLD, RECORDED_WAIT, queue, f"{queue}: {status}" if status else unknown_text)
+        text = f"{queue}: {status}" if status else unknown_text
+        wording = recorded_wait_wording(source.namespace, status) if status else None
+        reason = BlockReason(Stage.HOLD, RECORDED_WAIT, queue, text, wording=wording)
         pod_count = sum(pod_set.count for pod_set in source.spec.pod_sets)
         yield WaitingWorkload(owner_key(source), pod_count, reason, is_certain=bool(status))
     for key in jobs:

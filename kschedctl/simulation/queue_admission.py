@@ -21,7 +21,7 @@ from kschedctl.kueue.manager import QueueManager
 from kschedctl.kueue.mismatches import wait_mismatches
 from kschedctl.kueue.unmodeled import fair_sharing_evidence
 from kschedctl.kueue.waiting import Waiting
-from kschedctl.kueue.wording import wait_wording
+from kschedctl.kueue.wording import recorded_wait_wording, wait_wording
 from kschedctl.kueue.workload_info import AssignedPodSet, WorkloadInfo
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import LimitRange, Namespace
@@ -174,7 +174,10 @@ class QueueAdmission:
         """Return why a Workload waits, or None if it is admitted."""
         if workload.assigned is not None:
             status = self.contradicting_record(workload)
-            return BlockReason(Stage.HOLD, RECORDED_WAIT, blocking_object(workload), status) if status else None
+            if not status:
+                return None
+            wording = recorded_wait_wording(workload.source.namespace, status)
+            return BlockReason(Stage.HOLD, RECORDED_WAIT, blocking_object(workload), status, wording=wording)
         text = describe_wait(self.manager, workload)
         if workload.preemptions and workload not in self.manager.endless:
             text = f"preempted by {owner_key(workload.preemptions[-1].by.source)}; {text}"

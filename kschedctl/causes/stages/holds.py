@@ -7,21 +7,17 @@ from __future__ import annotations
 
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.wording import Wording, describe_command, quotation
+from kschedctl.objects.wording import Wording
 
 
 class QueueHolds(StageCause, frozen=True, kw_only=True):
     """Kueue does not admit the workload."""
 
     def own_words(self) -> Wording:
-        """Use a plain clause as the reason, but quote a text of the form `queue: status` as evidence."""
-        reason = self.reason.text
-        evidence: tuple[str, ...] = ()
-        if ":" in reason:  # The headline already has a colon before the reason.
-            evidence = quotation("Its status says", reason)
-            reason = "Kueue has not admitted it"
-        command = describe_command("workloads.kueue.x-k8s.io", self.workload.namespace)
-        return Wording(reason, evidence, "Read the conditions of its Workload", (command,))
+        """Use the component's text as the reason, and point the user to the Workload."""
+        from kschedctl.kueue.wording import unexplained_wait_wording  # Only a cluster with Kueue needs that package.
+
+        return unexplained_wait_wording(self.workload.namespace, self.reason.text)
 
 
 class SchedulingGated(StageCause, frozen=True, kw_only=True):
