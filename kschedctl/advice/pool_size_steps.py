@@ -18,6 +18,7 @@ from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.phrases import plural
 from kschedctl.whatif.changes.replace_pool import ReplacePool, merge_replacements
+from kschedctl.whatif.changes.targets import RemovedNodeError
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 
 _RUNS_FOR_SEARCH: Final = 6
@@ -35,15 +36,21 @@ def pool_size_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         without_count = replace_change(change, count=None)
         spec = replace(failures.spec, changes=[without_count if other is change else other for other in changes])
         options = PoolOptions(failures.session, trials.question.options, spec, without_count)
-        result = ReplacementSearch(options, FailureTolerance()).fewest_nodes(change.node_type)
-        trials.spend(_RUNS_FOR_SEARCH)
-        if not result.fits:
-            continue
         current_count = len(options.members) if change.count is None else change.count
-        needed_count = result.change.count or 0
-        spares = (0, 1, 2, len(options.pool.zones_for(result.pool_type)))
+        pool_type = options.types.get(change.node_type)
+        trials.spend(_RUNS_FOR_SEARCH)
+        try:
+            result = ReplacementSearch(options, FailureTolerance()).fewest_nodes(change.node_type)
+        except RemovedNodeError:
+            # The search also tries smaller pools, which can lack a node that a later change names.
+            needed_count = current_count
+        else:
+            if not result.fits:
+                continue
+            needed_count = result.change.count or 0
+        spares = (0, 1, 2, len(options.pool.zones_for(pool_type)))
         counts = {max(needed_count, current_count) + spare for spare in spares} - {current_count}
         for count in sorted(counts):
-            if count <= options.max_count(result.pool_type):
+            if count <= options.max_count(pool_type):
                 text = f"Give pool {change.pool} {plural(count, f'{change.node_type} node'.strip())}"
                 yield (ChangeStep(FixKind.NEW_NODE, text, changes=(replace_change(change, count=count),)),)

@@ -31,6 +31,10 @@ __all__ = [
 DEFAULT_NAMESPACE = "default"
 
 
+class RemovedNodeError(UsageError):
+    """A change selects only nodes that an earlier change has removed."""
+
+
 def find_nodes(world: Store, target: str) -> list[Node]:
     """Return the nodes that match a target of `select_nodes`, sorted by name.
 
@@ -67,8 +71,10 @@ def _reject_removed_nodes(world: ApiState, target: str, remaining: Container[str
         if move.nodes and any(node.name in names for node in move.removed):
             hint = f"After its replacement, pool {move.pool} has {format_names([node.name for node in move.nodes])}."
     if names == [target]:
-        raise UsageError(f"node {target!r} not found, because an earlier change removed it", hint=hint)
-    raise UsageError(f"no node matches {target!r}, because an earlier change removed {format_names(names)}", hint=hint)
+        raise RemovedNodeError(f"node {target!r} not found, because an earlier change removed it", hint=hint)
+    raise RemovedNodeError(
+        f"no node matches {target!r}, because an earlier change removed {format_names(names)}", hint=hint
+    )
 
 
 def find_nodes_to_drain(world: ApiState, *names_or_selectors: str, together: bool = True) -> list[Node]:
