@@ -191,11 +191,7 @@ class _PoolPlanner:
         options = [compared_option(result, search) for result in results]
         pool = replace(
             _pool_report(search, options, move, planned, is_searched=self._is_searched),
-            gives_up=list(
-                _placement_risks(check.replacement, search.survival)
-                if check.is_swap
-                else _lost_margins(check.replacement, search.survival)
-            ),
+            gives_up=[] if check.is_swap else list(_lost_margins(check.replacement, search.survival)),
             undecided=not report.possible and (best.fits or check.replacement.fits_only_if_larger),
         )
         price = _new_node_price(search, best, move)
@@ -301,6 +297,12 @@ def _further_doubts(check: SurvivalCheck) -> Iterator[Finding]:
         yield ALLOCATABLE_ESTIMATED.finding(f"at the low end of the estimate, {problem.text}")
     elif not check.problem and (problem := check.problem_in_any_order) and problem.failed:
         yield ORDER_DEPENDENT.finding(f"depending on the order in which the nodes are drained, {problem.text}")
+    elif problem := check.failure_after_swap:
+        workloads = format_names(sorted({pod.workload.full_name for pod in problem.pods}), 2) or "pods"
+        yield ORDER_DEPENDENT.finding(
+            f"depending on where the drains put the pods, a later node loss can leave {workloads} pending",
+            next_step="Run kschedctl check after the move. An upgrade of today's nodes has the same risk",
+        )
 
 
 def _pool_report(
@@ -340,14 +342,6 @@ def _control_plane_peers(options: PoolOptions) -> Iterator[str]:
         is_control_plane = not CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)
         if is_control_plane and not is_system_node(node) and pool_or_instance_type(node) == pool:
             yield node.name
-
-
-def _placement_risks(swap: ReplacementCheck, survival: FailureTolerance) -> Iterator[str]:
-    """Name a workload that the drains of a swap can leave worse off, although the pool keeps its capacity."""
-    problem = SurvivalCheck(swap, survival).problem_in_any_order
-    if problem and problem.failed and problem.pods:
-        name = problem.pods[0].workload.full_name
-        yield f"Any drain can leave {name} more exposed to a node loss, so run check afterward"
 
 
 def _lost_margins(check: ReplacementCheck, survival: FailureTolerance) -> Iterator[str]:

@@ -78,7 +78,6 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
                 *_scope_warnings(pool),
             ],
             steps=[_move_step(report, pool)] if pool.removed else [],
-            is_qualified=best.swap and bool(pool.gives_up),
         )
         return subject if pool.removed or report.nodes else _with_reason_to_keep(subject, report, pool)
     if best.fits and report.max_cost is not None and (best.cost or 0) > report.max_cost:

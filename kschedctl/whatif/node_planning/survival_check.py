@@ -68,6 +68,14 @@ class SurvivalCheck:
             attempts.append(attempt)
         return next(filter(None, (replacement.problem_in(attempt.order, attempt) for attempt in attempts)), None)
 
+    @property
+    def failure_after_swap(self) -> PoolProblem | None:
+        """A failure that a finished swap does not survive. It does not rule out the plan, but makes it uncertain."""
+        if not self.is_swap or self.problem:
+            return None
+        problem = SurvivalCheck(self.replacement, self._survival).problem_in_any_order
+        return problem if problem and problem.failed else None
+
     def _capacity_problem_of(self, result: SimulationResult) -> PoolProblem | None:
         if problem := unfinished_move(result):
             return problem

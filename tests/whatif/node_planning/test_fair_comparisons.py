@@ -12,6 +12,8 @@ from tests.support.node_pools import GKE_POOL, POOL, RECREATE, SHAPES, TYPE, mov
 pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
 
 SAFE_PLAN = "plan --orders 1 --survive today"
+_OTHER_REPLICAS = {"labelSelector": {"matchLabels": {"app": "web"}}, "topologyKey": "kubernetes.io/hostname"}
+APART = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [_OTHER_REPLICAS]}}
 
 
 def options(case):
@@ -80,3 +82,20 @@ def test_control_plane_keeps_its_size():
 def test_obstacle_to_every_move_leaves_a_size_by_requests(objects, kind):
     (row,) = options(move("", objects, "plan --orders 1 --no-fixes", shapes=SHAPES[:1]))
     assert (row["obstacle"]["kind"], row["byRequests"]["count"]) == (kind, 2)
+
+
+@pytest.mark.parametrize(("large_request", "verdict"), [(3000, "unknown"), (1500, "yes")])
+def test_swap_is_uncertain_if_its_drains_can_fill_the_spare_node(large_request, verdict):
+    first, second, third, _ = NODES
+    objects = app("db", first, cpu=large_request, strategy=RECREATE)
+    objects += app("web", second, second, third, third, cpu=1500, strategy=RECREATE)
+    report = move("twin:4", objects, SAFE_PLAN, shapes=[shape("twin", 4, 0.1)]).run().report
+    assert (report["replacement"]["options"][0]["swap"], report["verdict"]) == (True, verdict)
+
+
+@pytest.mark.parametrize("node", NODES)
+def test_fix_for_a_resized_pool_keeps_the_node_that_a_later_change_names(node):
+    objects = app("web", *NODES, cpu=100, strategy=RECREATE, pod={"affinity": APART})
+    result = Case(f"simulate --replace-pool general=4 --remove-node {node}", [*POOL, *objects]).run()
+    assert "internal error" not in result.stderr
+    assert result.report["fixes"][0]["proof"] == "passes"
