@@ -153,8 +153,14 @@ def running_pod(pod: AdmittedPod, node: str) -> Pod:
     if source_pod is not None and source_pod.spec.node_name == node and source_pod.metadata is pod.metadata:
         return source_pod
     status = replace(_RUNNING, resource_claim_statuses=claim_statuses) if claim_statuses else _RUNNING
+    return Pod(api_version="v1", kind="Pod", metadata=pod.metadata, spec=stored_spec(pod, node), status=status)
+
+
+def stored_spec(pod: AdmittedPod, node: str = "") -> PodSpec:
+    """Return the spec that the API server stores for a pod, which includes what admission has added."""
+    source_pod = pod.source
     spec = replace(pod.spec, node_name=node)
     if source_pod is not None and source_pod.spec.volumes:  # admission drops these, but they can block scale-down
         local_volumes = [v for v in source_pod.spec.volumes if v.is_local_storage and v not in spec.volumes]
         spec = replace(spec, volumes=(*spec.volumes, *local_volumes)) if local_volumes else spec
-    return Pod(api_version="v1", kind="Pod", metadata=pod.metadata, spec=spec, status=status)
+    return spec

@@ -23,6 +23,7 @@ from kschedctl.simulation.controllers.node_autoscalers import NodeAutoscalers
 from kschedctl.simulation.controllers.registry import all_controllers, has_hook
 from kschedctl.simulation.controllers.workloads import WorkloadController
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.exported_objects import as_exported
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.pod_hooks import PodHooks
 from kschedctl.simulation.quota import QuotaLedger
@@ -280,7 +281,14 @@ class Simulator:
             for quota in api_state.all(ResourceQuota):
                 used = {name: str(amount) for name, amount in self.session.quotas.used(quota).items()}
                 api_state.put(replace(quota, status=replace(quota.status, used={**quota.status.used, **used})))
-            return api_state.objects_except(api_state.uncreated_pods)
+            objects = api_state.objects_except(api_state.uncreated_pods)
+        rolled_out = {
+            rollout.workload
+            for controller in self.controllers
+            if isinstance(controller, WorkloadController)
+            for rollout in controller.results()
+        }
+        return [as_exported(obj, self.api_state, rolled_out) for obj in objects]
 
 
 def _arrival_order(tracked_pod: TrackedPod) -> tuple[int, int, str]:

@@ -37,20 +37,30 @@ QUOTA_EXCEEDED = register(
 def quota_of_pod(single_pod: SinglePod) -> Iterable[Finding]:
     """Check a pod that the scheduler evaluated."""
     decision = single_pod.decision
-    return () if decision is None else exceeded_quotas([decision.pod], decision.cluster)
+    if decision is None:
+        return ()
+    return exceeded_quotas([decision.pod], decision.cluster, are_loaded=decision.pod is single_pod.pod)
 
 
-def exceeded_quotas(pods: Iterable[PodRecord], cluster: ClusterState) -> Iterator[Finding]:
-    """Yield a finding for each quota that would reject those `pods` that do not exist yet."""
+def exceeded_quotas(
+    pods: Iterable[PodRecord], cluster: ClusterState, *, are_loaded: bool = False
+) -> Iterator[Finding]:
+    """Yield a finding for each quota that would reject those `pods` that do not exist yet.
+
+    `are_loaded` says that the pods are among the cluster's objects, as are those that a simulated change has created.
+    A quota's `status.used` then counts them already.
+    """
     new_records = (record for record in pods if not record.pod.metadata.creation_timestamp)
     new_pods_by_namespace = group_pairs((record.namespace, record) for record in new_records)
     for (namespace, _), quota in cluster.objects.all(ResourceQuota).items():
         new_pods = new_pods_by_namespace.get(namespace)
-        if new_pods and (finding := _rejection(quota, new_pods, cluster)):
+        if new_pods and (finding := _rejection(quota, new_pods, cluster, are_loaded=are_loaded)):
             yield finding
 
 
-def _rejection(quota: ResourceQuota, new_pods: list[PodRecord], cluster: ClusterState) -> Finding | None:
+def _rejection(
+    quota: ResourceQuota, new_pods: list[PodRecord], cluster: ClusterState, *, are_loaded: bool
+) -> Finding | None:
     charged_pods = [pod_record.pod for pod_record in new_pods if matches_scopes(quota, pod_record.pod)]
     for pod in charged_pods:
         if missing := dict(missing_required_resources(quota, pod.spec)):
@@ -65,7 +75,7 @@ def _rejection(quota: ResourceQuota, new_pods: list[PodRecord], cluster: Cluster
             )
     new_pod_ids = {pod_record.id for pod_record in new_pods}
     node_row_by_pod = cluster.pods.node
-    known_pods: list[AdmittedPod] = []
+    known_pods = list(charged_pods) if are_loaded else []
     existing_pods: list[AdmittedPod] = []
     for pod_record in cluster.pods.records:
         if pod_record.namespace == quota.namespace and pod_record.id not in new_pod_ids:

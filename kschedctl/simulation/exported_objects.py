@@ -1,0 +1,50 @@
+"""Bring the objects that a simulation keeps in a simplified form up to date, so that they read like a snapshot's."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+
+from msgspec.structs import replace
+
+from kschedctl.objects.apps import ReplicaSet
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.replacement import stored_spec
+from kschedctl.simulation.store import pod_key
+from kschedctl.workloads import WorkloadKey
+
+
+def as_exported(obj: TopLevel, api_state: ApiState, rolled_out: Container[WorkloadKey]) -> TopLevel:
+    """Return an object as a real API server would have it. `rolled_out` has the workloads with a simulated rollout."""
+    if isinstance(obj, Pod):
+        return _as_admitted(obj, api_state)
+    if isinstance(obj, ReplicaSet):
+        owner = obj.metadata.controller
+        if owner and owner.kind == "Deployment" and WorkloadKey(owner.kind, obj.namespace, owner.name) in rolled_out:
+            return _with_current_size(obj, api_state)
+    return obj
+
+
+def _as_admitted(pod: Pod, api_state: ApiState) -> Pod:
+    """Return a pod with what admission has added, such as LimitRange defaults.
+
+    Until a new pod is bound, `api_state` holds the pod as its controller submitted it.
+    """
+    if pod.spec.node_name or pod.metadata.creation_timestamp:
+        return pod
+    tracked_pod = api_state.tracked_by_key.get(pod_key(pod))
+    if tracked_pod is None or tracked_pod.record is None or api_state.loaded.pod(pod_key(pod)) is pod:
+        return pod
+    return replace(pod, spec=stored_spec(tracked_pod.record.pod))
+
+
+def _with_current_size(replica_set: ReplicaSet, api_state: ApiState) -> ReplicaSet:
+    """Return a ReplicaSet with the size that its rollout has reached.
+
+    A simulated rollout creates and deletes pods without resizing their ReplicaSets, which would then seem to lack pods.
+    """
+    requested = [pod for pod in api_state.pods_of(replica_set) if not pod.is_terminating]
+    created_count = sum(pod_key(pod) not in api_state.uncreated_pods for pod in requested)
+    spec = replace(replica_set.spec, replicas=len(requested))
+    return replace(replica_set, spec=spec, status=replace(replica_set.status, replicas=created_count))
