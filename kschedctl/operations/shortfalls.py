@@ -27,7 +27,13 @@ from kschedctl.reports.explain.model import Explanation, ShortfallReport
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, record_report, shortfall_report
 from kschedctl.reports.model import WorkloadProgress
-from kschedctl.reports.quota_increases import quota_advice, recorded_increases
+from kschedctl.reports.quota_increases import (
+    QuotaIncrease,
+    highest_increases,
+    quota_advice,
+    quota_increases,
+    recorded_increases,
+)
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
@@ -308,6 +314,7 @@ class StuckWorkloads:
         # A refusal that only the simulation gives is in the API server's words too.
         refusals = ((rival.record.message if rival.record else rival.reason.text, rival.count) for rival in rivals)
         increases = recorded_increases(shortfalls[0].record.message, workload.namespace, refusals)
+        increases = highest_increases([*increases, *self._increases_for_rollouts(rivals)])
         remedies = self._search_fixes(workload, [rival.workload for rival in rivals])
         store = self._records.store
         remark = ""
@@ -322,6 +329,25 @@ class StuckWorkloads:
                 remark = f"its {resource} request is also too large for every node ({allocatable} allocatable)"
                 return replace(report, quota_increases=increases, remark=remark, too_large=resource, remedies=remedies)
         return replace(report, quota_increases=increases, remark=remark, remedies=remedies)
+
+    def _increases_for_rollouts(self, refused: Sequence[Shortfall]) -> list[QuotaIncrease]:
+        """Return the quota limits that let the refused workloads finish, or nothing if none is in a rollout."""
+        from kschedctl.causes.refusals import recorded_shortages  # only a failure needs these
+        from kschedctl.causes.stages.quota_demand import limits_exceeded_at_peak, quota_demand
+
+        store = self._records.store
+        session = self.cluster.session
+        demands = {}
+        for shortfall in refused:
+            workload = store.ownership.workload(shortfall.workload)
+            if workload is None or (pod := next_pod(self._records, workload)) is None:
+                continue
+            shortages = recorded_shortages(shortfall.record.message) if shortfall.record else ()
+            if demand := quota_demand(workload, pod, shortfall.count, shortages, store, session):
+                demands[shortfall.workload] = demand
+        if not any(demand.old_pods for demand in demands.values()):
+            return []
+        return quota_increases(limits_exceeded_at_peak(list(demands.values()), session))
 
     def _search_dead_node_fixes(
         self, report: ShortfallReport, workload: WorkloadKey, pod: WorkloadKey

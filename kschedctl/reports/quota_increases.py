@@ -7,6 +7,8 @@ from collections.abc import Iterable, Sequence
 from itertools import groupby
 from typing import TYPE_CHECKING, Annotated, Final
 
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.simulation.tracked_pod import quota_blocked_pods
 
@@ -60,6 +62,13 @@ def recorded_increases(message: str, namespace: str, refusals: Iterable[tuple[st
         needed = sum((demand.requested for demand in demands if demand.name == shortage.name), shortage.used)
         increases.append(QuotaIncrease(f"{namespace}/{quota[1]}", shortage.name, str(shortage.hard), str(needed)))
     return increases
+
+
+def highest_increases(increases: Iterable[QuotaIncrease]) -> list[QuotaIncrease]:
+    """Keep the highest increase of each limit, and order the limits by quota."""
+    by_limit = group_pairs(((increase.quota, increase.resource), increase) for increase in increases)
+    highest = [max(own, key=lambda increase: parse_quantity(increase.needed)) for own in by_limit.values()]
+    return sorted(highest, key=lambda increase: increase.quota)
 
 
 def quota_advice(increases: Sequence[QuotaIncrease], *, in_rollout: bool = False) -> str:

@@ -4,13 +4,13 @@ import pytest
 
 from kschedctl.causes.recorded_reason_kinds import REASON_KINDS
 from kschedctl.causes.recorded_rejection import recorded_rejection
-from kschedctl.objects.kinds import KINDS
 from kschedctl.simulation.records import Records
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import parsed
 from tests.support.check_clusters import app
+from tests.support.namespace_snapshots import namespace_snapshot
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -19,20 +19,6 @@ TAINT = "node(s) had untolerated taint(s)"
 SELECTOR = "node(s) didn't match Pod's node affinity/selector"
 VOLUME = "node(s) didn't match PersistentVolume's node affinity"
 RUNNING = [*(s.aged(obj, 60) for obj in app("web", "a1", "a1")), m.quota({"requests.cpu": "1600m"})]
-
-
-def namespace_snapshot(objects, nodes=()):
-    """Return a snapshot of one namespace. Without `nodes`, all cluster-scoped kinds were forbidden."""
-    forbidden = [kind for kind in KINDS if not (kind.namespaced or kind.is_add_on or nodes)]
-    return {
-        "apiVersion": "kschedctl.dev/v1alpha1",
-        "kind": "ClusterSnapshot",
-        "takenAt": s.ago(0),
-        "storedKinds": [kind.resource for kind in KINDS],
-        "missing": [{"resource": kind.resource, "reason": "Forbidden", "weakens": "unknown"} for kind in forbidden],
-        "notes": [{"code": "namespace-only", "text": "the snapshot has only one namespace"}],
-        "items": [*nodes, *objects],
-    }
 
 
 def cause_of(reasons):

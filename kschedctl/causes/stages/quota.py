@@ -20,9 +20,11 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.causes.base import BlockedWorkload, Remark
 from kschedctl.causes.refusals import recorded_shortages
 from kschedctl.causes.stages.admission import AdmissionDenied
-from kschedctl.objects.apps import Deployment
+from kschedctl.causes.stages.default_limits import explicit_limit_advice
+from kschedctl.causes.stages.quota_demand import QuotaDemand, limits_exceeded_at_peak, quota_demand
+from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.core import LimitRange
-from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.objects.phrases import as_sentence, format_names, lower_first, plural
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.units import format_distinct_amounts, format_quantity
@@ -30,6 +32,7 @@ from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.products.sidecar_injectors import injector_of
 from kschedctl.simulation.quota import multiply
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import PodOrigin, quota_blocked_pods
 from kschedctl.workloads import replica_count
 from kschedctl.workloads.deployment import resolve_fenceposts
@@ -47,6 +50,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         background: Sentences on why the pods need more than the quota was sized for.
         too_large: The resource of which no node has enough for one pod, so that no quota helps.
         states_growth: Whether `background` gives the earlier number of replicas.
+        own_limit: The advice to replace a LimitRange default, if that makes a higher quota unnecessary.
     """
 
     rule_kind = "ResourceQuota"
@@ -56,6 +60,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     background: tuple[str, ...] = ()
     too_large: str = ""
     states_growth: bool = False
+    own_limit: Wording | None = None
 
     def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
         """Return a copy that knows how much quota the rejected pods need together, and why they need it."""
@@ -86,9 +91,35 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
                 spec = entry.pod.spec if isinstance(admitted, AdmissionRejection) else admitted.spec
                 background += overhead_evidence(totals[0].name, spec)
         states_growth = not too_large and any(remark.code == "Growth" for remark in demand)
-        return replace(
+        cause = replace(
             cause, totals=totals, background=tuple(background), too_large=too_large, states_growth=states_growth
         )
+        return cause if too_large else cause._with_remaining_pods(entry, cluster)
+
+    def _with_remaining_pods(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
+        """Return a copy whose advice also covers the pods that the workload's rollout has not requested yet."""
+        store = _existing_objects(cluster)
+        workload = store.ownership.workload(entry.workload)
+        if entry.pod is None or not isinstance(workload, Deployment | StatefulSet | DaemonSet):
+            return self
+        demand = quota_demand(workload, entry.pod, max(entry.pod_count, 1), self._shortages, store, cluster.session)
+        if demand is None:
+            return self
+        own_limit = explicit_limit_advice(workload, demand, cluster.session)
+        if own_limit and cluster.result:  # The simulated template may not be the one in the cluster.
+            own_limit = replace(own_limit, commands=())
+        totals = self._totals_at_peak(demand, cluster.session) if demand.old_pods else self.totals
+        return replace(self, totals=totals, own_limit=own_limit)
+
+    def _totals_at_peak(self, demand: QuotaDemand, session: Session) -> tuple[QuotaShortage, ...]:
+        """Return `totals`, raised wherever a later step of the rollout needs more of the same quota."""
+        totals = {limit.name: limit for limit in self.totals}
+        blocker = self.reason.blocker
+        for quota, peak in limits_exceeded_at_peak([demand], session):
+            is_higher = peak.name not in totals or peak.requested > totals[peak.name].requested
+            if is_higher and blocker and blocker.name == quota.name:
+                totals[peak.name] = peak
+        return tuple(totals.values())
 
     @property
     def _shortages(self) -> tuple[QuotaShortage, ...]:
@@ -216,8 +247,24 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         return f"{super().key()} {bool(self.reason.unset_fields)}"
 
     def hint(self) -> str:
-        """See `BlockCause.hint`."""
-        return self.reason.next_step or self.words.advice
+        """Advise what the workload's owner can do alone, if anything, and then a higher quota."""
+        advice = self.reason.next_step or self.words.advice
+        return f"{self.own_limit.advice}. Otherwise, {lower_first(advice)}" if self.own_limit else advice
+
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`."""
+        return list(self.own_limit.commands) if self.own_limit else super().hint_commands()
+
+
+def _existing_objects(cluster: SettledState) -> Store:
+    """Return the cluster's objects, without the pods that a simulation has requested but could not create."""
+    if cluster.result is None:
+        return cluster.records.store
+    if "existing objects" not in cluster.cache:
+        api_state = cluster.result.api_state
+        cluster.cache["existing objects"] = Store(api_state.objects_except(api_state.uncreated_pods))
+    store: Store = cluster.cache["existing objects"]
+    return store
 
 
 def increase_advice(quota: str, needed: Mapping[str, str]) -> str:
@@ -274,9 +321,18 @@ def _demand_remarks(entry: BlockedWorkload, cluster: SettledState) -> Iterator[R
         if uses_rolling_update and (is_rollout_simulated or is_surging):
             yield Remark(
                 "Surge",
-                "the rollout needs quota for a surge pod, because with maxUnavailable at 0, no old pod stops "
-                "until a new one is ready",
+                f"the rollout needs quota for a surge pod, because {_zero_unavailable_clause(workload)}, so no old "
+                "pod stops until a new one is ready",
             )
+
+
+def _zero_unavailable_clause(deployment: Deployment) -> str:
+    """Say why a Deployment allows no unavailable pod, with maxUnavailable as its spec has it."""
+    strategy = deployment.spec.strategy
+    written = strategy.rolling_update.max_unavailable if strategy and strategy.rolling_update else None
+    if written is None:
+        return "the default maxUnavailable of 25% rounds down to 0"
+    return f"maxUnavailable is {written}" if written in (0, "0%") else f"maxUnavailable {written} rounds down to 0"
 
 
 def defaults_text(quota_entries: Sequence[str], spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> str:
