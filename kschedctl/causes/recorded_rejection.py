@@ -2,18 +2,29 @@
 
 A message such as `0/4 nodes are available: 1 node(s) had untolerated taint(s), 3 Insufficient cpu` gives each node's
 first failure. The nodes that passed the most filters came closest, so their reason leads: here, the cpu request.
+What the pod's own namespace proves comes before that rule; see `recorded_evidence.py`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import islice
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.naming import kubectl_command
+from kschedctl.causes.recorded_evidence import (
+    conflicts,
+    neighbors_of,
+    ready_old_pods,
+    template_edits,
+    unmet_affinity,
+    with_bound_volumes,
+)
 from kschedctl.causes.recorded_reason_kinds import REASON_KINDS, UNFAMILIAR_REASON, ReasonKind
+from kschedctl.causes.stages.quota_demand import max_unavailable_pods
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import host_ports, pod_requests
@@ -26,7 +37,6 @@ from kschedctl.scheduler.framework.recorded_message import parse_message
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.records import SCALE_UP_REASONS, SILENT_GRACE, Records, pvc_names
 from kschedctl.sources.evidence import bounded
-from kschedctl.workloads.readiness import is_ready
 
 _UNBOUND_CLAIMS: Final = "pod has unbound immediate PersistentVolumeClaims"
 _ONE_POD_PER_NODE: Final = (CauseCode.HOST_PORT, CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY)
@@ -65,25 +75,64 @@ class _CountedReason(NamedTuple):
     node_count: int
 
 
-def recorded_rejection(pod: Pod, message: str, records: Records) -> RecordedRejection:
-    """Explain kube-scheduler's message about a pod with what the pod's own namespace shows."""
+def recorded_rejection(pod: Pod, message: str, records: Records, *, has_all_pods: bool = False) -> RecordedRejection:
+    """Explain kube-scheduler's message about a pod with what the pod's own namespace shows.
+
+    `has_all_pods` says that the input is known to have every pod of that namespace, as a snapshot does.
+    """
     parsed = parse_message(message)
     if not (parsed.nodes and parsed.reasons):
         # The scheduler rejected the pod before it tried any node.
         return _claim_rejection(pod, message, records) or _unfamiliar_rejection(pod, message)
     reasons = [_CountedReason(_kind_of(text), text, count) for text, count in parsed.reasons.items()]
-    leading_reasons = _leading_reasons(reasons)
+    can_check_affinity = has_all_pods or _dump_can_explain_affinity(reasons, pod, records)
+    if can_check_affinity and (unmet := unmet_affinity(pod, records.store)):
+        # This rules out every node, so neither another reason nor a new node matters yet.
+        edits = islice(template_edits(CauseCode.POD_AFFINITY, "", pod, records.store), 1)
+        unmet = replace(unmet, evidence=(*unmet.evidence, *edits))
+        return RecordedRejection(
+            code=CauseCode.POD_AFFINITY, field="spec.affinity.podAffinity", message=message, wording=unmet
+        )
+    evidence = {reason: _namespace_evidence(reason, pod, records) for reason in reasons}
+    leading_reasons = _with_proven_first(_leading_reasons(reasons), [reason for reason in reasons if evidence[reason]])
     main = leading_reasons[0]
     clauses = [_reason_clause(reason, pod, parsed.nodes, is_first=reason is main) for reason in leading_reasons]
-    wording = Wording(", and ".join(clauses), advice=_advice(leading_reasons, pod, records))
+    wording = Wording(", and ".join(clauses), evidence[main], _advice(leading_reasons, pod, records))
     if main.kind.code in _ONE_POD_PER_NODE:
         wording = _with_rollout_advice(wording, pod, main.node_count, records)
+    if any(reason.kind.code == CauseCode.VOLUME_TOPOLOGY for reason in leading_reasons):
+        wording = with_bound_volumes(wording, main.kind.code, pod, records.store)
     wording = _with_cluster_response(wording, pod, records)
     cause = RecordedRejection(code=main.kind.code, field=main.kind.field, message=message, wording=wording)
     if main.kind.code == CauseCode.NODE_SELECTOR and not pod.spec.node_selector:
         # kube-scheduler has one text for both a nodeSelector and a node affinity.
         return replace(cause, code=CauseCode.NODE_AFFINITY, field="spec.affinity.nodeAffinity")
     return cause
+
+
+def _dump_can_explain_affinity(reasons: Sequence[_CountedReason], pod: Pod, records: Records) -> bool:
+    """Return whether the scheduler blames the pod affinity, and the input has more than the pod's own workload."""
+    if all(reason.kind.code != CauseCode.POD_AFFINITY for reason in reasons):
+        return False
+    store = records.store
+    return any(store.workload_of(other) != store.workload_of(pod) for other in neighbors_of(pod, store))
+
+
+def _namespace_evidence(reason: _CountedReason, pod: Pod, records: Records) -> tuple[str, ...]:
+    """Return the first conflict with another pod and the first template edit that explain a reason, if any do."""
+    code = reason.kind.code
+    resource = reason.text.removeprefix(reason.kind.prefix)
+    first_conflict = islice(conflicts(code, pod, records.store), 1)
+    first_edit = islice(template_edits(code, resource, pod, records.store), 1)
+    return (*first_conflict, *first_edit)
+
+
+def _with_proven_first(leading: list[_CountedReason], proven: Sequence[_CountedReason]) -> list[_CountedReason]:
+    """Lead with a reason that the namespace explains, unless it rules out fewer nodes than the one that leads now."""
+    widest = max(proven, key=lambda reason: reason.node_count, default=None)
+    if widest is None or leading[0] in proven or widest.node_count < leading[0].node_count:
+        return leading
+    return [widest, leading[0]]
 
 
 def _advice(leading_reasons: Sequence[_CountedReason], pod: Pod, records: Records) -> str:
@@ -166,9 +215,10 @@ def _with_rollout_advice(wording: Wording, pod: Pod, node_count: int, records: R
     With one pod per node, the new pod then waits for an old pod to go, and the rollout waits for the new pod.
     """
     owner = records.store.workload_of(pod)
-    siblings = records.store.descendant_pods(owner) if owner.kind == "Deployment" else ()
-    old_pods = [other for other in siblings if other.metadata.controller != pod.metadata.controller]
-    old_nodes = {other.spec.node_name for other in old_pods if is_ready(other) and not other.is_terminating}
+    workload = records.store.ownership.workload(owner)
+    if workload is None or max_unavailable_pods(workload) > 0:
+        return wording  # The strategy already lets an old pod stop first.
+    old_nodes = {old_pod.spec.node_name for old_pod in ready_old_pods(pod, records.store)}
     if len(old_nodes) < node_count:
         return wording
     patch = '{"spec":{"strategy":{"rollingUpdate":{"maxUnavailable":1}}}}'

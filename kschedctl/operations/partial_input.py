@@ -34,7 +34,7 @@ def explain_from_record(request: PodEvaluationRequest, simulated: Explanation) -
     message = _current_message(cluster, pod)
     if message is None or _reproduces(simulated, message):
         return None
-    cause = recorded_rejection(pod, message, cluster.records)
+    cause = recorded_rejection(pod, message, cluster.records, has_all_pods=bool(simulated.cluster.taken_at))
     if cluster.input.lacks_nodes(cluster.session):
         gap = cluster.input.why_no_nodes
     else:
