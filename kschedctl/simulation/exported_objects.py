@@ -42,9 +42,12 @@ def _as_admitted(pod: Pod, api_state: ApiState) -> Pod:
 def _with_current_size(replica_set: ReplicaSet, api_state: ApiState) -> ReplicaSet:
     """Return a ReplicaSet with the size that its rollout has reached.
 
-    A simulated rollout creates and deletes pods without resizing their ReplicaSets, which would then seem to lack pods.
+    A simulated rollout creates and deletes pods without resizing their ReplicaSets, which then seem to lack pods.
     """
     requested = [pod for pod in api_state.pods_of(replica_set) if not pod.is_terminating]
     created_count = sum(pod_key(pod) not in api_state.uncreated_pods for pod in requested)
     spec = replace(replica_set.spec, replicas=len(requested))
-    return replace(replica_set, spec=spec, status=replace(replica_set.status, replicas=created_count))
+    # A missing pod counts as refused only if the status shows that the controller has seen the ReplicaSet.
+    generation = replica_set.status.observed_generation or 1
+    status = replace(replica_set.status, replicas=created_count, observed_generation=generation)
+    return replace(replica_set, spec=spec, status=status)

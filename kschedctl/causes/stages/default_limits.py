@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from kschedctl.admission.limit_range import limit_range_violations
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.stages.quota_demand import QuotaDemand, limits_exceeded_at_peak
+from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.pod import Container
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.session import Session
