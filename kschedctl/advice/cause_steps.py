@@ -74,6 +74,7 @@ def _helps(
     trials: Trials, failures: Failures, cause: StageCause, refused_before: Set[WorkloadKey], step: ChangeStep
 ) -> bool:
     """Return whether a step can be simulated within the budget, and then gets the workload past its rejection."""
+    # `can_make` is false if the step has no changes, or needs an object or field that the input lacks.
     if trials.runs_left and failures.definitions.can_make(step.changes):
         with suppress(UsageError):  # Two values may be valid only together, so that changing one of them fails.
             return _gets_further(trials, failures, step, cause, refused_before)

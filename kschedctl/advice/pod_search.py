@@ -77,6 +77,7 @@ def prepare_pod_search(
     unbound_pod = as_unbound_pod(pod)
     candidates: list[CandidateSteps] = []
     last_resorts: list[CandidateSteps] = []
+    # `framework` is None if no scheduler profile handles the pod's schedulerName.
     if isinstance(decision, AdmissionRejection) or decision.framework is None:
         candidates = _typo_candidates(session, unbound_pod)
     elif (
@@ -86,6 +87,7 @@ def prepare_pod_search(
     ):
         context = FixContext(session, unbound_pod, decision)
         closed = frozenset(closed_nodes)
+        # For a pod with scheduling gates, the only candidate is to wait for their removal.
         candidates = list(CandidateGenerator(context, costs, closed, limits=limits).for_any_node())
         if last_resort is not None and not limits.allow_disruptive:
             wider_limits = replace(limits, allow_disruptive=True, allow_evictions=False)

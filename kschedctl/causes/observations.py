@@ -109,6 +109,7 @@ def _node_label_clause(attempt: FailedAttempt, nodes: NamedNodes) -> str:
         return f"{demand}, which no node matches"
     rejecting_nodes = attempt.main.nodes
     fails_everywhere = len(rejecting_nodes) == len(attempt.narrowing.all_nodes)
+    # `nodes` covers only the nodes where the pod belongs, so describe the whole cluster if no node matches.
     if fails_everywhere and len(nodes.names) < len(rejecting_nodes):
         nodes = NamedNodes(rejecting_nodes, scope="")
 
@@ -121,6 +122,7 @@ def _node_label_clause(attempt: FailedAttempt, nodes: NamedNodes) -> str:
     similar_value = closest_name(selected_value, values)
     values.sort(key=lambda value: value != similar_value)
 
+    # Bystanders are nodes tainted for other pods. If one matches the label, a plain "the nodes" would be false.
     matching_reserved_nodes = attempt.origins.bystanders.difference(rejecting_nodes)
     the_nodes = f"the nodes {USABLE}" if matching_reserved_nodes else "the nodes"
     if label == ZONE:

@@ -452,6 +452,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             nearly_fits = (self.main.needs or 0) <= 2 * (self.main.max_allocatable or 0)
             if nearly_fits:
                 return LastResort((FixKind.REQUEST,), "the pod can do with less")
+        # "Zone" means that the pod's nodeSelector or node affinity fails on the zone label.
         if wording is WORDING["Zone"]:
             nodes_in_zone = rejected_nodes(self.reasons).difference(self.main.nodes)
             # The zone has no nodes, or only nodes that are reserved for other pods.

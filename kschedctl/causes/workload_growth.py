@@ -46,6 +46,7 @@ def growth(attempt: FailedAttempt) -> Iterator[Remark]:
     The remarks give the higher request, the higher replica count, and whether the shortage outlasts the rollout.
     """
     is_short_everywhere = attempt.is_shortage and len(attempt.nodes) == len(attempt.eligible_nodes)
+    # A "DaemonOverhead" remark already says that DaemonSet pods alone keep the pod off the largest node.
     if not is_short_everywhere or any(remark.code == "DaemonOverhead" for remark in attempt.remarks):
         return
     versions = _versions(attempt.owner_of(attempt.decision.pod), attempt.cluster)
@@ -60,6 +61,7 @@ def growth(attempt: FailedAttempt) -> Iterator[Remark]:
         yield _request_remark(old_request, new_request, attempt)
     if count_grew:
         scaling, *explanations = _scaling_remarks(versions.old, versions.new, attempt)
+        # `demand` is set if the request comes from a limit, a LimitRange default, or mostly RuntimeClass overhead.
         may_be_pod_size = request_grew or attempt.main.too_large or attempt.origin.demand
         if desired_replicas(versions.old) > 0 and not may_be_pod_size:  # The count alone is the cause.
             scaling = replace(scaling, text="", reason=f"{scaling.text}, and the nodes run out of {resource}")

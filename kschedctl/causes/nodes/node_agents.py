@@ -107,6 +107,7 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
     def without_failed_repair(self, repair_fails: Callable[[WorkloadKey, Operation], bool]) -> BlockCause:
         """See `BlockCause.without_failed_repair`."""
         agent = self.fault.agent
+        # The patch gives way to advice to investigate if it leaves pods of the DaemonSet unscheduled.
         if not (self.is_decisive and self.fault.repair and repair_fails(workload_key(agent), self.fault.repair)):
             return self
         hint = (

@@ -296,6 +296,7 @@ def host_port_origin(cause: Cause, pod: AdmittedPod, _objects: ObjectStore) -> I
 def port_daemon_set(attempt: FailedAttempt) -> Iterator[Remark]:
     """Yield a remark that new nodes do not help, if a DaemonSet holds the host port that an ordinary pod needs."""
     cause = attempt.main.cause
+    # `cause.name` is the pod that holds the port, and is empty if different pods hold it on several nodes.
     if cause.code != CauseCode.HOST_PORT or cause.name or is_daemon_set_pod(attempt.decision.pod.pod):
         return
     for record in (record for record in attempt.pods_on(attempt.nodes[:1]) if is_daemon_set_pod(record.pod)):
