@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from msgspec import Struct
 
@@ -83,10 +83,19 @@ def print_pod_results(
         chunks = one_screen(write_report, reports, display, find_fixes)
     else:
         overviews = _overviews(selection, named_reports, headline, report, shared_fixes)
-        chunks = write_report(report_list, display, overviews)
+        may_repeat = report.output is Format.TABLE and not report.quiet and len(named_reports) > 1
+        chunks = write_report(_without_repeats(list(report_list)) if may_repeat else report_list, display, overviews)
     emit_chunks(chunks, report)
     save_first_fix(fix_file, report_list.summary.fixes if fix_file else ())
     return outcome_recorder.verdicts.exit_code(report)
+
+
+def _without_repeats(reports: Sequence[Any]) -> Sequence[Any]:
+    if not all(isinstance(report, Explanation) for report in reports):
+        return reports
+    from kschedctl.reports.explain.several import without_additional_replicas
+
+    return without_additional_replicas(reports)
 
 
 def _overviews(

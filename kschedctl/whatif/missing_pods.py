@@ -50,7 +50,9 @@ def ready_and_desired(records: Records, key: WorkloadKey) -> tuple[int, int | No
     """Count a workload's ready pods, and its desired ones if they are known."""
     workload = records.store.ownership.workload(key)
     desired = None if workload is None or isinstance(workload, CronJob) else desired_count(workload) or None
-    return sum(map(is_ready, records.store.descendant_pods(key))), desired
+    # A simulated pod has no status, so only its missing node shows that it is pending.
+    bound_pods = (pod for pod in records.store.descendant_pods(key) if pod.spec.node_name)
+    return sum(map(is_ready, bound_pods)), desired
 
 
 def lacks_ready_pods(records: Records, shortfall: Shortfall) -> bool:

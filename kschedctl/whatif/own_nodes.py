@@ -207,8 +207,14 @@ def _only_node(pod: Pod | AdmittedPod, find: ObjectLookup) -> str:
 def _affinities(pod: Pod | AdmittedPod, find: ObjectLookup) -> Iterator[tuple[NodeTerm, ...]]:
     if (required := required_node_affinity(pod.spec)) is not None:
         yield lenient_node_terms(required)
+    for _, terms in volume_affinities(pod, find):
+        yield terms
+
+
+def volume_affinities(pod: Pod | AdmittedPod, find: ObjectLookup) -> Iterator[tuple[str, tuple[NodeTerm, ...]]]:
+    """Yield the name of each bound PVC of a pod with the node affinity of its volume, if that has one."""
     for name in pvc_names(pod):
         claim = find(PersistentVolumeClaim, name, pod.namespace)
         volume = find(PersistentVolume, claim.spec.volume_name) if claim else None
         if volume and volume.spec.node_affinity and volume.spec.node_affinity.required:
-            yield lenient_node_terms(volume.spec.node_affinity.required)
+            yield name, lenient_node_terms(volume.spec.node_affinity.required)

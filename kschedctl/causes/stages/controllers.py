@@ -14,11 +14,16 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockedWorkload
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import Setting
+from kschedctl.objects.selectors import matches_any_term
+from kschedctl.objects.well_known import ZONE
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.slow_starts import unready_pod_wording
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.start_wording import start_wording
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.own_nodes import volume_affinities
 from kschedctl.whatif.shortfall_wording import terminating_wording
 from kschedctl.workloads.readiness import is_ready
 
@@ -104,12 +109,25 @@ class EarlierReplica(WaitsForPod, frozen=True, kw_only=True):
 
 
 class OldPodTerminating(WaitsForPod, frozen=True, kw_only=True):
-    """A pod is not replaced until it is gone."""
+    """A pod is not replaced until it is gone. `lost_volume` says why its replacement could not run either."""
 
     is_typed_by_code = True
 
+    lost_volume: Wording | None = None
+
+    def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
+        """Also check whether a node that works after the simulation can use the pod's volumes."""
+        cause = super().in_cluster(entry, cluster)
+        if cluster.result is None:
+            return cause
+        store = cluster.result.api_state
+        pod = store.pod((self.workload.namespace, self.awaited_name()))
+        return replace(cause, lost_volume=_lost_volume_wording(pod, store)) if pod else cause
+
     def own_words(self) -> Wording:
         """Explain that the old pod is stuck on an unreachable node, and how to release the pod."""
+        if self.lost_volume is not None:
+            return self.lost_volume
         blocker = self.reason.blocker
         if blocker is None or blocker.kind != "Pod":
             return super().own_words()
@@ -121,6 +139,27 @@ class OldPodTerminating(WaitsForPod, frozen=True, kw_only=True):
             "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute",
             self.awaited.commands,
         )
+
+
+def _lost_volume_wording(pod: Pod, store: Store) -> Wording | None:
+    """Word the first volume of a pod that only failed nodes can use. Releasing such a pod leaves it pending."""
+    for claim, terms in volume_affinities(pod, store.find):
+        nodes = [node for node in store.all(Node) if matches_any_term(terms, node)]
+        if not nodes or not all(node.is_down for node in nodes):
+            continue
+        zone = nodes[0].metadata.labels.get(ZONE)
+        if zone and all(node.is_down for node in store.all(Node) if node.metadata.labels.get(ZONE) == zone):
+            reason = f"the volume of PVC {claim} is in zone {zone}, which has no working node"
+            precaution = "run a replica with its own volume in another zone, or use regional storage"
+        else:
+            reason = f"no working node can use the volume of PVC {claim}"
+            precaution = "run a replica with its own volume on another node"
+        return Wording(
+            reason,
+            (f"Pod {pod.name} stays Terminating. Deleting its Node does not help, because the volume cannot move.",),
+            f"Restore node {pod.spec.node_name}. To survive such a failure, {precaution}",
+        )
+    return None
 
 
 class MaxReplicas(StageCause, frozen=True, kw_only=True):

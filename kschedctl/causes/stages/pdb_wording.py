@@ -31,7 +31,8 @@ def pdb_wording(store: Store, pdb: PdbState, blocking: BlockingPdb, facts: Seque
     evidence = [*map(as_sentence, facts), *_rounding_evidence(pdb)]
     if blocking.pending_pods:
         evidence.append(f"It is waiting for {format_names(blocking.pending_pods, 2)} to be scheduled.")
-    evidence.append(f"The drain would wait forever to evict {format_names(blocking.pods, 2)}.")
+    outcome = "would wait forever to evict" if blocking.waits_forever else "cannot evict"
+    evidence.append(f"The drain {outcome} {format_names(blocking.pods, 2)}.")
     advice, *commands = _advice_and_commands(store, pdb, blocking)
     return Wording(
         f"PDB {pdb.name} allows no eviction, because {_blocking_reason(pdb)}", tuple(evidence), advice, tuple(commands)

@@ -127,7 +127,7 @@ def absent_kinds(created: CreatedPods) -> Iterator[Finding]:
         if kind.type in affects_verdict:
             yield KIND_ABSENT.finding(
                 f"the cluster input has no {kind.kind}, so {kind.if_missing.replace('assuming', 'this assumes')}",
-                evidence=["The cluster may have some."],
+                evidence=[f"The real cluster may have {kind.kind} objects that were not exported."],
                 weight=unknown_if(affects_verdict[kind.type]),
                 commands=[export_command(kind.plural)],
             )

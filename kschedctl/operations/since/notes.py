@@ -16,7 +16,10 @@ from kschedctl.findings.finding import Finding
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import split_pointer
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.report_object import Setting
+from kschedctl.objects.units import format_quantity
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
@@ -60,7 +63,32 @@ def notes_about(
         further_fields = [field for difference in culprits for field in difference.evidence[1:]]
         fields = [*(difference.evidence[0] for difference in culprits), *further_fields[:_MAX_FURTHER_FIELDS]]
         settings = [_setting(_narrowed(field, causes[keys[0]]), release) for field in fields]
-        yield CHANGED.finding(_culprits_text(outcome, source, workloads), keys, settings=settings)
+        evidence = [text for difference in culprits for text in _taken_resources(difference, causes[keys[0]])]
+        yield CHANGED.finding(_culprits_text(outcome, source, workloads), keys, settings=settings, evidence=evidence)
+
+
+def _taken_resources(difference: StateDifference, settings: Sequence[Setting]) -> Iterator[str]:
+    """Say how much a change's new pods request of each resource that the nodes in a cause's `settings` lack."""
+    owner = difference.evidence[0].owner
+    if owner.kind == "Node":
+        return
+    nodes_by_resource = group_pairs(
+        (split_pointer(setting.path)[-1], setting.object.name)
+        for setting in settings
+        if setting.object and setting.path.startswith("/status/allocatable/")
+    )
+    for resource, nodes in nodes_by_resource.items():
+        pods = [obj for obj in difference.added if isinstance(obj, Pod) and obj.spec.node_name in nodes]
+        amounts = [amount for pod in pods if (amount := pod_requests(pod.spec).get(resource)) and amount.nano]
+        if not amounts:
+            continue
+        largest = max(amounts, key=lambda amount: amount.nano)
+        bound = "" if all(amount.nano == largest.nano for amount in amounts) else "up to "
+        unit = "node" if owner.kind == "DaemonSet" else "pod"
+        yield (
+            f"The missing {resource} goes to {owner.name}, "
+            f"which takes {bound}{format_quantity(resource, largest)} per {unit}."
+        )
 
 
 def _culprits_text(sets: Sequence[Sequence[StateDifference]], source: str, workloads: str) -> str:

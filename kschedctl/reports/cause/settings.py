@@ -217,7 +217,8 @@ def since_sentences(caveats: Iterable[Caveat]) -> list[str]:
     by_change = group_pairs((_change_sentence(setting, names_owner=False), setting) for setting in settings)
     changes = [_change_sentence(first) for first, *_ in by_change.values()]
     counts = [as_sentence(note.message) for note in notes[:1] if note.settings[1:]]
-    return [*changes[:_MAX_CHANGE_ROWS], *counts]
+    effects = [sentence for note in notes[:1] for sentence in note.evidence]
+    return [*changes[:_MAX_CHANGE_ROWS], *effects[:_MAX_CHANGE_ROWS], *counts]
 
 
 def _has_short_history(setting: Setting) -> bool:

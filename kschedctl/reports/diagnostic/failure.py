@@ -8,13 +8,15 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.suspect import WITNESSES
+from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause.settings import BEFORE_RELEASE, change_sentences, setting_rows, since_sentences
 from kschedctl.reports.diagnostic.causes import StatedCause, stated_causes
 from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
-from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.grouping import grouped
-from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.suggest.fixes import FixReport, RemedyChange
 from kschedctl.reports.suggest.next_step import step_of_fix
 
 _UNDOING_KINDS: Final = frozenset({"revert", "undo"})
@@ -91,7 +93,7 @@ def _steps(
 ) -> list[NextStep]:
     """Return the steps for the cause in the headline. Tested ones come first, unless they only work around it."""
     fixes = _fixes_for(cause, all_fixes)
-    tested = _without_repeats([step_of_fix(_starting_at(cause, fix), answer.cluster) for fix in fixes])
+    tested = _without_repeats([_tested_step(cause, fix, answer) for fix in fixes])
     own = cause.statement.located_step
     if own is None:
         return [*tested, *subject.steps]
@@ -108,6 +110,30 @@ def _steps(
     adds_doubtful_nodes = fixes[0].kinds == ["new-node"] and fixes[0].risk != "safe"
     only_lowers_demands = all(fix.kinds in (["request"], ["selector-relax"]) for fix in fixes)
     return [*tested, *(alternatives if adds_doubtful_nodes or only_lowers_demands else ()), *subject.steps]
+
+
+def _tested_step(cause: StatedCause, fix: FixReport, answer: Answer) -> NextStep:
+    """Show a fix below a cause's headline, and mark the actions that are for workloads with another cause."""
+    fix = _starting_at(cause, fix)
+    step = step_of_fix(fix, answer.cluster)
+    if len(fix.steps) < 2 or not cause.entries:
+        return step
+    others = {entry.workload for entry in answer.blocked} - cause.workloads
+    actions = []
+    for change, action in zip(fix.steps, step.actions, strict=True):
+        changed = _changed_objects(change, fix)
+        if len(changed) == 1 and changed <= others:
+            (workload,) = changed
+            instruction = f"For the separate problem of {short_name(workload)}, {lower_first(action.instruction)}"
+            action = replace(action, instruction=instruction)
+        actions.append(action)
+    return replace(step, actions=actions)
+
+
+def _changed_objects(step: RemedyChange, fix: FixReport) -> set[NamedObject]:
+    """Return the objects that one step of a fix changes, by an edit or with a command."""
+    with_command = {change.object for change in fix.changes if set(change.commands) & set(step.commands)}
+    return with_command | {edit.object for edit in step.edits}
 
 
 def _without_repeats(steps: Sequence[NextStep]) -> list[NextStep]:

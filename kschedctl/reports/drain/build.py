@@ -17,6 +17,7 @@ from kschedctl.reports.simulate.build import (
     group_cause,
     kubelet_rejected_groups,
     not_created_groups,
+    outage_reports,
     pending_groups,
     stuck_reasons,
     timeline_event,
@@ -29,6 +30,7 @@ from kschedctl.reports.simulate.utilization_build import unschedulable_node_repo
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.drain import DrainSimulation, return_setting
+from kschedctl.whatif.disruption.outages import workload_outages
 from kschedctl.whatif.disruption.pending_until_node_removal import PendingUntilNodeRemoval
 
 if TYPE_CHECKING:
@@ -85,6 +87,7 @@ def drain_report(
         returning=[tracked_pod.name for tracked_pod in drain_result.returning_pods],
         return_settings={pod.name: return_setting(pod) for pod in drain_result.returning_pods},
         evictions=[victim_report(eviction) for eviction in drain_result.evictions],
+        outages=outage_reports(workload_outages(drain_result, unevaluated_pods, drain_result.pods)),
         load=utilization_changes(before, after),
         not_counted=unschedulable_node_reports(before, after),
         rooms=node_capacities,

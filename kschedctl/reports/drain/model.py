@@ -32,6 +32,7 @@ from kschedctl.reports.simulate.model import (
     WorkloadPlacement,
     workload_failures,
 )
+from kschedctl.reports.simulate.outages import Outage
 from kschedctl.reports.simulate.pod_groups import GroupOfPods
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport, SuggestionReport
@@ -163,6 +164,7 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
     suggestions: Annotated[list[SuggestionReport], doc("Fixes for blocking PDBs, at most one for each.")] = []
     remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
+    outages: Annotated[list[Outage], doc("Workloads that lose all their running pods.")] = []
     upgrade: Annotated[
         UpgradeReport | None,
         doc("Null without --replace. With it, pods lists a pod once for each step that drains its node."),

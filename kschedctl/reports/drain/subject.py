@@ -14,7 +14,7 @@ from kschedctl.reports.blocked import named_workload, short_title
 from kschedctl.reports.diagnostic.model import NextStep, StepAction
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state
 from kschedctl.reports.drain import sentences
-from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.drain.model import Drain, HeldByBudget
 from kschedctl.reports.drain.scale_down_summary import with_scale_down
 from kschedctl.reports.drain.stored import drain_entries
 from kschedctl.reports.follow_up import with_context
@@ -23,6 +23,7 @@ from kschedctl.reports.model import Blocked
 from kschedctl.reports.plan.warnings import preemption_warnings
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.sentences import join_names
+from kschedctl.reports.simulate.outages import down_workloads, outage_warnings
 from kschedctl.reports.upgrade.subject import with_upgrade_subject
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
@@ -35,7 +36,8 @@ _FLAG_CONDITIONS: Final = {
 
 def drain_answer(report: Drain) -> Answer:
     """Return the causes and fixes. What blocks evictions comes before what stops replacement pods."""
-    entries = sorted(drain_entries(report), key=lambda entry: entry.stage != "evict")
+    down = set(down_workloads(report.outages))
+    entries = sorted(drain_entries(report), key=lambda entry: (entry.stage != "evict", entry.workload not in down))
     if report.upgrade and report.upgrade.smallest_surge is not None:
         # The surge was tested, so it replaces the advice that was not. But a pod may return with any surge.
         entries = [
@@ -115,9 +117,8 @@ def _stall_warnings(report: Drain, entries: Sequence[Blocked]) -> Iterator[str]:
     """Say how long the pods wait, and which PDBs stop the drain as a consequence of the causes."""
     stated = {entry.workload for entry in entries if entry.stage == "evict"}
     stated_pods = {pod.full_name for pod in report.pods if named_workload(pod.workload) in stated}
-    if pdbs := [pdb.budget for pdb in report.deadlocks if stated_pods.isdisjoint(pdb.pods)]:
-        noun, verb = ("PDBs", "allow") if pdbs[1:] else ("PDB", "allows")
-        yield f"{noun} {join_names(pdbs, 2)} then {verb} no more evictions, so the drain never finishes."
+    if pdbs := [pdb for pdb in report.deadlocks if stated_pods.isdisjoint(pdb.pods)]:
+        yield _stalled_pdbs_text(report, pdbs, entries)
     leaves_no_node = not (report.upgrade or report.changes) and len(report.nodes) == report.cluster.nodes
     if report.pending and leaves_no_node and not report.passes_with:
         yield "No other node is left, so the pending pods return only after kubectl uncordon."
@@ -129,9 +130,24 @@ def _stall_warnings(report: Drain, entries: Sequence[Blocked]) -> Iterator[str]:
         yield f"The drain finishes, but {pods} must wait until the {nodes} deleted or uncordoned."
 
 
+def _stalled_pdbs_text(report: Drain, pdbs: Sequence[HeldByBudget], entries: Sequence[Blocked]) -> str:
+    """Present PDBs as a consequence of the headline only if they protect workloads with its cause."""
+    from kschedctl.reports.diagnostic.causes import cause_key  # only a failure needs it
+
+    leading = {entry.workload for entry in entries if cause_key(entry) == cause_key(entries[0])}
+    leading_pods = {pod.full_name for pod in report.pods if named_workload(pod.workload) in leading}
+    names = f"{'PDBs' if pdbs[1:] else 'PDB'} {join_names([pdb.budget for pdb in pdbs], 2)}"
+    if any(leading_pods.isdisjoint(pdb.pods) for pdb in pdbs):
+        return f"The drain is also blocked by {names}."
+    # An upgrade says itself how long its platform waits.
+    outcome = "" if report.upgrade else ", so the drain never finishes"
+    return f"{names} then {'allow' if pdbs[1:] else 'allows'} no more evictions{outcome}."
+
+
 def _loss_warnings(report: Drain) -> Iterator[str]:
     if pods := sentences.lost_pods(report):
         yield f"--force permanently deletes {join_names(pods)}, which no controller recreates."
+    yield from outage_warnings(report.outages, is_failure=report.verdict == "no")
     yield from preemption_warnings(report.evictions)
 
 

@@ -47,9 +47,28 @@ def _passes_alone(report: Explanation) -> bool:
 
 def total_document(reports: Sequence[Explanation]) -> ReportDocument:
     """Count the pods that fit, and say how to schedule them together."""
+    reports = without_additional_replicas(reports)
     has_groups = any(report.group for report in reports)
     blocks = [together_block([report.pod for report in reports], reports[-1].cluster, has_groups=has_groups)]
     return ReportDocument(Headline(Tone.PLAIN, _total_text(reports)), blocks=blocks, is_summary=True)
+
+
+def without_additional_replicas(reports: Sequence[Explanation]) -> list[Explanation]:
+    """Leave out the report on one more replica if the workload's pending pods already fail in the same way."""
+    explained = {
+        (status.workload, report.cause.code)
+        for report in reports
+        for status in report.pod.statuses
+        if status.lacking and report.cause
+    }
+
+    def is_repeat(report: Explanation) -> bool:
+        cause = report.cause
+        return cause is not None and any(
+            not status.lacking and (status.workload, cause.code) in explained for status in report.pod.statuses
+        )
+
+    return [report for report in reports if not is_repeat(report)]
 
 
 def _total_text(reports: Sequence[Explanation]) -> str:

@@ -8,7 +8,7 @@ from typing import Final, get_args
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockCause
+from kschedctl.causes.base import BlockCause, named
 from kschedctl.causes.pods.daemon_sets import DaemonSetRejection
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import FilterRejection
@@ -40,6 +40,7 @@ from kschedctl.reports.simulate.model import (
     TimelineEvent,
     WorkloadPlacement,
 )
+from kschedctl.reports.simulate.outages import Outage
 from kschedctl.reports.simulate.pending_inspection import Inspection, cause_of_pod
 from kschedctl.reports.simulate.pod_groups import pod_group_reports
 from kschedctl.reports.simulate.queue_statistics import queue_report
@@ -54,6 +55,7 @@ from kschedctl.simulation.kubelet import KubeletRejection
 from kschedctl.simulation.stages import BlockCode, BlockReason, TypedNote
 from kschedctl.simulation.tracked_pod import PreemptedPod, TrackedPod, pod_count, workload_reason
 from kschedctl.whatif import simulate
+from kschedctl.whatif.disruption.outages import WorkloadOutage, workload_outages
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.daemon_set import pinned_node
@@ -134,6 +136,7 @@ def simulation_report(
             for pod, workload in simulation_result.api_state.removed_pods
         ],
         lost=[pod.full_name for pod in simulation_result.lost_pods],
+        outages=outage_reports(workload_outages(simulation_result, unevaluated_pods)),
         rollouts=[
             Rollout(
                 workload=str(rollout_result.workload),
@@ -156,6 +159,11 @@ def simulation_report(
         notes=[*map(str, simulation_result.notes), *node_name_notes(tracked_pods)],
         note_kinds={str(note): note.kind for note in simulation_result.notes if isinstance(note, TypedNote)},
     )
+
+
+def outage_reports(outages: Iterable[WorkloadOutage]) -> list[Outage]:
+    """Convert the outages."""
+    return [Outage(workload=named(outage.workload), pods=outage.pods, recovers=outage.recovers) for outage in outages]
 
 
 def timeline_event(event: RunEvent) -> TimelineEvent:

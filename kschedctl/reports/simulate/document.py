@@ -79,7 +79,8 @@ def document(report: Simulation, context: DocumentContext) -> ReportDocument:
         blocks=list(_blocks(report)),
         screen_blocks=list(_screen_blocks(report)),
     )
-    diagnosed = with_diagnostic(layout, simulation_subject(report), simulation_answer(report), context)
+    answer = simulation_answer(report)
+    diagnosed = with_diagnostic(layout, simulation_subject(report, answer), answer, context)
     return with_notes(diagnosed, main_notes(report), deletion_notes(report))
 
 

@@ -25,6 +25,7 @@ from kschedctl.reports.model import (
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.simulate.allocation import AllocationSample
+from kschedctl.reports.simulate.outages import Outage
 from kschedctl.reports.simulate.pod_groups import GroupOfPods
 from kschedctl.reports.suggest.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport, SuggestionReport
@@ -356,6 +357,7 @@ class Simulation(DiagnosedReport, frozen=True, kw_only=True):
         list[RemovedPod], doc("Pods deleted because their workload was scaled down or deleted, in order.")
     ] = []
     lost: Annotated[list[str], doc("Pods that a change removes and no controller recreates.")]
+    outages: Annotated[list[Outage], doc("Workloads that lose all their running pods.")] = []
     rollouts: Annotated[list[Rollout], doc("Rolling updates, in order.")]
     load: Annotated[list[ResourceLoad], doc("By resource, before and after.")]
     not_counted: Annotated[list[ClosedNode], doc("Nodes excluded from load, sorted by name.")]

@@ -20,6 +20,7 @@ from kschedctl.reports.model import Blocked
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.model import Simulation
+from kschedctl.reports.simulate.outages import down_workloads, outage_warnings
 from kschedctl.reports.suggest.fixes import FixReport, is_complete
 from kschedctl.reports.tone import Tone
 from kschedctl.workloads.workload import WorkloadKey
@@ -36,9 +37,15 @@ _CONDITIONS: Final = {
 _MAX_CONDITION: Final = 45
 
 
-def simulation_subject(report: Simulation) -> ScreenSubject:
+def simulation_subject(report: Simulation, answer: Answer) -> ScreenSubject:
     """Word the question and the result of `simulate`."""
-    warnings = [*lost_pod_warnings(report), *_preemption_warnings(report)]
+    in_headline = [entry.workload for entry in answer.blocked[:1] if not entry.cause.names_workload]
+    outages = [outage for outage in report.outages if outage.workload not in in_headline]
+    warnings = [
+        *outage_warnings(outages, is_failure=report.verdict == "no"),
+        *lost_pod_warnings(report),
+        *_preemption_warnings(report),
+    ]
     is_blocked = any(caveat.blocks for caveat in report.cluster.caveats)
     if report.only_already_pending and not (is_blocked or is_about_pending_pods(report)):
         warnings.append(ONLY_ALREADY_PENDING)
@@ -48,7 +55,7 @@ def simulation_subject(report: Simulation) -> ScreenSubject:
     subject = ScreenSubject(
         result=sentences.verdict(report),
         question="whether all pods can run",
-        state=partial(blocked_state, report),
+        state=partial(_state, report),
         evidence=[f"The rollout of {text}." for _, text in rollouts if report.verdict != "no"],
         warnings=warnings,
         is_qualified=bool(report.lost),
@@ -80,7 +87,10 @@ def simulation_answer(report: Simulation) -> Answer:
     unevaluated -= {named_workload(name) for caveat in answer.caveats if caveat.blocks for name in caveat.workloads}
     blocked = [entry for entry in blocked if entry.workload not in unevaluated or entry.stage == "create"]
     earlier = already_pending_workloads(report)
-    blocked.sort(key=lambda entry: (entry.workload in earlier, entry.cause.type == "Preempted"))
+    down = set(down_workloads(report.outages))
+    blocked.sort(
+        key=lambda entry: (entry.workload in earlier, entry.cause.type == "Preempted", entry.workload not in down)
+    )
     return replace(answer, blocked=blocked)
 
 
@@ -109,6 +119,14 @@ def already_pending_workloads(report: Simulation) -> set[NamedObject]:
     for group in report.pending:
         (earlier if group.already_pending else new).update([group.workload, *group.other_workloads])
     return set(map(named_workload, earlier - new))
+
+
+def _state(report: Simulation, entry: Blocked) -> str:
+    if entry.workload not in down_workloads(report.outages):
+        return blocked_state(report, entry)
+    state = f"{short_name(entry.workload)} would be down"
+    condition = _condition(report.changes)
+    return f"{condition}, {state}" if condition else state
 
 
 def blocked_state(report: Simulation, entry: Blocked) -> str:

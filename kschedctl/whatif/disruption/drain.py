@@ -42,6 +42,7 @@ class BlockingPdb(Struct, frozen=True):
         overlaps_other_pdbs: Whether other PDBs also select them, which the Eviction API rejects.
         status_text: Why it allows no disruption.
         pending_pods: Its pending pods.
+        waits_forever: Whether the drain retries the evictions without a time limit.
     """
 
     pdb_name: str
@@ -49,6 +50,7 @@ class BlockingPdb(Struct, frozen=True):
     overlaps_other_pdbs: bool
     status_text: str
     pending_pods: tuple[str, ...]
+    waits_forever: bool = True
 
 
 class DrainSimulation(SimulationResult):
@@ -67,6 +69,9 @@ class DrainSimulation(SimulationResult):
         waiting_for_node: The replicas that by design stay pending until their node is back. They fail no drain.
         already_cordoned: The nodes on which a drain that may be under way has already begun.
     """
+
+    waits_forever = True
+    """Whether a refused eviction is retried without a time limit, as kubectl does by default."""
 
     def __init__(
         self,
@@ -239,6 +244,7 @@ class DrainSimulation(SimulationResult):
                 pdb_name=pdb.name,
                 pods=tuple(drained_pod.pod.full_name for drained_pod in pods),
                 overlaps_other_pdbs=all(len(drained_pod.blocking_pdbs) > 1 for drained_pod in pods),
+                waits_forever=self.waits_forever,
                 status_text=pdb.blocking_reason(),
                 pending_pods=tuple(
                     tracked_pod.name

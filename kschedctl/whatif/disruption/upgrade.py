@@ -65,6 +65,8 @@ class UpgradeSimulation(DrainSimulation):
         waited_for_node: The workloads that by design ran with a replica fewer during a step.
     """
 
+    waits_forever = False  # the platform decides
+
     def __init__(
         self,
         simulator: Simulator,
