@@ -78,6 +78,8 @@ def commands_of_change(change: Change, definitions: Definitions, later_changes: 
             return [kubectl.kubectl("scale", target, f"--replicas={replicas}")]
         case Cordon(node, cordoned):
             return [kubectl.kubectl("cordon" if cordoned else "uncordon", node)]
+        case LabelNodes(node, key, None):
+            return [kubectl.kubectl("label", "nodes", node, f"{key}-")]
         case LabelNodes(node, key, value):
             flags = ["--overwrite"] if live_object and key in live_object.metadata.labels else []
             return [kubectl.kubectl("label", "nodes", node, f"{key}={value}", *flags)]

@@ -9,7 +9,7 @@ from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.reports.follow_up import with_context
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.simulation.store import Store
-from kschedctl.whatif.changes.changes import Delete
+from kschedctl.whatif.changes.changes import Delete, LabelNodes
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.workloads.manifest_set import ManifestSet
 from tests.support import karpenter
@@ -103,3 +103,9 @@ def test_new_node_comes_before_an_outage(command):
     fixes = Case(command, cluster, [web(1, **m.one_per_node("web"))]).run().report["fixes"]
     kinds = [fix["kinds"] for fix in fixes]
     assert kinds.index(["new-node"]) < kinds.index(["rollout"])
+
+
+@pytest.mark.parametrize(("value", "argument"), [("gold", "tier=gold"), ("", "tier="), (None, "tier-")])
+def test_label_is_set_or_removed(value, argument):
+    definitions = Definitions(ManifestSet(), Store(parsed(NODE)))
+    assert commands_of_change(LabelNodes("a1", "tier", value), definitions) == [f"kubectl label nodes a1 {argument}"]
