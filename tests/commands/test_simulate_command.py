@@ -253,7 +253,7 @@ def test_statefulset_pod_on_unreachable_node_blocks_replacement(run):
     result = run("simulate", *CLUSTER, "--fail-domain", f"{ZONE}=eu-1a", "--fail-mode", "unreachable")
 
     assert f"Simulated: fail-domain {ZONE}=eu-1a (unreachable)" in result.out
-    assert "old pod db-0 never finishes terminating" in " ".join(result.out.split())
+    assert "Pod db-0 stays Terminating. Deleting its Node does not help" in " ".join(result.out.split())
 
 
 FLEET = """
