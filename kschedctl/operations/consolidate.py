@@ -248,9 +248,15 @@ class _ShrinkPlanner:
         )
         simulated = replace(
             _before_removals(prepared, result, question.fail_mode),
-            ask_again=lambda changed: _shrink(changed, question, self._type_file, self._ignored_autoscaling),
+            ask_again=self._ask_again,
         )
         return answer(prepared, simulated, lambda _: report)
+
+    def _ask_again(self, changed: PreparedSimulation) -> Consolidation:
+        """Plan with a fix. The command ignores autoscalers, also if the fix enables them."""
+        if changed.cluster.autoscales:
+            changed = PreparedSimulation(changed.cluster.with_autoscaling(False), changed.options, changed.release)
+        return _shrink(changed, self._question, self._type_file, self._ignored_autoscaling)
 
     @cached_property
     def _scale_down(self) -> list[ScaleDownReport]:
