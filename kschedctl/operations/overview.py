@@ -23,6 +23,7 @@ from kschedctl.errors import InputError, Place
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import Disruptions, NodeAutoscaling, SettledCluster
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.answer import SimulatedQuestion, answer
@@ -117,6 +118,7 @@ def _overview(
             caveat_of(ORDER_DEPENDENT.finding("depending on timing, some growth may fit"), cluster.allowed_caveats)
         )
     counted_nodes = {name for pool in pools for name in pool.nodes}
+    other_nodes = [node for node in simulator.api_state.nodes if node.name not in counted_nodes]
     report = CapacityOverview(
         scheduler=header.scheduler,
         cluster=with_caveats(header.cluster, *caveats),
@@ -129,7 +131,8 @@ def _overview(
             pool_report(simulator.session.cluster, pool, by_pool.get(pool.name), losses[pool.name], growing)
             for pool in pools
         ],
-        other_nodes=[node.name for node in simulator.api_state.nodes if node.name not in counted_nodes],
+        other_nodes=[node.name for node in other_nodes],
+        unready_nodes=[node.name for node in other_nodes if _is_unready(node)],
         since=since,
         pending_pods=sum(not is_placeholder_task(pod) for pod in settled.pending),
     )
@@ -143,6 +146,10 @@ def _overview(
         ask_again=lambda changed: _overview(changed, question),
     )
     return answer(prepared, simulated, lambda _: report)
+
+
+def _is_unready(node: Node) -> bool:
+    return any(condition.type == "Ready" and condition.status != "True" for condition in node.status.conditions)
 
 
 def _cpu_share(pools: Sequence[MeasuredPool], keys: Container[WorkloadKey]) -> float:

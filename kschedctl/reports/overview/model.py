@@ -210,6 +210,7 @@ class CapacityOverview(DiagnosedReport, frozen=True, kw_only=True):
     since: Annotated[CapacityTrend | None, doc("Null without an earlier snapshot.")] = None
     pending_pods: Annotated[int, doc("The pods that find no node even without growth, other than placeholders.")] = 0
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
+    unready_nodes: Annotated[list[str], doc("The nodes among `otherNodes` that are not ready.")] = []
 
     @property
     def ranked_pools(self) -> list[PoolOverview]:

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.reasons import SHORTAGES
-from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
@@ -67,7 +67,7 @@ def overview_subject(report: CapacityOverview) -> ScreenSubject:
     result = _pool_summary(report, pool)
     failure = f"{lead}, but not all new pods would run"
     evidence = list(_evidence(report, pool))
-    warnings = list(_pending_warnings(report))
+    warnings = list(_uncounted_warnings(report))
     if not report.since:
         warnings += [*_pool_warnings(report, pool), *_warnings(report)]
     history = report.since and f"{lead}, and total {_trend_clause(report.since)} since {report.since.source}"
@@ -100,7 +100,9 @@ def overview_subject(report: CapacityOverview) -> ScreenSubject:
         first_obstacle=first_statement,
         evidence=evidence,
         warnings=warnings,
-        is_qualified=pool.is_nearly_full or bool(report.pending_pods) or _fails_node_loss(pool),
+        is_qualified=pool.is_nearly_full
+        or bool(report.pending_pods or report.unready_nodes)
+        or _fails_node_loss(pool),
         minor_doubts=VERSION_DOUBTS,
         steps=[] if report.fixes else list(_steps(report, pool)),
     )
@@ -224,7 +226,10 @@ def _limit_evidence(growth: Growth) -> Iterator[str]:
         yield as_sentence(f"then {short_name(limit.first.workload)} {verb} blocked: {reason}")
 
 
-def _pending_warnings(report: CapacityOverview) -> Iterator[str]:
+def _uncounted_warnings(report: CapacityOverview) -> Iterator[str]:
+    if unready := report.unready_nodes:
+        noun, verb = ("Node", "is") if len(unready) == 1 else ("Nodes", "are")
+        yield f"{noun} {format_names(unready, 2)} {verb} not ready, and not counted."
     if report.pending_pods and report.changes_fit:
         verb = "is" if report.pending_pods == 1 else "are"
         yield f"{plural(report.pending_pods, 'pod')} {verb} already pending, and not counted."
