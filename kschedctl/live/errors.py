@@ -65,9 +65,9 @@ def forbidden(server: str, kind: Kind, message: str) -> ClusterError:
     api_group = kind.group or '""'
     return ClusterError(
         f"{server}: cannot list {kind.plural} (403): {message}",
-        hint=f"you need a ClusterRole with apiGroups [{api_group}], resources [{kind.plural}], verbs [list]; "
-        f"{RBAC_HINT}. "
-        "With access to only one namespace, name it with -n NAMESPACE",
+        hint="With access to only one namespace, pass -n NAMESPACE, even if your context names it. Otherwise, "
+        f"you need a ClusterRole with apiGroups [{api_group}], resources [{kind.plural}], verbs [list]; "
+        f"{RBAC_HINT}",
     )
 
 
