@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.naming import kubectl_command
+from kschedctl.causes.recorded_claims import missing_claim_wording, unbound_claim_wording
 from kschedctl.causes.recorded_evidence import (
     conflicts,
     neighbors_of,
@@ -24,6 +25,7 @@ from kschedctl.causes.recorded_evidence import (
     with_bound_volumes,
 )
 from kschedctl.causes.recorded_reason_kinds import REASON_KINDS, UNFAMILIAR_REASON, ReasonKind
+from kschedctl.causes.recorded_spread import with_taint_policy
 from kschedctl.causes.stages.quota_demand import max_unavailable_pods
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
@@ -40,6 +42,8 @@ from kschedctl.sources.evidence import bounded
 
 _UNBOUND_CLAIMS: Final = "pod has unbound immediate PersistentVolumeClaims"
 _ONE_POD_PER_NODE: Final = (CauseCode.HOST_PORT, CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY)
+_SHORTAGES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.TOO_MANY_PODS)
+_TAINTED: Final = (CauseCode.UNTOLERATED_TAINT, CauseCode.CORDONED)
 
 
 class RecordedRejection(BlockCause, frozen=True, kw_only=True):
@@ -97,7 +101,9 @@ def recorded_rejection(pod: Pod, message: str, records: Records, *, has_all_pods
     leading_reasons = _with_proven_first(_leading_reasons(reasons), [reason for reason in reasons if evidence[reason]])
     main = leading_reasons[0]
     clauses = [_reason_clause(reason, pod, parsed.nodes, is_first=reason is main) for reason in leading_reasons]
-    wording = Wording(", and ".join(clauses), evidence[main], _advice(leading_reasons, pod, records))
+    wording = Wording(", and ".join(clauses), evidence[main], _advice(main, reasons, pod, records))
+    if _spread_needs_tainted_nodes(reasons):
+        wording = with_taint_policy(wording, pod, records.store)
     if main.kind.code in _ONE_POD_PER_NODE:
         wording = _with_rollout_advice(wording, pod, main.node_count, records)
     if any(reason.kind.code == CauseCode.VOLUME_TOPOLOGY for reason in leading_reasons):
@@ -135,20 +141,41 @@ def _with_proven_first(leading: list[_CountedReason], proven: Sequence[_CountedR
     return [widest, leading[0]]
 
 
-def _advice(leading_reasons: Sequence[_CountedReason], pod: Pod, records: Records) -> str:
-    """Return the next step for the first reason of the headline."""
-    main = leading_reasons[0]
+def _spread_needs_tainted_nodes(reasons: Sequence[_CountedReason]) -> bool:
+    """Return whether the emptiest domain of a spread seems to have only tainted or cordoned nodes.
+
+    A node with another obstacle, such as too little cpu, may be in that domain, which would then count in any case.
+    """
+    codes = {reason.kind.code for reason in reasons}
+    uncounted = (CauseCode.NODE_SELECTOR, CauseCode.SPREAD_LABEL)
+    return not codes.isdisjoint(_TAINTED) and codes.difference(_TAINTED, uncounted) == {CauseCode.SPREAD_SKEW}
+
+
+def _advice(main: _CountedReason, reasons: Sequence[_CountedReason], pod: Pod, records: Records) -> str:
+    """Return the next step for `main`, the first reason of the headline."""
+    codes = {reason.kind.code for reason in reasons}
+    values = _template_values(pod, main)
     is_device_shortage = main.kind.code == CauseCode.INSUFFICIENT_RESOURCE and "/" in main.text
     if is_device_shortage:
         # A request for a device cannot be lowered by a fraction, and nodes with devices are usually tainted.
-        device = main.text.removeprefix(main.kind.prefix)
-        return f"Ask an administrator for a node with free {device}, and whether it needs a toleration"
-    workload = records.store.workload_of(pod)
-    advice = main.kind.advice.format(owner=workload.full_name, **_template_values(pod, main))
-    if main.kind.code == CauseCode.NODE_SELECTOR and leading_reasons[-1].kind.code == CauseCode.UNTOLERATED_TAINT:
+        advice = f"Ask an administrator for a node with {values['request']} {values['rest']} free"
+        if CauseCode.UNTOLERATED_TAINT in codes and not _has_scheduled_replica(pod, records):
+            advice += ", and whether it needs a toleration"
+    else:
+        advice = main.kind.advice.format(owner=records.store.workload_of(pod).full_name, **values)
+    if main.kind.code in _SHORTAGES and CauseCode.NODE_SELECTOR in codes:
+        advice += f". The node must match the pod's {' and '.join(_node_selections(pod))}"
+    if main.kind.code == CauseCode.NODE_SELECTOR and CauseCode.UNTOLERATED_TAINT in codes:
         # Taints are checked first, so the message does not show whether the tainted nodes match the selector.
         advice += ". If a tainted node matches, the pod needs its toleration"
     return advice
+
+
+def _has_scheduled_replica(pod: Pod, records: Records) -> bool:
+    """Return whether another pod of the same controller has a node."""
+    owner = pod.metadata.controller
+    scheduled = (other for other in neighbors_of(pod, records.store) if other.spec.node_name)
+    return owner is not None and any(other.metadata.controller == owner for other in scheduled)
 
 
 def _kind_of(text: str) -> ReasonKind:
@@ -164,7 +191,11 @@ def _leading_reasons(reasons: Sequence[_CountedReason]) -> list[_CountedReason]:
     closest, *others = latest_filter_first
     obstacles = [reason for reason in others if not reason.kind.is_routine]
     if not closest.kind.points_elsewhere:
-        return [closest, *obstacles[:1]]
+        # Alone, "1 of 5 nodes is full" sounds as if four were fine. A few tainted nodes need no mention.
+        limits = [
+            reason for reason in others if reason.kind.points_elsewhere or reason.node_count > closest.node_count
+        ]
+        return [closest, *(obstacles or limits)[:1]]
     # The pod belongs on other nodes, such as those in its volume's zone, so what rejects it there is the cause.
     return [obstacles[0], closest] if obstacles else latest_filter_first[:2]
 
@@ -195,18 +226,23 @@ def _template_values(pod: Pod, reason: _CountedReason) -> dict[str, str]:
     rest = bounded(reason.text.removeprefix(reason.kind.prefix))
     constraints = spec.topology_spread_constraints
     spread_keys = [rule.topology_key for rule in constraints if rule.when_unsatisfiable == "DoNotSchedule"]
-    labels = [f"{key}={value}" for key, value in (spec.node_selector or {}).items()]
-    selections = [f"nodeSelector {format_names(labels, 2)}"] if labels else []
-    if required_node_affinity(spec) is not None or not labels:
-        selections.append("node affinity")
     return {
         "rest": rest,
         "request": format_quantity(rest, pod_requests(spec).get(rest, 0)),
-        "selection": " or ".join(selections),
+        "selection": " or ".join(_node_selections(pod)),
         "ports": format_names([str(port) for _, _, port in host_ports(spec)], 2),
         "claims": format_names(list(pvc_names(pod)), 2),
         "spread_keys": format_names(spread_keys, 2) or "the default keys",
     }
+
+
+def _node_selections(pod: Pod) -> list[str]:
+    """Name the settings with which a pod selects nodes."""
+    labels = [f"{key}={value}" for key, value in (pod.spec.node_selector or {}).items()]
+    selections = [f"nodeSelector {format_names(labels, 2)}"] if labels else []
+    if required_node_affinity(pod.spec) is not None or not labels:
+        selections.append("node affinity")
+    return selections
 
 
 def _with_rollout_advice(wording: Wording, pod: Pod, node_count: int, records: Records) -> Wording:
@@ -251,37 +287,14 @@ def _claim_rejection(pod: Pod, message: str, records: Records) -> RecordedReject
     for name in pvc_names(pod):
         claim = records.store.find(PersistentVolumeClaim, name, pod.namespace)
         if f'persistentvolumeclaim "{name}" not found' in message:
-            wording = _missing_claim_wording(name, pod.namespace)
+            wording = missing_claim_wording(name, pod.namespace)
         elif claim is not None and claim.status.phase != "Bound" and _UNBOUND_CLAIMS in message:
-            wording = _unbound_claim_wording(claim, records)
+            wording = unbound_claim_wording(claim, pod, records)
         else:
             continue
         cause = RecordedRejection(code=CauseCode.PVC_UNUSABLE, field="spec.volumes", message=message, wording=wording)
         return cause if claim is None else replace(cause, owner=named(claim), field="spec.storageClassName")
     return None
-
-
-def _missing_claim_wording(name: str, namespace: str) -> Wording:
-    """Word that a pod names a PVC which its namespace does not have."""
-    return Wording(
-        f"its PVC {name} does not exist",
-        (),
-        f"Create PVC {name}, or set claimName to one that exists",
-        (kubectl_command("get", "pvc", namespace=namespace),),
-    )
-
-
-def _unbound_claim_wording(claim: PersistentVolumeClaim, records: Records) -> Wording:
-    """Word that a PVC gets no volume, and quote one of its Events, preferably a warning."""
-    events = sorted(records.events_of(claim), key=lambda event: not event.is_warning)
-    storage_class = claim.spec.storage_class_name
-    if storage_class:
-        reason = f"its PVC {claim.name} gets no volume from StorageClass {storage_class}"
-        advice = f"Ask an administrator to check StorageClass {storage_class}, or recreate the PVC with another class"
-    else:
-        reason = f"its PVC {claim.name} is unbound and has no StorageClass"
-        advice = "Recreate the PVC with a storageClassName, or ask an administrator for a matching PersistentVolume"
-    return Wording(reason, tuple(f"the PVC's Event says {event.text}" for event in events[:1]), advice)
 
 
 def _unfamiliar_rejection(pod: Pod, message: str) -> RecordedRejection:
