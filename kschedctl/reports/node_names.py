@@ -38,9 +38,9 @@ class NamedNode(Struct, frozen=True):
 
 def shared_suffix(node_names: Collection[str]) -> str:
     """Return the most common DNS suffix, with its leading dot, or "" if dropping it would be ambiguous."""
-    suffix_counts = Counter(
-        name[name.index(".") :] for name in sorted(node_names) if "." in name and not name[-1].isdigit()
-    )
+    # A top-level domain has only letters, unlike the end of an IP address or of a node type such as m6i.2xlarge.
+    host_names = [name for name in sorted(node_names) if "." in name and name.rpartition(".")[2].isalpha()]
+    suffix_counts = Counter(name[name.index(".") :] for name in host_names)
     suffix = max(suffix_counts, key=suffix_counts.__getitem__, default="")
     stays_unique = len({name.removesuffix(suffix) for name in node_names}) == len(set(node_names))
     return suffix if len(suffix) >= _MIN_SUFFIX and stays_unique else ""

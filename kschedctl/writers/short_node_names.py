@@ -54,9 +54,11 @@ def with_short_node_names(document: ReportDocument, medium: OutputMedium) -> Rep
 
 class _Shortener:
     def __init__(self, nodes: Sequence[LocatedNode], medium: OutputMedium) -> None:
-        self.suffix = shared_suffix([node.name for node in nodes])
+        # A planned node and its pool are both named after the node type, whose dots do not start a domain.
+        host_names = [node.name for node in nodes if node.name != node.pool or "." not in node.name]
+        self.suffix = shared_suffix(host_names)
         self._medium = medium
-        self._short_name_by_node = {node.name: node.name.removesuffix(self.suffix) for node in nodes}
+        self._short_name_by_node = {name: name.removesuffix(self.suffix) for name in host_names}
         self._nodes = [NamedNode(self.apply(node.name), node.pool, node.zone) for node in nodes]
 
     def apply(self, document_part: Any) -> Any:

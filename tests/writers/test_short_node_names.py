@@ -71,3 +71,11 @@ def test_long_node_lists_are_replaced_by_a_count():
 )
 def test_nodes_are_summarized_by_pool_or_zone(names, lines):
     assert count_by_pool_or_zone(names.split(), NODES, 2) == lines
+
+
+@pytest.mark.parametrize(
+    ("node_type", "pool"), [("m6i.2xlarge", None), ("m7i.metal-24xl", "web"), ("ecs.g6.xlarge", "ecs.g6.xlarge")]
+)
+def test_node_named_after_its_type_keeps_its_name(node_type, pool):
+    document = ReportDocument(Headline(Tone.NO, node_type), nodes=[NamedNode(node_type, pool)])
+    assert with_short_node_names(document, OutputMedium.TABLE).verdict == document.verdict
