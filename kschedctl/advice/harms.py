@@ -20,6 +20,7 @@ from kschedctl.causes.comparisons.nodes import compare_labels
 from kschedctl.causes.nodes.managed_labels import is_managed_label
 from kschedctl.causes.steps.kinds import RESERVED_NODES, FixKind, Harm, Risk, StepLoss
 from kschedctl.causes.steps.step import StepDescription
+from kschedctl.objects.core import RuntimeClass
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.kind_names import find_kind
@@ -94,6 +95,11 @@ def judged(
         *_lost_replicas(targets, pods, before, trial),
         *_stranded_victims(step, helped, trial),
     ]
+    if dropped_classes := _dropped_runtime_classes(step, trial.api_state):
+        harms.append((Harm.POLICY, ""))
+        # A sandbox is worth more than the capacity that its overhead takes.
+        saves_overhead = any(runtime_class.overhead for runtime_class in dropped_classes)
+        step = replace(step, loss=StepLoss.SANDBOX, risk=Risk.DISRUPTIVE if saves_overhead else step.risk)
     # Returning a workload to the nodes or volumes that it had before is no harm.
     restores_earlier_value = any(field.source for field in step.evidence)
     if not restores_earlier_value:
@@ -150,6 +156,12 @@ def _doubts_about_nodes(additions: Iterable[AddNode], pods: Iterable[Pod], clust
                 for key in sorted(required_labels(pod.spec, copied_node, uneven_labels(siblings))):
                     label = f"{key}={copied_node.metadata.labels.get(key, '')}"
                     yield f"new nodes need label {label}, which only some nodes of the pool have"
+
+
+def _dropped_runtime_classes(step: StepDescription, cluster: Store) -> list[RuntimeClass]:
+    """Return the existing RuntimeClasses that pods stop using, because a step removes or changes runtimeClassName."""
+    names = (field.now for field in step.evidence if field.path.endswith("/spec/runtimeClassName"))
+    return [runtime_class for name in names if (runtime_class := cluster.find(RuntimeClass, name))]
 
 
 def _stranded_victims(step: StepDescription, helped: Container[WorkloadKey], trial: SimulationResult) -> _Harms:

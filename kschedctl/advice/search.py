@@ -43,7 +43,7 @@ from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, Trials
 from kschedctl.advice.workload_steps import preemptor_steps, workload_repairs, workload_steps
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.costs import fix_cost
-from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.suspect import SuspectField
 from kschedctl.objects.quantity import parse_quantity
@@ -201,6 +201,9 @@ class FixSearch:
         best_fixes = blocked.pod_search.run(confirmation.confirm, [*reverts, *fixes_of_cause])
         # The report names a faulty change as the cause, so its revert is listed even if it ranks too low.
         fixes = _without_duplicates([*best_fixes, *reverts], confirmation)
+        if fixes and fixes[0].risk is Risk.DISRUPTIVE:
+            # With no better fix, the cause's advice must lead, and not the removal of a sandbox.
+            fixes = [fix for fix in fixes if fix.steps[0].loss is not StepLoss.SANDBOX]
 
         # The correction of a mistake stays first, even if an autoscaler could make up for the mistake.
         corrections = []

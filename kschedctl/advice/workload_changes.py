@@ -118,7 +118,7 @@ def _worst_loss(fix: CandidateFix) -> StepLoss | None:
     evicts = not {FixKind.MOVE, FixKind.EVICT}.isdisjoint(fix.kinds)
     if evicts and not all(pod.is_recreated for pod in fix.verification.evicted_pods):
         losses.add(StepLoss.POD)
-    worst_first = (StepLoss.DATA, StepLoss.POD, StepLoss.JOB_PROGRESS, StepLoss.OUTAGE)
+    worst_first = (StepLoss.DATA, StepLoss.SANDBOX, StepLoss.POD, StepLoss.JOB_PROGRESS, StepLoss.OUTAGE)
     return next((loss for loss in worst_first if loss in losses), None)
 
 

@@ -143,7 +143,9 @@ class Vocabulary:
         return names
 
     def has(self, value: str) -> bool:
-        """Return whether any node has a label, taint or resource with this key or value."""
+        """Return whether a string names a RuntimeClass, or is a key or value of a node's label, taint or resource."""
+        if value in (self._object_names("RuntimeClass", "") or ()):
+            return True
         tables = (self.node_labels, self.taints)
         return value in self.largest_amounts or any(
             value == key or value in values for table in tables for key, values in table.items()

@@ -46,6 +46,7 @@ class StepLoss(StrEnum):
     DATA = "the volume's data"
     JOB_PROGRESS = "the Job's progress"
     POD = "a pod that nothing recreates"
+    SANDBOX = "any sandbox that the RuntimeClass provides"
 
 
 class Trait(Flag):
