@@ -14,6 +14,7 @@ from kschedctl.causes.blocked import blocked_workloads
 from kschedctl.causes.blocked_cluster import BlockedCluster
 from kschedctl.causes.diagnose import diagnose
 from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.pods.daemon_sets import DaemonSetRejection, with_reasons_of_all_pods
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.controllers import RolloutStuck, stuck_rollout_cause
 from kschedctl.causes.stages.evictions import blocked_evictions
@@ -205,6 +206,9 @@ def blocked_pods(unscheduled: Iterable[TrackedPod]) -> Iterator[BlockedWorkload]
             pod, cause = diagnosed
             reasons = filter_reasons([other for other in pods if other.message == pod.message and other.pending])
             cause = on_all_nodes(cause, reasons)
+            if isinstance(cause, DaemonSetRejection):
+                reasons = filter_reasons([other for other in pods if other.pending]) or reasons
+                cause = with_reasons_of_all_pods(cause, reasons)
             yield BlockedWorkload(key, Stage.SCHEDULE, cause, pod_count(pods), pod.pod, reasons=reasons)
         elif reason := workload_reason(pods):
             yield blocked_by_reason(

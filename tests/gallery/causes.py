@@ -228,6 +228,12 @@ _CLASSES = {
     "InvalidPod": ask("gate", [web(tolerations=[{"key": "dedicated", "operator": "Has"}])]),
     "JobDeadlock": spark_drivers(),
     "LostZone": ask(f"simulate --fail-domain {m.ZONE}=eu-west-1b", cluster=app("web", "b1", pod=IN_ZONE_B)),
+    "MixedDaemonSetRejections": ask(
+        "gate",
+        [AGENT],
+        [*app("web", "a1", cpu=3700), *app("api", "b1")],
+        nodes=[A1, patched(B1, status={"allocatable": B1["status"]["allocatable"] | {"pods": "1"}})],
+    ),
     "MissingNamespaceObject": affinity_to_unlisted_namespace(),
     "MissingNodeField": Case("explain", [m.manifest("v1", "Node", "a1")], [web()]),
     "GroupInBackoff": ask("explain", nodes=group_in_backoff()),

@@ -6,20 +6,26 @@ diagnosis starts from one pod, and the `with_other_*` functions add the other no
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import FailedAttempt, PodFacts, is_movable, pods_by_owner
-from kschedctl.causes.naming import NamedNodes, titles
-from kschedctl.causes.reasons import SHORTAGES, PodObstacle
-from kschedctl.causes.rejection import FilterRejection
+from kschedctl.causes.filter_wording import placeholders, shortage_clause, wording_of
+from kschedctl.causes.naming import NamedNodes, listed, titles
+from kschedctl.causes.reasons import SHORTAGES, PodObstacle, ReasonGroup
+from kschedctl.causes.rejection import FilterRejection, origin_of
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.pod_requests import host_ports
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.workloads.daemon_set import daemon_pod_spec, pinned_node, should_run_on
+
+_OWN_NODE: Final = "a DaemonSet pod can run only on its own node, so new nodes do not help"
+_PREEMPTION: Final = "A higher PriorityClass would preempt pods there, which may fit nowhere else"
+_SENTENCES_ON_SCREEN: Final = 3
 
 
 class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
@@ -30,11 +36,7 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         yield from super().details()
-        yield Remark(
-            "OwnNode",
-            "a DaemonSet pod can run only on its own node, so new nodes do not help",
-            is_aside=self.main.too_large,
-        )
+        yield Remark("OwnNode", _OWN_NODE, is_aside=self.main.too_large)
 
     def hint(self) -> str:
         """See `BlockCause.hint`. Preemption comes last, because nothing shows that its victims fit elsewhere."""
@@ -47,15 +49,94 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
             )
         if self.code not in SHORTAGES:
             return super().hint()
+        if len(self.nodes.names) > 1:
+            return f"Shrink or move other pods to leave {_free_capacity(self.main, self.nodes.names)}. {_PREEMPTION}"
         need = "a pod slot" if self.code == CauseCode.TOO_MANY_PODS else f"{values['missing']} {values['key']}"
         step = f"Free {need} on {values['first']} by shrinking or moving the workload that fills it"
-        return f"{step}. A higher PriorityClass would preempt pods there, which may fit nowhere else"
+        return f"{step}. {_PREEMPTION}"
 
     def alternative(self) -> str:
         """See `BlockCause.alternative`. Only the user can weigh the DaemonSet against the pods that it would evict."""
         if any(remark.code == "LowPriority" for remark in self.surroundings):
             return "Give it a higher PriorityClass, if you accept that it preempts other pods"
         return super().alternative()
+
+
+class MixedDaemonSetRejections(BlockCause, frozen=True, kw_only=True):
+    """The nodes of a DaemonSet reject its pods for different reasons.
+
+    Attributes:
+        example: The cause of one of the pods.
+        reasons: Each reason, with the nodes that give it.
+    """
+
+    example: DaemonSetRejection
+    reasons: Sequence[ReasonGroup]
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        return f"its nodes reject its pods for {len(self.reasons)} different reasons"
+
+    def key(self) -> str:
+        """See `BlockCause.key`."""
+        return "; ".join(map(self._clause, self.reasons))
+
+    def details(self) -> Iterator[Remark]:
+        """Yield a sentence for each reason. The last one that a screen shows has all remaining reasons."""
+        last = _SENTENCES_ON_SCREEN - 1
+        for reason in self.reasons[:last]:
+            yield Remark(reason.cause.code, self._clause(reason))
+        if remaining := self.reasons[last:]:
+            yield Remark(remaining[0].cause.code, "; ".join(map(self._clause, remaining)))
+        yield Remark("OwnNode", _OWN_NODE)
+
+    def _clause(self, reason: ReasonGroup) -> str:
+        nodes = NamedNodes(reason.nodes)
+        if reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
+            return shortage_clause(reason, nodes, "each pod requests")
+        if reason.cause.code == CauseCode.TOO_MANY_PODS:
+            return f"the pod limit is reached on {nodes}"
+        requirement = origin_of(reason, self.example.origins).requirement
+        clause = wording_of(reason).clause.format_map(placeholders(reason, nodes) | {"requirement": requirement})
+        return clause if str(nodes) in clause else f"on {nodes}, {clause}"
+
+    def hint(self) -> str:
+        """Return advice for the nodes of every reason."""
+        capacities = []
+        steps = []
+        for reason in self.reasons:
+            nodes = listed(reason.nodes)
+            if reason.too_large:
+                steps.append(f"Lower the {reason.cause.key} request, or keep the DaemonSet off {nodes}")
+            elif reason.cause.code in SHORTAGES:
+                capacities.append(_free_capacity(reason, reason.nodes))
+            else:
+                steps.append(f"Resolve the conflict on {nodes}, or run no pod of the DaemonSet there")
+        if capacities:
+            steps += [f"Shrink or move other pods to leave {', and '.join(capacities)}", _PREEMPTION]
+        return ". ".join(dict.fromkeys(steps))
+
+    def settings(self) -> list[Setting]:
+        """See `BlockCause.settings`."""
+        return self.example.settings()
+
+
+def with_reasons_of_all_pods(cause: DaemonSetRejection, reasons: Sequence[ReasonGroup]) -> BlockCause:
+    """Return the cause for a whole DaemonSet. One pod's `cause` serves only if all nodes give the same `reasons`."""
+    if len({frozenset(reason.nodes) for reason in reasons}) <= 1:
+        return cause
+    return MixedDaemonSetRejections(
+        code=cause.code, owner=cause.owner, field=cause.field, example=cause, reasons=reasons
+    )
+
+
+def _free_capacity(shortage: ReasonGroup, nodes: Sequence[str]) -> str:
+    """Word what must be free, as in "150m cpu free on each of n1 and n2". The missing amount may differ by node."""
+    place = f"each of {listed(nodes)}" if len(nodes) > 1 else nodes[0]
+    if shortage.cause.code == CauseCode.TOO_MANY_PODS:
+        return f"a pod slot free on {place}"
+    request = placeholders(shortage, NamedNodes(nodes))["needs"]
+    return f"{request} {shortage.cause.key} free on {place}"
 
 
 def low_priority(attempt: FailedAttempt) -> Iterator[Remark]:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, named
 from kschedctl.causes.pods.daemon_sets import DaemonSetRejection
+from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.symptom import filter_rejection
@@ -270,7 +271,10 @@ def group_cause(pod: TrackedPod, reasons: Sequence[ReasonGroup]) -> RootCause | 
 def on_all_nodes(cause: BlockCause, reasons: Sequence[ReasonGroup]) -> BlockCause:
     """Extend the cause of one DaemonSet pod to the nodes of the others."""
     if isinstance(cause, DaemonSetRejection) and reasons:
-        extended = filter_rejection(reasons, cause.origins, cause.surroundings).with_remarks(*cause.remarks)
+        origins = cause.origins
+        if any(len(reason.nodes) > 1 for reason in reasons if reason.cause.code in SHORTAGES):
+            origins = replace(origins, observed={})  # Those clauses name only the first pod's node.
+        extended = filter_rejection(reasons, origins, cause.surroundings).with_remarks(*cause.remarks)
         return replace(extended, mismatches=cause.mismatches)
     return cause
 
