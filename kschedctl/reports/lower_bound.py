@@ -26,20 +26,23 @@ def lower_bound_text(lower_bound: float, *, has_prices: bool) -> str:
     return f"{format_price(lower_bound)} per hour" if has_prices else plural(round(lower_bound), "node")
 
 
-def gap_to_lower_bound_text(
+def room_for_saving_sentence(
     cost: float, lower_bound: float, failure_tolerance: Mapping[str, int], *, has_prices: bool
 ) -> str | None:
-    """Describe how far a cost is above its lower bound, or return None if the gap is negligible.
+    """Say how much better than `cost` a plan could be, or return None if the gap to the bound is negligible.
 
     `failure_tolerance` holds the required failure tolerance, which the bound ignores.
     """
+    doubt = f"A {'cheaper' if has_prices else 'smaller'} plan is not ruled out"
     if cost > _TOLERANCE > lower_bound:
-        return "not known to be the minimum (the lower bound is 0)"
+        return f"{doubt}."
     relative_gap = cost / lower_bound - 1 if lower_bound else 0.0
     if relative_gap < _NEGLIGIBLE_GAP:
         return None
-    failures_note = " (which ignores node failures)" if any(failure_tolerance.values()) else ""
-    return (
-        f"at most {relative_gap:.0%} above the lower bound of "
-        f"{lower_bound_text(lower_bound, has_prices=has_prices)}{failures_note}"
-    )
+    condition = " without spare nodes" if any(failure_tolerance.values()) else ""
+    return f"{doubt}: perfect packing{condition} would need {lower_bound_text(lower_bound, has_prices=has_prices)}."
+
+
+def optimal_plan_sentence(*, has_prices: bool) -> str:
+    """Say that a plan has reached its bound."""
+    return "No plan costs less." if has_prices else "No plan needs fewer nodes."

@@ -16,7 +16,7 @@ from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_na
 from kschedctl.reports.drain.scale_down_summary import autoscaler_removes_nodes, scale_down_outlook, with_scale_down
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.header import already_pending_warnings
-from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
+from kschedctl.reports.lower_bound import lower_bound_text, optimal_plan_sentence, room_for_saving_sentence
 from kschedctl.reports.next_steps import failure_step
 from kschedctl.reports.node_names import failure_phrase
 from kschedctl.reports.plan.subject import state_in_plan
@@ -231,12 +231,12 @@ def _evidence(report: Consolidation) -> Iterator[str]:
         # The lower bound counts protected nodes as needed, so it says nothing here.
         yield f"Without the scale-down rules, about {drainable} of {report.total} nodes could be drained."
     elif report.bound is not None and report.nodes:
-        gap = gap_to_lower_bound_text(report.cost_after, report.bound, report.survives, has_prices=report.priced)
+        gap = room_for_saving_sentence(report.cost_after, report.bound, report.survives, has_prices=report.priced)
         remaining = lower_bound_text(report.cost_after, has_prices=report.priced)
         if gap is not None:
-            yield f"The plan leaves {remaining}, which is {gap}."
+            yield f"The plan leaves {remaining}. {gap}"
         elif all(group.hold != "trials" for group in report.stays):  # or else a further node could be emptied
-            yield f"The plan leaves {remaining}, which matches the lower bound."
+            yield f"The plan leaves {remaining}. {optimal_plan_sentence(has_prices=report.priced)}"
 
 
 def _removal_step(report: Consolidation) -> NextStep:

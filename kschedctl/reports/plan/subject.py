@@ -13,7 +13,7 @@ from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.header import already_pending_warnings
-from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
+from kschedctl.reports.lower_bound import optimal_plan_sentence, room_for_saving_sentence
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.next_steps import failure_step
 from kschedctl.reports.node_names import failure_phrase
@@ -133,9 +133,8 @@ def _success_evidence(report: NodePlan) -> Iterator[str]:
         yield f"Without new nodes, {pods} cannot be scheduled."
         yield as_sentence(f"for {short_name(entry.workload)}, {entry.cause.reason}")
     if report.bound is not None:
-        gap = gap_to_lower_bound_text(report.cost, report.bound, report.survives, has_prices=report.priced)
-        bound = lower_bound_text(report.bound, has_prices=report.priced)
-        yield f"This plan matches the lower bound of {bound}." if gap is None else f"This plan is {gap}."
+        gap = room_for_saving_sentence(report.cost, report.bound, report.survives, has_prices=report.priced)
+        yield gap or optimal_plan_sentence(has_prices=report.priced)
 
 
 def _warnings(report: NodePlan) -> Iterator[str]:
