@@ -155,6 +155,8 @@ class Records:
 
     def events_of(self, obj: TopLevel) -> list[Record]:
         """Return the Events about an object since its last change, the latest first."""
+        if not self._events_by_subject:  # most exports have none, and this runs several times for each stuck pod
+            return []
         key = key_of(obj)
         metadata = obj.metadata
         events = self._events_by_subject.get(key._replace(namespace=key.namespace or "default"))
