@@ -26,7 +26,7 @@ def down_workloads(outages: Sequence[Outage]) -> list[NamedObject]:
 def outage_warnings(outages: Sequence[Outage], *, is_failure: bool) -> Iterator[str]:
     """Name the workloads that stay down. Unless the screen is about a failure, add those that recover."""
     if down := down_workloads(outages):
-        yield f"{format_names(list(map(short_name, down)))} would be down, with no running pod."
+        yield f"{format_names(list(map(short_name, down)), 2)} would be down, with no running pod."
     moving = [outage for outage in outages if outage.recovers]
     if is_failure or not moving:
         return
