@@ -11,7 +11,7 @@ from kschedctl.reports.prices import format_price
 
 _TOLERANCE: Final = 1e-4
 _NEGLIGIBLE_GAP: Final = 0.005
-"""A relative gap too small to report."""
+"""A relative gap in cost that is too small to report."""
 
 
 def round_lower_bound(lower_bound: float | None, *, has_prices: bool) -> float | None:
@@ -37,7 +37,7 @@ def room_for_saving_sentence(
     if cost > _TOLERANCE > lower_bound:
         return f"{doubt}."
     relative_gap = cost / lower_bound - 1 if lower_bound else 0.0
-    if relative_gap < _NEGLIGIBLE_GAP:
+    if relative_gap < (_NEGLIGIBLE_GAP if has_prices else _TOLERANCE):
         return None
     condition = " without spare nodes" if any(failure_tolerance.values()) else ""
     return f"{doubt}: perfect packing{condition} would need {lower_bound_text(lower_bound, has_prices=has_prices)}."
@@ -45,4 +45,4 @@ def room_for_saving_sentence(
 
 def optimal_plan_sentence(*, has_prices: bool) -> str:
     """Say that a plan has reached its bound."""
-    return "No plan costs less." if has_prices else "No plan needs fewer nodes."
+    return "No plan costs notably less." if has_prices else "No plan needs fewer nodes."
