@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kschedctl.advice import screen
+from kschedctl.advice import pod_search
 
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
@@ -21,7 +21,7 @@ def break_search(monkeypatch):
     def fail(*args, **kwargs):
         raise IndexError("text from the input")
 
-    monkeypatch.setattr(screen, "FixContext", fail)
+    monkeypatch.setattr(pod_search, "FixContext", fail)
 
 
 def without_suggestions(text):
