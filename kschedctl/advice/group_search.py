@@ -140,7 +140,8 @@ def _smallest_working_step(
     `step_for` returns the step for each of the `rungs`. Return None if no step works, if a step cannot be built, or
     if the allowed tests run out before the search ends.
     """
-    low, high = 0, len(rungs)
+    low = 0
+    high = len(rungs)
     working_step = None
     while low < high:
         if verifier.trial_count >= limits.max_trials:
