@@ -97,6 +97,12 @@ class Cluster:
         self.kubectl("apply", "-f", self.write(*objects))
         self.settle()
 
+    def exceed_progress_deadline(self, deployment: str) -> None:
+        """Make a Deployment report that its unready pods are overdue. Until then, they may just be starting."""
+        self.kubectl("patch", "deployment", deployment, "-p", '{"spec":{"progressDeadlineSeconds":1}}')
+        self.kubectl("wait", f"deployment/{deployment}", "--for=condition=Progressing=False")
+        self.settle()
+
     def kubectl(self, *arguments: str) -> str:
         """Run kubectl in the test's namespace and return its output. It must succeed."""
         return self._run(["kubectl", "-n", self.namespace, *arguments])

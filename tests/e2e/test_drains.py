@@ -92,6 +92,7 @@ def test_pod_selected_by_two_pdbs_cannot_be_evicted(cluster):
 def test_unhealthy_pod_eviction_policy_decides_if_unready_pods_drain(cluster, policy, outcome):
     web = m.deployment("web", 2, m.pod_spec(1000, image=UNREADY_IMAGE))
     start(cluster, web, m.pdb("web", minAvailable=1, unhealthyPodEvictionPolicy=policy))
+    cluster.exceed_progress_deadline("web")
     prediction = drain(cluster, outcome)
     cluster.expect(web=Pods(running=2))
     prediction.check(passed=outcome == "drained", pending=0)

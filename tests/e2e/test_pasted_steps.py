@@ -249,6 +249,8 @@ BLOCKED_DRAINS = {
 def test_blocked_drain(cluster, objects):
     for obj in objects:  # a pod event updates only one of two PDBs, so the pods come first
         cluster.apply(obj)
+    if objects is BLOCKED_DRAINS["unready"]:
+        cluster.exceed_progress_deadline("web")
     cluster.add_nodes("b1")
     paste(cluster, "drain", "a1")
     cluster.expect(web=Pods(running=2))

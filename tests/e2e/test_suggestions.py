@@ -274,6 +274,7 @@ def test_raising_hpa_min_replicas_unblocks_drain(cluster):
 def test_always_allow_policy_fix_unblocks_drain_of_unready_pods(cluster):
     cluster.add_nodes("a1")
     cluster.apply(m.deployment("web", 2, m.pod_spec(500, image=UNREADY_IMAGE)), m.pdb("web", minAvailable=1))
+    cluster.exceed_progress_deadline("web")
     assert "AlwaysAllow" in run_drain_fix(cluster, "pdb")
 
 
