@@ -119,18 +119,18 @@ def in_one_patch(document: Any, operations: Sequence[Operation]) -> list[Operati
     writes = [operation for operation in operations if operation["op"] != "remove"]
     removal_by_path = {operation["path"]: operation for operation in operations if operation["op"] == "remove"}
     removals = sorted(removal_by_path.values(), key=_path_order, reverse=True)
-    patch: list[Operation] = []
+    combined: list[Operation] = []
     patched = deepcopy(document)
     for operation in (*writes, *removals):
-        if operation in patch:
+        if operation in combined:
             continue
         is_new_field = value_at(document, operation["path"]) is None
         merged_operations = list(merge_add(patched, operation)) if is_new_field else [operation]
         for merged_operation in merged_operations:
             with suppress(LookupError):  # An earlier operation has replaced the parent of this field.
                 apply_operation(patched, merged_operation)
-                patch.append(merged_operation)
-    return patch
+                combined.append(merged_operation)
+    return combined
 
 
 def _path_order(operation: Operation) -> list[tuple[int, str]]:
