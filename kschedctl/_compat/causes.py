@@ -75,6 +75,8 @@ def _translate_old_fields(subclass: Any) -> None:
     def post_init(cause: Any) -> None:
         if own_post_init is not None:
             own_post_init(cause)
+        if cause.is_decisive:
+            force_setattr(cause, "names_fault", True)
         if cause.has_all_fixes:
             force_setattr(cause, "fix_order", FixOrder.CANDIDATES_THEN_HINT)
         elif cause.hint_first:

@@ -10,7 +10,14 @@ from operator import attrgetter
 from types import ModuleType
 from typing import Any
 
-from kschedctl._compat.signatures import OLD_CALLS, OLD_MEMBERS, OLD_SUBCLASSES, OLD_SWITCHES, IsOldCall
+from kschedctl._compat.signatures import (
+    OLD_CALLS,
+    OLD_MEMBERS,
+    OLD_SUBCLASSES,
+    OLD_SWITCHES,
+    RENAMED_SWITCHES,
+    IsOldCall,
+)
 
 
 def patch_module(module: ModuleType) -> None:
@@ -46,8 +53,17 @@ def _add_old_switches(module: ModuleType, base: type, switches: tuple[str, ...])
 
     own_subclasses: list[type] = base.__subclasses__()
     replace_struct(base, (base,), [(name, bool, False) for name in switches])
+    new_base = getattr(module, base.__name__)
+    for name in RENAMED_SWITCHES.keys() & switches:
+        _read_with_current_field(new_base, name, RENAMED_SWITCHES[name])
     for subclass in own_subclasses:
-        replace_struct(subclass, (subclass, getattr(module, base.__name__)), [])
+        replace_struct(subclass, (subclass, new_base), [])
+
+
+def _read_with_current_field(struct: type, old_name: str, current_name: str) -> None:
+    """Make an old bool field read as true if the current one is, because kschedctl sets only the current one."""
+    old_field = vars(struct)[old_name]
+    setattr(struct, old_name, property(lambda self: old_field.__get__(self) or getattr(self, current_name)))
 
 
 def _adapt_old_subclasses(base: Any, target: str) -> None:

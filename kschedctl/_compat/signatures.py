@@ -214,8 +214,13 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
 }
 """Module -> function, method or struct -> the test for an old call, and `module:adapter` or `old=new` keywords."""
 
-OLD_SWITCHES: Final = {"causes.base": {"BlockCause": ("recurs", "hint_first", "has_all_fixes", "needs_pod_deletion")}}
+OLD_SWITCHES: Final = {
+    "causes.base": {"BlockCause": ("recurs", "hint_first", "has_all_fixes", "needs_pod_deletion", "is_decisive")}
+}
 """Module -> base struct -> its former bool fields, which the adapter in `OLD_SUBCLASSES` gives their effect."""
+
+RENAMED_SWITCHES: Final = {"is_decisive": "names_fault"}
+"""Field in `OLD_SWITCHES` -> the current field with the same meaning, which can also be read by the old name."""
 
 OLD_SUBCLASSES: Final = {"causes.base": {"BlockCause": "causes:adapt_subclass"}}
 """Module -> base class -> the `module:adapter` that receives each subclass from outside kschedctl."""

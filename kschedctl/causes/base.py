@@ -103,8 +103,9 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         code: A stable identifier for scripts.
         owner: The object that has the responsible setting. None stands for the pod.
         field: The setting's path in `owner` or in the pod, with dots, such as `spec.nodeSelector`.
-        is_decisive: Whether the diagnosis has reached the faulty setting, so that other changes would only work
-            around it. A full cluster is not decisive, but a node pool at its limit is.
+        names_fault: Whether the cause names what is broken or misconfigured, such as a node pool at its limit. It is
+            false for a symptom, such as "no node has enough cpu", behind which the diagnosis keeps looking. Reports
+            state this as `decisive`.
         fix_order: The order in which the cause offers its candidates, the general fixes and its hint.
         rules_out: The kinds of fix (`FixKind`) that would only hide the cause.
         after_hint: A sentence about what remains to do after the hint, such as deleting the pending pod.
@@ -115,7 +116,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
     code: str
     owner: NamedObject | None = None
     field: str = ""
-    is_decisive: bool = False
+    names_fault: bool = False
     fix_order: FixOrder = FixOrder.TESTED_THEN_HINT
     rules_out: frozenset[str] = frozenset()
     after_hint: str = ""
@@ -143,10 +144,13 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         return False
 
     def rules_out_more_nodes(self) -> bool:
-        """Return whether more nodes would only work around the cause, or would have the same fault."""
+        """Return whether more nodes would only work around the cause, or would have the same fault.
+
+        More nodes are a fair answer to a symptom. A fault needs its own repair.
+        """
         from kschedctl.causes.steps.kinds import FixKind  # Only the search for fixes needs the kinds.
 
-        if not self.is_decisive:
+        if not self.names_fault:
             return False
         if self.fix_order.puts_hint_before_workarounds:
             # The user reads the real repair first, so nodes may follow as a stopgap.

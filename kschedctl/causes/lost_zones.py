@@ -23,7 +23,7 @@ from kschedctl.whatif.own_nodes import SELECTING_CAUSES, own_nodes
 class LostZone(ComparisonCause, frozen=True, kw_only=True):
     """All nodes that the pod could use were in zones that have no node left.
 
-    The cause `is_decisive` if a volume or a zone selector pins the pod there, and not if its nodes merely happened to
+    `names_fault` is true if a volume or a zone selector pins the pod there, and false if its nodes merely happened to
     be there.
 
     Attributes:
@@ -38,13 +38,13 @@ class LostZone(ComparisonCause, frozen=True, kw_only=True):
         """See `BlockCause.text`."""
         if self.origin.bound_claim:
             return f"the volume of PVC {self.origin.bound_claim} is in {self.zones}, which has no node left"
-        if self.is_decisive:
+        if self.names_fault:
             return f"{self.origin.demand or self.origin.requirement}, and that zone has no node left"
         return f"no node is left that matches {self.origin.requirement}"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
-        if not self.is_decisive:
+        if not self.names_fault:
             yield Remark("LostZone", f"no node outside {self.zones} matches")
 
     def hint(self) -> str:
@@ -54,7 +54,7 @@ class LostZone(ComparisonCause, frozen=True, kw_only=True):
                 "Run a replica with its own volume in another zone, or use regional storage. The volume cannot move, "
                 "and deleting its PVC can delete the data"
             )
-        if self.is_decisive:
+        if self.names_fault:
             requirement = self.origin.requirement
             return f"Replace {requirement} with a preferred node affinity, or allow more zones"
         return f"Add a node that matches {self.origin.requirement} in another zone"
@@ -87,7 +87,7 @@ def lost_zone(attempt: FailedAttempt) -> LostZone | None:
         code=reason.cause.code,
         owner=origin.owner,
         field=origin.field or ".".join(map(str, reason.field_path)),
-        is_decisive=bool(volume_reasons or zone_reasons),
+        names_fault=bool(volume_reasons or zone_reasons),
         after_hint=attempt.origins.after_template_change if origin.owner is None else "",
         remarks=tuple(_remaining_replicas(attempt)),
         zones=loss.zones,

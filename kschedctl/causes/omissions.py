@@ -28,7 +28,7 @@ _MAX_NODES: Final = 5
 class InputOmission(BlockCause, frozen=True, kw_only=True):
     """The fault is in the input, so no change to the cluster or to the pod is a fix."""
 
-    is_decisive: bool = True
+    names_fault: bool = True
     fix_order: FixOrder = FixOrder.CANDIDATES_THEN_HINT
 
 

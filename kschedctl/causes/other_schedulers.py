@@ -22,7 +22,7 @@ class SchedulerRefuses(BlockCause, frozen=True, kw_only=True):
 
     code: str = BlockCode.OTHER_SCHEDULER.value
     field: str = "spec.schedulerName"
-    is_decisive: bool = True
+    names_fault: bool = True
     fix_order: FixOrder = FixOrder.CANDIDATES_THEN_HINT
     scheduler: str
     message: str

@@ -56,7 +56,7 @@ class OldRevision(BlockCause, frozen=True, kw_only=True):
 
     code: str = "OldRevision"
     field: str = f"metadata.labels.{REVISION_LABEL}"
-    is_decisive: bool = True
+    names_fault: bool = True
     fix_order: FixOrder = FixOrder.CANDIDATES_THEN_HINT
     pod: NamedObject
     stateful_set: str

@@ -52,7 +52,7 @@ def with_closest_obstacle_first(cause: BlockCause, closest_node: str) -> BlockCa
     This matters if the pod's nodes fail on different constraints, such as a host port on one and an anti-affinity on
     another. A shortage or a more specific cause is returned unchanged.
     """
-    if type(cause) is not FilterRejection or cause.is_decisive or cause.main.cause.code in SHORTAGES:
+    if type(cause) is not FilterRejection or cause.names_fault or cause.main.cause.code in SHORTAGES:
         return cause
     closest_first = sorted(cause.narrowing.obstacles, key=lambda obstacle: closest_node not in obstacle.nodes)
     closest_reason = closest_first[0].reason
@@ -74,7 +74,7 @@ def _build_rejection(
         owner=origin.owner,
         field=origin.field or ".".join(map(str, reason.field_path)),
         # If another object, such as a LimitRange, sets a request that fits no node, then that object is at fault.
-        is_decisive=origin.owner is not None and reason.too_large,
+        names_fault=origin.owner is not None and reason.too_large,
         fix_order=_fix_order(reason, origin, surroundings),
         after_hint=origins.after_template_change if _hint_changes_template(reason, origin) else "",
         reasons=reasons,
@@ -106,11 +106,11 @@ def _specialize(cause: FilterRejection) -> FilterRejection:
         if misplaced_volume := contradiction.misplaced:
             storage_class = NamedObject(kind="StorageClass", name=misplaced_volume.immediate_class)
             return replace(contradiction, owner=storage_class, field="volumeBindingMode")
-        return replace(contradiction, is_decisive=contradiction.is_split or daemon_set is not None)
+        return replace(contradiction, names_fault=contradiction.is_split or daemon_set is not None)
     if cause.origin.is_static_binding:
-        return replace(cause, code="StaticBinding", is_decisive=True, rules_out=frozenset({FixKind.STORAGE_CLASS}))
+        return replace(cause, code="StaticBinding", names_fault=True, rules_out=frozenset({FixKind.STORAGE_CLASS}))
     if daemon_set is not None:
-        cause = replace(cause, owner=cause.owner or daemon_set, is_decisive=True)
+        cause = replace(cause, owner=cause.owner or daemon_set, names_fault=True)
         return DaemonSetRejection(**asdict(cause), daemon_set=daemon_set)
     return cause
 

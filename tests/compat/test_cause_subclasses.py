@@ -7,6 +7,7 @@ from msgspec import defstruct
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, ComparisonCause, FixOrder
+from kschedctl.causes.omissions import InputOmission
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import PodPatch
@@ -76,6 +77,11 @@ def test_released_field_can_be_passed_to_the_constructor(field, value):
     for version in (cause, replace(PlainCause(), **{field: value}), pickle.loads(pickle.dumps(cause))):
         assert getattr(version, field) is value
         assert EFFECT_BY_FIELD[field](version) is value
+
+
+@pytest.mark.parametrize("value", [True, False])
+def test_built_in_cause_can_be_read_by_the_released_name(value):
+    assert InputOmission(code="Omitted", names_fault=value).is_decisive is value
 
 
 def test_stage_cause_accepts_the_released_fields():

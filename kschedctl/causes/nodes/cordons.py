@@ -37,7 +37,7 @@ class DrainDeadlock(BlockCause, frozen=True, kw_only=True):
     """The drains of cordoned `nodes` wait, through `pdbs`, for pending pods that need those same nodes."""
 
     code: str = "Deadlock"
-    is_decisive: bool = True
+    names_fault: bool = True
     fix_order: FixOrder = FixOrder.HINT_THEN_TESTED
     nodes: list[str]
     pdbs: list[str]

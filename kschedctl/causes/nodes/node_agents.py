@@ -65,7 +65,7 @@ class _Need(NamedTuple):
 class AgentFault(BlockCause, frozen=True, kw_only=True):
     """The pod's nodes lack something because of a `fault` of the DaemonSet that should provide it.
 
-    `need` says what the nodes lack, and `provider` is the DaemonSet's namespace/name. If the cause is not decisive,
+    `need` says what the nodes lack, and `provider` is the DaemonSet's namespace/name. If `names_fault` is false,
     the DaemonSet may be right to skip the existing nodes, because nodes with the hardware may not exist yet.
     """
 
@@ -75,7 +75,7 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        link = "because" if self.is_decisive else "and"
+        link = "because" if self.names_fault else "and"
         return f"{self.need}, {link} DaemonSet {self.provider.partition('/')[2]} {self.fault.state}"
 
     def details(self) -> Iterator[Remark]:
@@ -88,7 +88,7 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        if self.is_decisive:
+        if self.names_fault:
             return self.fault.hint
         if self.fault.field:
             return f"Add a node that has it. If an existing node should have it, {lower_first(self.fault.hint)}"
@@ -108,7 +108,7 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
         """See `BlockCause.without_failed_repair`."""
         agent = self.fault.agent
         # The patch gives way to advice to investigate if it leaves pods of the DaemonSet unscheduled.
-        if not (self.is_decisive and self.fault.repair and repair_fails(workload_key(agent), self.fault.repair)):
+        if not (self.names_fault and self.fault.repair and repair_fails(workload_key(agent), self.fault.repair)):
             return self
         hint = (
             f"Compare the requests and ports of DaemonSet {agent.full_name} with those nodes. "
@@ -119,7 +119,7 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
 
     def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
-        if self.is_decisive and self.fault.repair:
+        if self.names_fault and self.fault.repair:
             step = patch_candidate(FixKind.NODE_AGENT, self.fault.hint, named(self.fault.agent), self.fault.repair)
             yield replace(step, workloads=frozenset([workload_key(self.fault.agent)]))
 
@@ -137,7 +137,7 @@ def missing_agent(facts: PodFacts) -> AgentFault | None:
     fault = _agent_fault(facts.session.cluster, facts.demands, facts.main, nodes)
     # An agent is right to skip the existing nodes if the pod's own nodes are yet to come from an empty pool.
     awaits_pool = facts.pools.own or facts.pools.near or facts.pools.unknown
-    may_skip_nodes_on_purpose = fault and not fault.is_decisive and fault.field
+    may_skip_nodes_on_purpose = fault and not fault.names_fault and fault.field
     return None if may_skip_nodes_on_purpose and awaits_pool else fault
 
 
@@ -189,7 +189,7 @@ def _agent_fault(
             code="NodeAgent" if is_certain else reason.cause.code,
             owner=named(fault.agent),
             field=fault.field,
-            is_decisive=is_certain,
+            names_fault=is_certain,
             rules_out=frozenset(ruled_out),
             need=need.text,
             provider=agents[0].full_name,

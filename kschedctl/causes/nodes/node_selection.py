@@ -173,7 +173,7 @@ class WrongEffect(ComparisonCause, frozen=True, kw_only=True):
 
     code: str = CauseCode.UNTOLERATED_TAINT
     field: str = "spec.tolerations"
-    is_decisive: bool = True
+    names_fault: bool = True
     effect: str
     taint: Taint
     nodes: list[str]
@@ -431,7 +431,7 @@ def with_mislabeled_nodes(cause: FilterRejection) -> FilterRejection:
     return replace(
         cause,
         code="MislabeledNodes",
-        is_decisive=True,
+        names_fault=True,
         rules_out=_FIXES_THAT_HIDE_MISLABELING,
         after_hint=cause.origins.after_template_change,
     )

@@ -48,7 +48,7 @@ def with_awaited_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
     Fixes that weaken the affinity are then normally ruled out, because they would hide the other workload's fault.
     """
     affinity = next((reason for reason in facts.reasons if reason.cause.code == CauseCode.POD_AFFINITY), None)
-    if affinity is None or cause.is_decisive:
+    if affinity is None or cause.names_fault:
         return cause
     has_bound_match, pending_matches = _matching_pods(facts)
     main_code = facts.main.cause.code
@@ -77,7 +77,7 @@ def with_awaited_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
     # Only a weaker rule breaks a cycle, or does without a workload that is retired.
     may_weaken = not wanting_pods or any(map(_has_pod_affinity, awaited.values()))
     rules_out = cause.rules_out if may_weaken else cause.rules_out | _WEAKER_AFFINITY
-    cause = replace(cause, is_decisive=True, after_hint="", rules_out=rules_out)
+    cause = replace(cause, names_fault=True, after_hint="", rules_out=rules_out)
     return cause.with_remarks(remark)
 
 

@@ -35,7 +35,7 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
     """
 
     code: str = "Deadlock"
-    is_decisive: bool = True
+    names_fault: bool = True
     fix_order: FixOrder = FixOrder.SAFE_FIX_THEN_HINT
     resource: str
     job: WorkloadKey
@@ -216,7 +216,7 @@ class WholeJob(BlockCause, frozen=True, kw_only=True):
     """
 
     code: str = "WholeJob"
-    is_decisive: bool = True
+    names_fault: bool = True
     job: WorkloadKey
     resource: str
     by_role: Mapping[str, int]

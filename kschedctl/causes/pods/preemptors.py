@@ -141,9 +141,10 @@ def with_preemptor(
 def _with_preemption(cause: BlockCause, preemption: PreemptorsInTheWay) -> BlockCause:
     """Return a `Preempted` cause that has `cause` as its symptom.
 
-    A decisive cause, such as a pool at its limit, keeps its advice and only gains the preemption as a remark.
+    A cause that names a fault, such as a pool at its limit, keeps its advice. It only gains the preemption as
+    a remark.
     """
-    if cause.is_decisive:
+    if cause.names_fault:
         return cause.with_remarks(replace(preemption, hint=""))
     keeps_hint = any(remark.hint for remark in cause.remarks)
     return Preempted(

@@ -43,7 +43,7 @@ class NewNodeUnusable(BlockCause, frozen=True, kw_only=True):
     """An autoscaler has added a node for the pod, which does not fit there."""
 
     code: str = "NodePool"
-    is_decisive: bool = True
+    names_fault: bool = True
     fix_order: FixOrder = FixOrder.HINT_THEN_TESTED
     rules_out: frozenset[str] = NODE_CHANGES
     autoscaler: str
@@ -96,10 +96,10 @@ class AutoscalerDown(Remark, frozen=True, kw_only=True):
 def with_outage(cause: BlockCause, facts: PodFacts) -> BlockCause:
     """Return `cause` with the advice to repair the autoscaler, if a broken one could otherwise add a node.
 
-    That advice precedes all tested fixes, because a node that is added by hand helps only once. A decisive cause,
-    which already names the faulty setting, is returned unchanged.
+    That advice precedes all tested fixes, because a node that is added by hand helps only once. A cause that
+    already names a fault is returned unchanged.
     """
-    if cause.is_decisive:
+    if cause.names_fault:
         return cause
     for reason in facts.pool_reasons:
         # The autoscaler's own pending pod is the reason for the outage, and not a result of it.

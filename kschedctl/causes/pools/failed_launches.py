@@ -3,8 +3,8 @@
 For example, a NodePool suits the pod and is below its limits, but an Event shows that the cloud has no capacity for
 the instance type. A simulation cannot predict that, so this module reads the recorded Events and statuses (`Record`).
 
-Each `with_*` function takes the cause found so far, and returns a better cause or the same one. A "decisive" cause
-already names the faulty setting, and is never replaced.
+Each `with_*` function takes the cause found so far, and returns a better cause or the same one. A cause that
+already names a fault is never replaced.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class LaunchesIntoDeadZone(BlockCause, frozen=True, kw_only=True):
 
     code: str = "NodePool"
     field: str = "spec.template.spec.requirements"
-    is_decisive: bool = True
+    names_fault: bool = True
     rules_out: frozenset[str] = NODE_CHANGES | {FixKind.NODE_REPAIR}
     pool: NodePool
     launch: DeadZoneLaunch
@@ -91,7 +91,7 @@ class GroupInBackoff(BlockCause, frozen=True, kw_only=True):
     """The pod's own node group is paused after a failed scale-up. `symptom` is what the existing nodes lack."""
 
     code: str = "NodePool"
-    is_decisive: bool = True
+    names_fault: bool = True
     fix_order: FixOrder = FixOrder.HINT_THEN_TESTED
     rules_out: frozenset[str] = (NODE_CHANGES | {FixKind.DEVICE_PLUGIN}) - {FixKind.NEW_NODE}
     group: str
@@ -123,7 +123,7 @@ def with_backoff(cause: BlockCause, facts: PodFacts) -> BlockCause:
     raise instead. Otherwise, `cause` only gains a remark with the group's error, if the error is known.
     """
     paused_groups = [(reason.pool, reason.backoff) for reason in facts.pool_reasons if reason.backoff]
-    if cause.is_decisive or not paused_groups:
+    if cause.names_fault or not paused_groups:
         return cause
     group, backoff = max(paused_groups, key=lambda pair: pair[1].has_template)
     pod_event_messages = (record.message for record in facts.records if record.reason == "FailedScaleUp")
@@ -145,7 +145,7 @@ class PoolLaunchFails(BlockCause, frozen=True, kw_only=True):
     """The autoscaler has failed to launch a node in the pod's own pool. `symptom` is what the existing nodes lack."""
 
     code: str = "NodePool"
-    is_decisive: bool = True
+    names_fault: bool = True
     fix_order: FixOrder = FixOrder.HINT_THEN_TESTED
     rules_out: frozenset[str] = NODE_CHANGES | {FixKind.DEVICE_PLUGIN, FixKind.AUTOSCALE}
     autoscaler: AutoscalerName
@@ -188,7 +188,7 @@ def with_failed_launch(cause: BlockCause, facts: PodFacts) -> BlockCause:
 
     A failure counts only if the pool's settings do not explain why no node comes.
     """
-    if cause.is_decisive or not facts.session.has_autoscaler:
+    if cause.names_fault or not facts.session.has_autoscaler:
         return cause
     if any(REFUSED_BEFORE_LAUNCH.targets(record.message) for record in facts.records):
         return cause

@@ -4,8 +4,8 @@ For example, the existing nodes lack cpu, and the pod's NodePool has reached `li
 the shortage is only its symptom. Each pool's refusal is a `NoScaleUpReason`. `OwnPools` sorts the refusals by whether
 the pool is meant for the pod (`own`), is one change away from that (`near`), or cannot be evaluated (`unknown`).
 
-Each `with_*` function takes the cause found so far, and returns a better cause or the same one. A "decisive" cause
-already names the faulty setting.
+Each `with_*` function takes the cause found so far, and returns a better cause or the same one. A cause that
+already names a fault is never replaced.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
     """A setting keeps the pod's own pool from growing. `symptom` is what the existing nodes lack."""
 
     code: str = "NodePool"
-    is_decisive: bool = True
+    names_fault: bool = True
     rules_out: frozenset[str] = NODE_CHANGES
     reason: NoScaleUpReason
     symptom: BlockCause
@@ -138,7 +138,7 @@ def _with_own_pool(cause: BlockCause, pools: OwnPools) -> BlockCause:
 
     A refusal without a known remedy is only added to `cause` as a remark, so that the advice of `cause` remains.
     """
-    if cause.is_decisive:
+    if cause.names_fault:
         return cause
     reason = next(_informative_refusals(cause, pools), None)
     if reason is None:
@@ -249,7 +249,7 @@ def _too_small_for_new_nodes(cause: BlockCause, facts: PodFacts) -> NewNodeTooSm
     Return None if the request exceeds the allocatable amount of the existing nodes, because `cause` says so already.
     """
     refusals = [reason for reason in facts.pools.own if reason.shortages and all(free for _, free in reason.shortages)]
-    if cause.is_decisive or cause.code != CauseCode.INSUFFICIENT_RESOURCE or not refusals:
+    if cause.names_fault or cause.code != CauseCode.INSUFFICIENT_RESOURCE or not refusals:
         return None
     reason = min(refusals, key=lambda reason: len(reason.shortages))
     if (facts.main.too_large and facts.main.cause.key in dict(reason.shortages)) or _fits_emptied_node(facts):
@@ -378,7 +378,7 @@ def _with_recorded_refusal(cause: BlockCause, facts: PodFacts) -> BlockCause:
     which labels and resources that group's nodes would have.
     """
     event = next((record for record in facts.records if record.reason == "NotTriggerScaleUp"), None)
-    if cause.is_decisive or event is None:
+    if cause.names_fault or event is None:
         return cause
     declined = "Cluster Autoscaler declined to add a node"
     headline_has_refusal = any(remark.code == "NoScaleUp" and remark.reason for remark in cause.remarks)
@@ -396,5 +396,5 @@ def _with_recorded_refusal(cause: BlockCause, facts: PodFacts) -> BlockCause:
         "resource that the pod needs. Cluster Autoscaler knows an empty group only from those"
     )
     remark = Remark("ScaleUpDeclined", quote, hint=hint, reason=f"{declined}, although a node group is empty")
-    cause = replace(cause, code="NodePool", is_decisive=True, rules_out=NODE_CHANGES, after_hint="")
+    cause = replace(cause, code="NodePool", names_fault=True, rules_out=NODE_CHANGES, after_hint="")
     return cause.with_remarks(remark)

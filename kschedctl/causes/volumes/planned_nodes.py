@@ -13,7 +13,7 @@ from kschedctl.objects.node import Node
 
 def with_planned_attach_limit(cause: BlockCause, facts: PodFacts) -> BlockCause:
     """Add the hint to choose another instance type, if a low attach limit rejects only nodes that were simulated."""
-    if cause.is_decisive or wording_of(facts.main) is not WORDING["LowAttachLimit"]:
+    if cause.names_fault or wording_of(facts.main) is not WORDING["LowAttachLimit"]:
         return cause
     if any(facts.loaded.find(Node, name) for name in facts.main.nodes):
         return cause

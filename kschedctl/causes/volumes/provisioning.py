@@ -32,7 +32,7 @@ class ProvisioningFailed(BlockCause, frozen=True, kw_only=True):
     """A provisioner has recorded that it cannot create the volume of a PVC."""
 
     code: str = "Provisioning"
-    is_decisive: bool = True
+    names_fault: bool = True
     rules_out: frozenset[str] = frozenset({FixKind.STORAGE_CLASS, FixKind.NEW_VOLUME, FixKind.NEW_CLASS})
     claim: str
     message: str
@@ -75,7 +75,7 @@ class ReleaseOrder(BlockCause, frozen=True, kw_only=True):
 
     code: str = "ReleaseOrder"
     field: str = "metadata.annotations"
-    is_decisive: bool = True
+    names_fault: bool = True
     fix_order: FixOrder = FixOrder.CANDIDATES_THEN_HINT
     name: str
     step: ReleaseStep
@@ -237,7 +237,7 @@ def storage_capacity(facts: PodFacts) -> BlockCause | None:
         return ClaimTooLarge(owner=named(claim), claim=claim, size=format_resource_amount("storage", limit))
     return NoCapacityPublished(
         owner=NamedObject(kind="CSIDriver", name=storage_class.provisioner),
-        is_decisive=not published,
+        names_fault=not published,
         claim=claim.name,
         storage_class=storage_class,
         is_zero=largest is not None,

@@ -32,7 +32,7 @@ class ProvisionerRefuses(BlockCause, frozen=True, kw_only=True):
     """
 
     code: str = "Provisioning"
-    is_decisive: bool = True
+    names_fault: bool = True
     claim: PersistentVolumeClaim
     storage_class: StorageClass
     near_volume: PersistentVolume | None

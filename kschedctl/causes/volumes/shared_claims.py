@@ -42,7 +42,7 @@ class SharedClaim(ComparisonCause, frozen=True, kw_only=True):
         colocation: The change that runs this pod on the nodes of the other workload, if there is one.
     """
 
-    is_decisive: bool = True
+    names_fault: bool = True
     # A new PVC would lose the other workload's data, and be bound in one place again.
     rules_out: frozenset[str] = frozenset({FixKind.STORAGE_CLASS, FixKind.NEW_CLAIM, FixKind.DATA_LOSS})
     claim: str

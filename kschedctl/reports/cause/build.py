@@ -32,7 +32,7 @@ def cause_report(cause: BlockCause) -> RootCause:
         next_step=cause.advice(),
         object=cause.owner,
         field=cause.field,
-        decisive=cause.is_decisive,
+        decisive=cause.names_fault,
         recurs=cause.recurs,
         settings=cause.settings(),
         key=cause.key(),
