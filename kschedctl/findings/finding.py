@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from enum import StrEnum
+from enum import Enum, StrEnum, auto
 
 from msgspec import Struct
 
@@ -24,6 +24,20 @@ class Weight(StrEnum):
     """Something that is not simulated could change the verdict."""
     NOTE = "note"
     """It cannot change the verdict."""
+
+
+class Prominence(Enum):
+    """How much attention a screen gives to a note or an unknown, compared with others of the same weight."""
+
+    NORMAL = auto()
+    BACKGROUND = auto()
+    """A note that needs no action and explains nothing in the result. Only `-o wide` shows it."""
+    GENERAL = auto()
+    """An unknown that most partial inputs have. It must not push a more particular one out of the headline."""
+    WITH_FIXES = auto()
+    """A note that bears on how to apply a fix. It is shown after a no, which hides other notes."""
+    REQUESTED = auto()
+    """A note that answers an option, such as `--since`. It precedes other notes, and is shown after a no too."""
 
 
 def unknown_if(affects_verdict: bool) -> Weight:
@@ -50,6 +64,7 @@ class CheckDefinition(Struct, frozen=True):
         former_id: The id under which an earlier release reported it. Accepting that id accepts this one too.
         alternative: What to do if the change is meant to stay. It replaces `next_step` beside a fix that undoes it.
         asks_for_edit: Whether the next step is to edit a manifest, so that its commands only show the rule.
+        prominence: Where a screen shows its notes and unknowns.
     """
 
     id: str
@@ -62,6 +77,7 @@ class CheckDefinition(Struct, frozen=True):
     former_id: str = ""
     alternative: str = ""
     asks_for_edit: bool = False
+    prominence: Prominence = Prominence.NORMAL
 
     def finding(
         self,

@@ -10,7 +10,7 @@ from pkgutil import iter_modules
 from typing import Any, Final, TypeVar
 
 from kschedctl.errors import Place, UsageError
-from kschedctl.findings.finding import CheckDefinition, Finding, Weight
+from kschedctl.findings.finding import CheckDefinition, Finding, Prominence, Weight
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, ClusterInput, CreatedPods, SinglePod, Subject
 from kschedctl.simulation.stages import BlockCode, Stage
 
@@ -60,11 +60,22 @@ def register(
     former_id: str = "",
     alternative: str = "",
     asks_for_edit: bool = False,
+    prominence: Prominence = Prominence.NORMAL,
 ) -> CheckDefinition:
     """Define a check. See `CheckDefinition` for the arguments."""
     assert check_id not in _CHECKS, f"check {check_id} is registered twice"
     check = _CHECKS[check_id] = CheckDefinition(
-        check_id, stage, weight, description, summary, next_step, is_mistake, former_id, alternative, asks_for_edit
+        check_id,
+        stage,
+        weight,
+        description,
+        summary,
+        next_step,
+        is_mistake,
+        former_id,
+        alternative,
+        asks_for_edit,
+        prominence,
     )
     return check
 
@@ -100,6 +111,12 @@ def all_checks() -> Mapping[str, CheckDefinition]:
 def registered_check(check_id: str) -> CheckDefinition:
     """Return a check by its id, without importing others if it is known."""
     return _CHECKS.get(check_id) or all_checks()[check_id]
+
+
+def prominence_of(check_id: str) -> Prominence:
+    """Return the prominence of a check. A saved report may have an id that this release does not know."""
+    check = _CHECKS.get(check_id) or all_checks().get(check_id)
+    return check.prominence if check else Prominence.NORMAL
 
 
 def run_checks(*subjects: Subject) -> list[Finding]:

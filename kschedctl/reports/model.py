@@ -8,6 +8,7 @@ from typing import Annotated, Final, Literal, Self, cast
 from msgspec.structs import force_setattr, replace
 
 from kschedctl.errors import Place
+from kschedctl.findings.finding import Prominence
 from kschedctl.objects.report_object import NamedObject as NamedObject
 from kschedctl.objects.report_object import ReportObject as ReportObject
 from kschedctl.objects.report_object import Setting as Setting
@@ -103,6 +104,25 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     def voids_pass(self) -> bool:
         """Whether pods that a drain or failure would displace may be missing, so that a pass means nothing."""
         return self.is_open and self.stage == "evict" and self.code in (*PARTIAL_INPUT, "no-pods")
+
+    @property
+    def is_unevaluated(self) -> bool:
+        """Whether it says that some pods could not be evaluated, so that the report has no result for them."""
+        return self.code == "not-judged"
+
+    @property
+    def prominence(self) -> Prominence:
+        """Where a screen shows it, as its check defines."""
+        if self.weight == "blocker":
+            return Prominence.NORMAL  # Blockers always lead, and some have no check to look for.
+        from kschedctl.findings.registry import prominence_of  # A saved report without notes needs no check.
+
+        return prominence_of(self.code)
+
+    @property
+    def blames_changes(self) -> bool:
+        """Whether its `settings` are the changes that `--since` has found to block a workload."""
+        return bool(self.settings) and self.prominence is Prominence.REQUESTED
 
 
 def failure(
@@ -333,7 +353,7 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
     @property
     def unevaluated(self) -> list[str]:
         """The messages about pods that cannot be evaluated, because objects that they need could not be read."""
-        return [caveat.message for caveat in self.caveats if caveat.code == "not-judged"]
+        return [caveat.message for caveat in self.caveats if caveat.is_unevaluated]
 
     @property
     def rejects_manifests(self) -> bool:

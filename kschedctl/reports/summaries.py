@@ -8,7 +8,7 @@ from typing import get_args
 from msgspec.structs import replace
 
 from kschedctl.errors import Place
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Finding, Prominence, Weight
 from kschedctl.objects.apps import Job
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.model import (
@@ -101,7 +101,7 @@ def with_caveats(cluster: ClusterSummary, *caveats: Caveat | None) -> ClusterSum
 
 def _rank(caveat: Caveat) -> tuple[int, bool, int]:
     """Order by weight, and blockers by stage, since the earliest one is the cause."""
-    leads = caveat.voids_pass or caveat.code.startswith("since-")  # the user has asked for that note
+    leads = caveat.voids_pass or caveat.prominence is Prominence.REQUESTED
     stage_index = get_args(StageName).index(caveat.stage) if caveat.blocks else -leads
     return get_args(WeightName).index(caveat.weight), caveat.accepted, stage_index
 

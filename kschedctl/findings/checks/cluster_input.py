@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.findings.checks.kinds import KIND_ABSENT, unread_nodes_finding
-from kschedctl.findings.finding import CheckDefinition, Finding, Weight, unknown_if
+from kschedctl.findings.finding import CheckDefinition, Finding, Prominence, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.findings.unread_kinds import uncollected_claim
@@ -55,9 +55,8 @@ _UNKNOWNS: Final = {
     ),
 }
 """The description and the next step of each."""
-_NOTES: Final = {
+_BACKGROUND_NOTES: Final = {
     "device-texts-kept": "Device attributes were not redacted, because a selector inspects them.",
-    "list-inconsistent": "A list expired during the snapshot, so its later items are newer.",
     "list-restarted": "A list expired during the snapshot and was read again.",
     "nodes-gone": "Nodes were deleted during the snapshot.",
     "nodes-listed-again": "Nodes joined during the snapshot, so the nodes were read again.",
@@ -67,7 +66,16 @@ _RECORDED: Final = {
         code: register(code, Stage.SCHEDULE, Weight.UNKNOWN, text, _INCOMPLETE, step)
         for code, (text, step) in _UNKNOWNS.items()
     },
-    **{code: register(code, Stage.SCHEDULE, Weight.NOTE, text) for code, text in _NOTES.items()},
+    **{
+        code: register(code, Stage.SCHEDULE, Weight.NOTE, text, prominence=Prominence.BACKGROUND)
+        for code, text in _BACKGROUND_NOTES.items()
+    },
+    "list-inconsistent": register(
+        "list-inconsistent",
+        Stage.SCHEDULE,
+        Weight.NOTE,
+        "A list expired during the snapshot, so its later items are newer.",
+    ),
     completeness.CLUSTER_FIELD_UNKNOWN: register(
         completeness.CLUSTER_FIELD_UNKNOWN,
         Stage.SCHEDULE,
@@ -91,6 +99,7 @@ NO_PODS = register(
     "The input has nodes but no pods.",
     "the input has no pods",
     EXPORT_STEP,
+    prominence=Prominence.GENERAL,
 )
 PODS_ON_UNKNOWN_NODES = register(
     "pods-on-unknown-nodes",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Finding, Prominence, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, SinglePod
 from kschedctl.objects.pod import Pod
@@ -25,13 +25,18 @@ NO_REQUESTS = register(
     asks_for_edit=True,
 )
 ALL_NODES_SCORED = register(
-    "all-nodes-scored", Stage.SCHEDULE, Weight.NOTE, "kube-scheduler would score only a sample of the feasible nodes."
+    "all-nodes-scored",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "kube-scheduler would score only a sample of the feasible nodes.",
+    prominence=Prominence.BACKGROUND,
 )
 ALL_CANDIDATES_COMPARED = register(
     "all-candidates-compared",
     Stage.SCHEDULE,
     Weight.NOTE,
     "kube-scheduler would compare only a sample of the preemption candidates.",
+    prominence=Prominence.BACKGROUND,
 )
 MADE_UP_NODE = register(
     "made-up-node",

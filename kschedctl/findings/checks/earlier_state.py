@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Finding, Prominence, Weight
 from kschedctl.findings.registry import register
 from kschedctl.simulation.stages import Stage
 
@@ -16,27 +16,35 @@ CHANGED: Final = register(
     Stage.SCHEDULE,
     Weight.NOTE,
     "A workload is no longer blocked if these differences from the `--since` snapshot are undone.",
+    prominence=Prominence.REQUESTED,
 )
 FAILED_TOO: Final = register(
-    "since-failed-too", Stage.SCHEDULE, Weight.NOTE, "The same request fails in the `--since` snapshot too."
+    "since-failed-too",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "The same request fails in the `--since` snapshot too.",
+    prominence=Prominence.REQUESTED,
 )
 UNEXPLAINED: Final = register(
     "since-unexplained",
     Stage.SCHEDULE,
     Weight.NOTE,
     "No difference from the `--since` snapshot was shown to block a workload.",
+    prominence=Prominence.REQUESTED,
 )
 OTHER_CLUSTER: Final = register(
     "since-other-cluster",
     Stage.SCHEDULE,
     Weight.NOTE,
     "The `--since` snapshot is of another cluster, so it was not compared.",
+    prominence=Prominence.REQUESTED,
 )
 NEWER: Final = register(
     "since-newer",
     Stage.SCHEDULE,
     Weight.NOTE,
     "The `--since` snapshot is newer than the cluster, so it was not compared.",
+    prominence=Prominence.REQUESTED,
 )
 
 

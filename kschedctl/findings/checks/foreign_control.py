@@ -13,7 +13,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod, awaits_admission
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.admission.webhook_rules import WEBHOOK_CONFIGURATIONS, intercepts_pod_create, may_select
 from kschedctl.findings.checks.scheduler_configuration import UNKNOWN_SCHEDULER
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Finding, Prominence, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, SettledCluster, SinglePod
 from kschedctl.findings.wording import listed, pods_of, title_of, titles_of
@@ -66,6 +66,7 @@ OPERATOR_OWNED = register(
     "An operator owns pending pods, so fixes belong in its resource. A note unless it may recreate them differently.",
     "an operator decides what is recreated",
     "Check in the operator's documentation whether it can recreate such a pod on another node",
+    prominence=Prominence.WITH_FIXES,
 )
 
 _BUILT_IN_OWNERS: Final = frozenset({"Pod", "Node", *(kind.__name__ for kind in WORKLOAD_TYPES)})

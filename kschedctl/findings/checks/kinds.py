@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.findings.finding import Finding, Weight, unknown_if
+from kschedctl.findings.finding import Finding, Prominence, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.required_kinds import Reading, readings_of
 from kschedctl.findings.subjects import NO_NODES, AppliedObjects, ClusterInput, CreatedPods
@@ -55,6 +55,7 @@ KIND_ABSENT = register(
     "The input files have no objects of a kind that the result depends on.",
     "the input lacks a kind that matters",
     EXPORT_STEP,
+    prominence=Prominence.GENERAL,
 )
 KIND_MISSING = register(
     "kind-missing",

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kschedctl.findings.finding import Finding, Weight, unknown_if
+from kschedctl.findings.finding import Finding, Prominence, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedRelease, AppliedWorkloads, CreatedPods
 from kschedctl.findings.wording import agreeing, listed
@@ -72,6 +72,7 @@ CLUSTER_CHANGED = register(
     Stage.APPLY,
     Weight.NOTE,
     "The manifests also add or replace cluster objects, such as nodes.",
+    prominence=Prominence.BACKGROUND,
 )
 
 _MAX_FIELDS: Final = 4

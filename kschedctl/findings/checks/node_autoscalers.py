@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from kschedctl.autoscaling.results import AutoscalerName, NoScaleUpCode, ScaleUp
-from kschedctl.findings.finding import Finding, Weight, unknown_if
+from kschedctl.findings.finding import Finding, Prominence, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, NodeAutoscaling, SettledCluster, SinglePod
 from kschedctl.findings.unread_kinds import Gaps
@@ -58,6 +58,7 @@ CLOUD_CAPACITY_UNKNOWN = register(
     Stage.SCHEDULE,
     Weight.NOTE,
     "New nodes are assumed to launch, whatever the cloud's quota and availability.",
+    prominence=Prominence.BACKGROUND,
 )
 
 _HOLD_KARPENTER: Final = (

@@ -7,7 +7,7 @@ from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.inferred_gates import infer_gates
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Finding, Prominence, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.objects.kinds import KIND_BY_TYPE
@@ -25,7 +25,11 @@ _GANGS: Final = "GangScheduling"
 _LISTED: Final = 3
 
 GATE_SHOWN = register(
-    "gate-shown", Stage.SCHEDULE, Weight.NOTE, "A feature gate is assumed to be on, because objects use its fields."
+    "gate-shown",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "A feature gate is assumed to be on, because objects use its fields.",
+    prominence=Prominence.BACKGROUND,
 )
 GATE_NOT_SEEN = register(
     "gate-not-seen",

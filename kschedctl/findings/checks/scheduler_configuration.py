@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Finding, Prominence, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.findings.wording import NEW_SNAPSHOT, agreeing, listed
@@ -32,7 +32,11 @@ EXTENDERS_NOT_CALLED = register(
     "Run this again with --allow-extenders, on a machine that reaches them",
 )
 BIND_NOT_CALLED = register(
-    "extender-bind-not-called", Stage.SCHEDULE, Weight.NOTE, "The extender that binds pods was not asked to."
+    "extender-bind-not-called",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "The extender that binds pods was not asked to.",
+    prominence=Prominence.BACKGROUND,
 )
 PLUGINS_IGNORED = register(
     "plugins-ignored",

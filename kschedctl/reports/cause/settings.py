@@ -149,35 +149,65 @@ def setting_location(setting: Setting) -> str:
     """Return a field's file and line. Line 1, as of minified JSON, does not lead to it, so the field is named too."""
     location = f"{setting.file}:{setting.line}"
     if setting.line == 1 and setting.object and setting.path:
-        field = _field_name(setting.path).partition(".")[0]
-        if field.startswith("nodeSelector "):
-            field = "nodeSelector"
-        return f"{location}, {setting.object.kind} {setting.object.name}, at {field}"
+        return f"{location}, {setting.object.kind} {setting.object.name}, at {_outer_field_name(setting.path)}"
     return location
 
 
 def _field_name(path: str) -> str:
     """Name a field by the end of its path, as in `containers[0].resources.requests.cpu`."""
     tokens = split_pointer(path)
-    if tokens[-3:-1] == ["metadata", "labels"]:
+    if map_name := _label_map_name(tokens):
+        return f"{map_name} {tokens[-1]}"
+    return ".".join(_last_segments(tokens))
+
+
+def _outer_field_name(path: str) -> str:
+    """Name the part of an object in which to look for a field, as in `containers[0]`."""
+    tokens = split_pointer(path)
+    map_name = _label_map_name(tokens)
+    if map_name == "label":
         return f"label {tokens[-1]}"
-    if tokens[-2:-1] == ["nodeSelector"]:
-        return f"nodeSelector {tokens[-1]}"
+    return map_name or _last_segments(tokens)[0]
+
+
+def _label_map_name(tokens: Sequence[str]) -> str:
+    """Return `label` or `nodeSelector` if a path ends in a key of such a map, and otherwise an empty string."""
+    if tokens[-3:-1] == ["metadata", "labels"]:
+        return "label"
+    return "nodeSelector" if tokens[-2:-1] == ["nodeSelector"] else ""
+
+
+def _last_segments(tokens: Sequence[str]) -> list[str]:
+    """Return the names in a path from its last list or after its last `spec`, as in `["tolerations[0]", "key"]`."""
     start = max((index + 1 for index, token in enumerate(tokens[:-1]) if token == "spec"), default=0)
     indexes = [index for index, token in enumerate(tokens) if token.isdecimal()]
     start = max([start, *(index - 1 for index in indexes[-1:])])
-    if tokens[start] == REQUIRED:
-        tokens[start] = f"{tokens[start - 1]}.required"
-    return "".join(f"[{token}]" if token.isdecimal() else f".{token}" for token in tokens[start:]).lstrip(".")
+    segments = [tokens[start - 1], "required"] if tokens[start] == REQUIRED else [tokens[start]]
+    for token in tokens[start + 1 :]:
+        if token.isdecimal():
+            segments[-1] += f"[{token}]"
+        else:
+            segments.append(token)
+    return segments
 
 
 def _change_rows(blocked: Sequence[Blocked]) -> list[tuple[str, str]]:
     """Say what has changed, once for each field and pair of values."""
-    texts: dict[tuple[str, str | None, str | None], str] = {}
+    texts: dict[tuple[tuple[str, ...], str | None, str | None], str] = {}
     for setting in (setting for entry in blocked for setting in entry.cause.settings if setting.source):
         label = setting.label or _subject(setting)
-        texts.setdefault((label.rpartition(".")[2], setting.value, setting.before), _change_text(label, setting))
+        texts.setdefault((_changed_item(setting), setting.value, setting.before), _change_text(label, setting))
     return [(CHANGED_LABEL, text) for text in list(texts.values())[:_MAX_CHANGE_ROWS]]
+
+
+def _changed_item(setting: Setting) -> tuple[str, ...]:
+    """Return a key that is equal for one field in several objects, and for a resource's request and limit."""
+    if not setting.path:
+        return (setting.label or _subject(setting),)
+    tokens = split_pointer(setting.path)
+    # The same taint or toleration may have another position in each object.
+    last_name = next(token for token in reversed(tokens) if not token.isdecimal() and token != "-")
+    return _label_map_name(tokens), last_name
 
 
 def _subject(setting: Setting) -> str:
@@ -197,28 +227,44 @@ def _change_text(label: str, setting: Setting) -> str:
     return f"{label} {now}, and {before} {origin}"
 
 
-def change_sentences(blocked: Sequence[Blocked], said: Sequence[str] = ()) -> list[str]:
-    """Say what was different when the first of some workloads with one cause last worked, unless it is `said`."""
+def change_sentences(blocked: Sequence[Blocked], caveats: Iterable[Caveat] = ()) -> list[str]:
+    """Say what was different when the first of some workloads with one cause last worked.
+
+    A change is left out if `since_sentences` states it for the same `caveats`.
+    """
+    stated = {(setting.object, _change_key(setting)) for setting in _stated_changes(_blaming_notes(caveats))}
     changed = [setting for entry in blocked[:1] for setting in entry.cause.settings if setting.source]
     return [
         _change_sentence(setting, names_owner=setting.object != blocked[0].workload)
         for setting in changed[:1]
         if _has_short_history(setting)
-        and _change_sentence(setting) not in said
+        and (setting.object, _change_key(setting)) not in stated
         and not setting.path.endswith(tuple(blocked[0].cause.stated_changes))
     ]
 
 
 def since_sentences(caveats: Iterable[Caveat]) -> list[str]:
     """Say which changes `--since` blames. If one workload needs several to fail, say which of them to undo."""
-    notes = [caveat for caveat in caveats if caveat.code == "since-changed"]
-    settings = (setting for note in notes for setting in note.settings)
-    # One change of many nodes must not crowd out another change.
-    by_change = group_pairs((_change_sentence(setting, names_owner=False), setting) for setting in settings)
-    changes = [_change_sentence(first) for first, *_ in by_change.values()]
+    notes = _blaming_notes(caveats)
+    changes = list(map(_change_sentence, _stated_changes(notes)))
     counts = [as_sentence(note.message) for note in notes[:1] if note.settings[1:]]
     effects = [sentence for note in notes[:1] for sentence in note.evidence]
-    return [*changes[:_MAX_CHANGE_ROWS], *effects[:_MAX_CHANGE_ROWS], *counts]
+    return [*changes, *effects[:_MAX_CHANGE_ROWS], *counts]
+
+
+def _blaming_notes(caveats: Iterable[Caveat]) -> list[Caveat]:
+    return [caveat for caveat in caveats if caveat.blames_changes]
+
+
+def _stated_changes(notes: Iterable[Caveat]) -> list[Setting]:
+    """Return the first settings that `--since` blames. One change of many nodes must not crowd out another change."""
+    by_change = group_pairs((_change_key(setting), setting) for note in notes for setting in note.settings)
+    return [first for first, *_ in by_change.values()][:_MAX_CHANGE_ROWS]
+
+
+def _change_key(setting: Setting) -> tuple[str | None, ...]:
+    """Return a key that is equal for the same change in several objects."""
+    return setting.label or _subject(setting), setting.before, setting.value, setting.source
 
 
 def _has_short_history(setting: Setting) -> bool:
@@ -229,7 +275,7 @@ def _has_short_history(setting: Setting) -> bool:
 
 def _change_sentence(setting: Setting, *, names_owner: bool = True) -> str:
     label = setting.label or _subject(setting)
-    if names_owner and setting.path and (owner := setting.object) and owner.kind not in label.split():
+    if names_owner and setting.path and (owner := setting.object):
         name = f"{owner.namespace}/{owner.name}" if owner.namespace else owner.name
         label += f" of {owner.kind} {name}"
     if not (setting.path and _has_short_history(setting)):

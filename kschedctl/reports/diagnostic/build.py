@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.findings.finding import Prominence
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.reports.diagnostic.findings import (
     allow_flags,
@@ -60,9 +61,9 @@ def _no(
 
     text, diagnostic = failure_diagnostic(subject, answer)
     # What --since has found is evidence already. That it has found nothing is an answer too.
-    asked_for = [note for note in notes if note.code.startswith("since-") and not note.settings]
+    asked_for = [note for note in notes if note.prominence is Prominence.REQUESTED and not note.blames_changes]
     # A step that edits an operator's pods or workloads would be undone.
-    on_owners = [note for note in notes if note.code == "operator-owned"]
+    on_owners = [note for note in notes if note.prominence is Prominence.WITH_FIXES]
     owner_notes = [replace(note, evidence=(), scope=note.evidence) for note in _statements(on_owners, answer)]
     return Headline(Tone.NO, as_sentence(text).removesuffix(".")), replace(
         diagnostic,
@@ -81,7 +82,7 @@ def _unknown(
         return replace(headline, tone=Tone.MIXED), diagnostic
     first, *others = _statements(doubts, answer)
     # A fix for what is merely missing from the input would change a cluster that may be healthy.
-    fix_steps = [] if doubts[0].code == "not-judged" else _fix_steps(answer)
+    fix_steps = [] if doubts[0].is_unevaluated else _fix_steps(answer)
     diagnostic = Diagnostic(
         evidence=first.evidence,
         steps=[*fix_steps, *filter(None, [first.located_step])] or subject.steps,

@@ -16,6 +16,7 @@ from kschedctl.reports.diagnostic.causes import StatedCause, stated_causes
 from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.grouping import grouped
+from kschedctl.reports.model import Caveat
 from kschedctl.reports.suggest.fixes import FixReport, RemedyChange
 from kschedctl.reports.suggest.next_step import step_of_fix
 
@@ -29,7 +30,7 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
     headline = f"{subject.failure}: {statement.text}" if first.needs_lead and subject.failure else statement.text
     fixes = answer.shown_fixes
     since = since_sentences(answer.caveats)  # the user has asked for these, so no screen leaves them out
-    changes = _history(first, fixes, since)
+    changes = _history(first, fixes, answer.caveats)
     evidence = [sentence for sentence in statement.evidence if sentence not in first.asides]
     return headline, Diagnostic(
         evidence=[*changes, *evidence, *subject.evidence],
@@ -43,7 +44,7 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
     )
 
 
-def _history(cause: StatedCause, fixes: Sequence[FixReport], said: Sequence[str]) -> list[str]:
+def _history(cause: StatedCause, fixes: Sequence[FixReport], caveats: Sequence[Caveat]) -> list[str]:
     """Say what has changed, without the values that the first step gives too."""
     changed = next(
         (setting for entry in cause.entries[:1] for setting in entry.cause.settings if setting.source), None
@@ -60,7 +61,7 @@ def _history(cause: StatedCause, fixes: Sequence[FixReport], said: Sequence[str]
             return []  # the edit shows the added field
         if owner and changed.path and changed.source == WITNESSES and is_corrected:
             return [f"{owner.kind} {owner.name} has changed since the running pods were scheduled."]
-    return change_sentences(cause.entries, said=said)
+    return change_sentences(cause.entries, caveats)
 
 
 def _shows_change(fix: FixReport, cause: StatedCause) -> bool:

@@ -3,31 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Final
 
+from kschedctl.findings.finding import Prominence
 from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.follow_up import with_context
 from kschedctl.reports.grouping import taking_turns
 from kschedctl.reports.model import Caveat, ClusterSummary
-
-_BACKGROUND_NOTES: Final = frozenset(
-    {
-        "all-candidates-compared",
-        "all-nodes-scored",
-        "cloud-capacity-unknown",
-        "cluster-changed-by-candidates",
-        "device-texts-kept",
-        "extender-bind-not-called",
-        "gate-shown",
-        "list-restarted",
-        "nodes-gone",
-        "nodes-listed-again",
-    }
-)
-"""Notes that need no action and explain nothing in the result."""
-
-_GENERAL_DOUBTS: Final = frozenset({"kind-absent", "no-pods"})
-"""Most partial inputs have these, so they must not push a particular doubt out of the headline."""
 
 
 def finding_statement(caveat: Caveat, cluster: ClusterSummary | None) -> Statement:
@@ -61,12 +42,12 @@ def ranked_doubts(caveats: Iterable[Caveat]) -> list[Caveat]:
 
 
 def _rank(doubt: Caveat) -> tuple[bool, ...]:
-    return not doubt.voids_pass, doubt.code != "not-judged", not doubt.objects, doubt.code in _GENERAL_DOUBTS
+    return not doubt.voids_pass, not doubt.is_unevaluated, not doubt.objects, doubt.prominence is Prominence.GENERAL
 
 
 def is_background(note: Caveat) -> bool:
     """Return whether a note can be left to `-o wide`."""
-    return note.code in _BACKGROUND_NOTES and not note.may_change_answer
+    return note.prominence is Prominence.BACKGROUND and not note.may_change_answer
 
 
 def allow_flags(caveats: Iterable[Caveat]) -> str:

@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.findings.finding import Prominence
 from kschedctl.objects.phrases import as_sentence, lower_first
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.explain import sentences
@@ -60,7 +61,7 @@ def leads_with_present(report: Explanation) -> bool:
         return True
     if report.running.lacks_only_headroom:
         # --suggest asks what makes one more pod fit, and --since asks why it no longer does.
-        is_compared = any(caveat.code.startswith("since-") for caveat in report.cluster.caveats)
+        is_compared = any(caveat.prominence is Prominence.REQUESTED for caveat in report.cluster.caveats)
         return report.searched != "fully" and not is_compared
     return report.scheduled and report.verdict != "no"
 

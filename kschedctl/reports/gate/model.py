@@ -170,7 +170,7 @@ class ScenarioVerdict(Struct, frozen=True):
             return "undecided"
         if self._has_unexplained_pod_error() or self.simulation.not_judged:
             return "error"
-        unevaluated = {name for caveat in cluster.caveats if caveat.code == "not-judged" for name in caveat.workloads}
+        unevaluated = {name for caveat in cluster.caveats if caveat.is_unevaluated for name in caveat.workloads}
         failing = _workloads_of(self.findings)
         return "undecided" if failing and failing <= unevaluated else "no"
 

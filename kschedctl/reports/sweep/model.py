@@ -117,7 +117,7 @@ class SweepReport(DiagnosedReport, frozen=True, kw_only=True):
     @property
     def unevaluated(self) -> list[SweepTrial]:
         """The failed scenarios with pods that could not be evaluated."""
-        return [trial for trial in self.failed if any(caveat.code == "not-judged" for caveat in trial.caveats)]
+        return [trial for trial in self.failed if any(caveat.is_unevaluated for caveat in trial.caveats)]
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""
