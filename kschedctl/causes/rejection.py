@@ -158,6 +158,16 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         headline = ", and ".join(clause for clause in clauses if clause)
         return headline if len(headline) <= _MAX_HEADLINE_LENGTH else symptom
 
+    @property
+    def states_free_amount(self) -> bool:
+        """Whether the headline ends with how much of a resource the nodes have free."""
+        if self.main.cause.code != CauseCode.INSUFFICIENT_RESOURCE or self.main.too_large:
+            return False
+        if self.lead:
+            # The lead for a grown request is the shortage's own clause with another opening.
+            return self.lead.code == "Growth" and self.lead.covers_symptom
+        return self.text() == self.symptom_text()
+
     def symptom_text(self) -> str:
         """Word the main obstacle."""
         return self._obstacle_clause(self.narrowing.main_obstacle)

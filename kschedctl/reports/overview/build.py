@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Container, Mapping
 
 from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.causes.rejection import FilterRejection
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.reports.cause.build import blocked_report, cause_report
 from kschedctl.reports.overview.model import (
@@ -40,7 +41,8 @@ def growth_report(growth: GrowthRange[BlockedWorkload]) -> Growth:
     """Word the result of a search."""
     limit = None
     if (obstacle := growth.obstacle) is not None:
-        cause = cause_report(obstacle.cause.cause)
+        diagnosis = obstacle.cause.cause
+        cause = cause_report(diagnosis)
         limit = GrowthLimit(
             percent=obstacle.percent,
             first=blocked_report(obstacle.cause),
@@ -49,6 +51,7 @@ def growth_report(growth: GrowthRange[BlockedWorkload]) -> Growth:
             workloads=list(map(named, obstacle.workloads)),
             lost_node=obstacle.lost_node or None,
             depends_on_order=obstacle.depends_on_order,
+            states_free_amount=isinstance(diagnosis, FilterRejection) and diagnosis.states_free_amount,
         )
     return Growth(
         percent=None if growth.percent < 0 else growth.percent,

@@ -30,6 +30,9 @@ class GrowthLimit(ReportObject, frozen=True, kw_only=True):
     workloads: Annotated[list[NamedObject], doc("All workloads that lack pods at that growth, by name.")]
     lost_node: Annotated[str | None, doc("The node after whose loss they do.")] = None
     depends_on_order: Annotated[bool, doc("Whether that growth fits in some orders of events.")] = False
+    states_free_amount: Annotated[bool, doc("Whether the cause's `reason` gives what is free after that growth.")] = (
+        False
+    )
 
 
 class Growth(ReportObject, frozen=True, kw_only=True):

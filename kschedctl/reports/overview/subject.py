@@ -20,6 +20,7 @@ from kschedctl.reports.overview.model import (
     CapacityOverview,
     CapacityTrend,
     Growth,
+    GrowthLimit,
     PoolOverview,
 )
 from kschedctl.reports.overview.pool_wording import (
@@ -41,17 +42,17 @@ _IDLE_SHARE: Final = 0.3
 def overview_answer(report: CapacityOverview) -> Answer:
     """Return the causes and fixes. The tables of `--since` show what has changed, so no sentence repeats that."""
     answer = Answer.of(report)
-    if _competes_for_room(report):
-        answer = replace(answer, blocked=list(map(_after_joint_growth, answer.blocked)))
+    if report.growth and (limit := report.growth.limit) and _competes_for_room(report):
+        answer = replace(answer, blocked=[_after_joint_growth(entry, limit) for entry in answer.blocked])
     if report.since and any(pool.workloads for pool in report.since.pools):
-        return replace(answer, caveats=[caveat for caveat in answer.caveats if caveat.code != "since-changed"])
+        return replace(answer, caveats=[caveat for caveat in answer.caveats if not caveat.blames_changes])
     return answer
 
 
-def _after_joint_growth(entry: Blocked) -> Blocked:
+def _after_joint_growth(entry: Blocked, limit: GrowthLimit) -> Blocked:
     """Reword a shortage, so that the free amounts after simulated growth are not taken for today's."""
     reason = entry.cause.reason
-    if reason.endswith(" free"):
+    if limit.states_free_amount:
         reason += " after that growth"
     return replace(entry, cause=replace(entry.cause, reason=reason, evidence=[]))
 

@@ -41,6 +41,16 @@ def test_shortage_after_joint_growth_is_called_simulated(others, competes):
     assert ("if all workloads grow" in screen(case)) is competes
 
 
+@pytest.mark.parametrize(("resources", "states_free_amount"), [("limits", True), ("requests", False)])
+def test_free_amount_after_joint_growth_is_not_called_todays(resources, states_free_amount):
+    # If the pod's size comes from a limit, the headline gives amounts instead of the replica counts.
+    pod = {"containers": [{"name": "app", "image": "app", "resources": {resources: {"cpu": "800m"}}}]}
+    case = Case("capacity", [m.node("a"), *app("web", *"aa", pod=pod), *app("api", *"aa", pod=pod)])
+
+    text = screen(case)
+    assert ("free after that growth" in text) is ("after that growth" in text) is states_free_amount
+
+
 @pytest.mark.parametrize(("count", "exceeds"), [(4, True), (3, False)])
 def test_count_above_the_maximum_of_the_node_groups_is_uncertain(count, exceeds):
     members = nodes()
