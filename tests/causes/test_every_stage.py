@@ -8,7 +8,7 @@ import pytest
 
 from tests.support import kueue
 from tests.support import manifests as m
-from tests.support.blocked_questions import DRAIN_QUESTIONS, QUESTIONS, ask, named_settings
+from tests.support.blocked_questions import DRAIN_QUESTIONS, QUESTIONS, ask_about_web, named_settings
 from tests.support.causes import SPEC, run
 from tests.support.check_cases import CASES
 from tests.support.check_cases.common import enforcing
@@ -99,7 +99,7 @@ FAULTS = {
 
 
 def entry_for(question, fault):
-    report = ask(question, fault.objects, fault.pod, "-o", "json", "--no-fixes").report
+    report = ask_about_web(question, fault.objects, fault.pod, "-o", "json", "--no-fixes").report
     return next(iter(report["blocked"]), None)
 
 
@@ -137,7 +137,7 @@ def test_command_keeps_its_general_code_and_names_the_event(question, code, duri
 def test_one_fix_meets_several_rules_and_is_only_assumed(question):
     objects = [enforcing("restricted"), m.quota({"requests.cpu": "400m"})]
 
-    fix = ask(question, objects, None, "-o", "json").report["fixes"][0]
+    fix = ask_about_web(question, objects, None, "-o", "json").report["fixes"][0]
 
     assert (fix["proof"], [change["object"]["kind"] for change in fix["changes"]]) == (
         "assumed",
@@ -148,7 +148,7 @@ def test_one_fix_meets_several_rules_and_is_only_assumed(question):
 def test_pod_that_asks_for_root_gets_no_security_context():
     pod = {"securityContext": {"runAsUser": 0}}
 
-    assert ask("drain", [enforcing("restricted")], pod, "-o", "json").report["fixes"] == []
+    assert ask_about_web("drain", [enforcing("restricted")], pod, "-o", "json").report["fixes"] == []
 
 
 def test_capacity_counts_the_template_that_a_change_gives():
@@ -156,7 +156,7 @@ def test_capacity_counts_the_template_that_a_change_gives():
     change = {"json-patch": {"object": f"{m.NAMESPACE}/deployment/web", "patch": patch}}
     Path("changes.json").write_text(json.dumps([change]))
 
-    report = ask("capacity", (), None, "--changes", "changes.json", "-o", "json").report
+    report = ask_about_web("capacity", (), None, "--changes", "changes.json", "-o", "json").report
 
     assert (report["verdict"], report["sets"]) == ("no", 0)
 

@@ -5,7 +5,7 @@ import pytest
 from kschedctl.admission.rejection import RuleViolation
 from kschedctl.apiserver.plugin import AdmissionPlugin
 from kschedctl.apiserver.plugins import registry
-from tests.support.blocked_questions import QUESTIONS, ask, named_settings
+from tests.support.blocked_questions import QUESTIONS, ask_about_web, named_settings
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 PATH = "/spec/template/metadata/labels/audited"
@@ -34,7 +34,7 @@ def _registered():
 @pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("question", QUESTIONS)
 def test_cause_and_verified_fix_are_in_every_report(question):
-    report = ask(question, (), None, "-o", "json").report
+    report = ask_about_web(question, (), None, "-o", "json").report
 
     (entry,) = report["blocked"]
     fix = report["fixes"][0]
@@ -46,6 +46,6 @@ def test_cause_and_verified_fix_are_in_every_report(question):
 @pytest.mark.slow
 @pytest.mark.parametrize("question", QUESTIONS)
 def test_terminal_shows_the_cause_and_then_the_fix(question):
-    text = " ".join(ask(question).stdout.split())
+    text = ask_about_web(question).text
 
     assert text.index("pods must be audited") < text.index("set audited: always")

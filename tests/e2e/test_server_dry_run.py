@@ -62,7 +62,7 @@ def wait_for_response(cluster, path, obj, text):
     cluster.wait(text, lambda: text in cluster.plane.request("POST", url, obj, allow=(400, 403, 422)).text)
 
 
-def ask(cluster, *objects, command=("simulate", "-f"), flags=("--server-dry-run",)):
+def ask_about_release(cluster, *objects, command=("simulate", "-f"), flags=("--server-dry-run",)):
     kubeconfig = ("--kubeconfig", str(cluster.plane.kubeconfig))
     return cli.run(*command, cluster.write(*objects), *kubeconfig, *flags, "-o", "json")
 
@@ -80,14 +80,16 @@ def test_validating_admission_policy_blocks_the_pods_in_every_command(cluster, i
     install("ValidatingAdmissionPolicyBinding", "validatingadmissionpolicybindings", spec=binding)
     wait_for_response(cluster, POD_PATH, m.pod("probe", UNSIGNED, None), "sign the image")
     web = m.deployment("web", 1, UNSIGNED)
-    offline = ask(cluster, web, flags=())
+    offline = ask_about_release(cluster, web, flags=())
     assert not offline.passed
     assert findings(offline, "admission-policy")["admission-policy"]["weight"] == "blocker"
     for command in COMMANDS:
-        result = ask(cluster, web, command=command)
+        result = ask_about_release(cluster, web, command=command)
         assert not result.passed, command
         assert "denied request: sign the image" in findings(result)["dry-run-pod-rejected"]["message"]
-    assert ask(cluster, m.deployment("web", 1, r.SPEC), flags=("--server-dry-run", "--strict-caveats")).passed
+    assert ask_about_release(
+        cluster, m.deployment("web", 1, r.SPEC), flags=("--server-dry-run", "--strict-caveats")
+    ).passed
     cluster.apply(web)
     cluster.expect()
 
@@ -148,10 +150,10 @@ def test_validating_webhook_blocks_a_create_and_an_update(cluster, install):
     probe = m.deployment("probe", 3, r.SPEC) | {"metadata": {"name": "probe"}}
     wait_for_response(cluster, "/apis/apps/v1/namespaces/{}/deployments", probe, "at most 2")
     for name in ("web", "api"):
-        finding = findings(ask(cluster, m.deployment(name, 3, r.SPEC)))["dry-run-rejected"]
+        finding = findings(ask_about_release(cluster, m.deployment(name, 3, r.SPEC)))["dry-run-rejected"]
         assert finding["weight"] == "blocker"
         assert finding["message"].endswith('admission webhook "test.example.com" denied the request: at most 2.')
-        assert ask(cluster, m.deployment(name, 2, r.SPEC)).passed
+        assert ask_about_release(cluster, m.deployment(name, 2, r.SPEC)).passed
 
 
 @pytest.mark.parametrize(
@@ -164,11 +166,11 @@ def test_sidecar_that_no_pod_has_yet_is_simulated(cluster, install, workload):
     patch = [{"op": "add", "path": "/spec/containers/-", "value": SIDECAR}]
     install_webhook(cluster, install, "Mutating", PODS, lambda _: patch)
     wait_for_response(cluster, POD_PATH, m.pod("probe", r.SPEC, None), "proxy")
-    assert ask(cluster, workload, flags=()).report["placed"] == 3
-    result = ask(cluster, workload)
+    assert ask_about_release(cluster, workload, flags=()).report["placed"] == 3
+    result = ask_about_release(cluster, workload)
     assert (result.passed, result.report["placed"]) == (False, 2)
     assert "added container proxy" in findings(result, "pods-mutated")["pods-mutated"]["message"]
-    assert ask(cluster, workload, command=("capacity",)).report["sets"] == 2
+    assert ask_about_release(cluster, workload, command=("capacity",)).report["sets"] == 2
     cluster.apply(workload)
     cluster.expect(web=Pods(running=2, pending=1))
 
@@ -177,14 +179,16 @@ def test_suggested_fix_counts_the_sidecar(cluster, install):
     patch = [{"op": "add", "path": "/spec/containers/-", "value": SIDECAR}]
     install_webhook(cluster, install, "Mutating", PODS, lambda _: patch)
     wait_for_response(cluster, POD_PATH, m.pod("probe", r.SPEC, None), "proxy")
-    result = ask(cluster, m.deployment("web", 1, m.pod_spec(3000)), command=("explain", "--suggest"))
+    result = ask_about_release(cluster, m.deployment("web", 1, m.pod_spec(3000)), command=("explain", "--suggest"))
     assert not result.passed
     assert '"2100m"' in result.stdout  # 90% of the node, less the sidecar
 
 
 def test_unknown_field_in_a_kind_that_is_not_read(cluster):
     settings = m.manifest("v1", "ConfigMap", "settings", m.NAMESPACE, date={"mode": "fast"})
-    assert findings(ask(cluster, settings, r.SERVICE), "unknown")["unknown-fields"]["message"].endswith(": date.")
+    assert findings(ask_about_release(cluster, settings, r.SERVICE), "unknown")["unknown-fields"]["message"].endswith(
+        ": date."
+    )
 
 
 def test_healthy_updates_are_accepted(cluster):
@@ -202,7 +206,7 @@ def test_healthy_updates_are_accepted(cluster):
         m.workload("DaemonSet", "agent", r.NEW_SPEC),
         m.pdb("web", maxUnavailable=1),
     )
-    result = ask(cluster, *updates, r.job(), r.claim(), r.SERVICE, changed_hook)
+    result = ask_about_release(cluster, *updates, r.job(), r.claim(), r.SERVICE, changed_hook)
     assert findings(result) == {}
     assert not [finding for finding in result.report["findings"] if finding["weight"] == "blocker"]
 
@@ -219,7 +223,7 @@ def test_server_outranks_the_offline_checks_without_repeating_them(cluster):
         ([unserved, r.SERVICE], (), ["dry-run-rejected"]),
         ([elsewhere], ("-n", "typo"), ["namespace-missing"]),
     ):
-        result = ask(cluster, *objects, flags=("--server-dry-run", *flags))
+        result = ask_about_release(cluster, *objects, flags=("--server-dry-run", *flags))
         assert not result.passed
         assert [
             caveat["code"] for caveat in result.report["cluster"]["caveats"] if caveat["weight"] == "blocker"
@@ -243,10 +247,12 @@ def test_rejections_that_the_release_itself_removes_fall_back_to_the_model(clust
         ([m.manifest("v1", "Namespace", "new"), m.workload("ReplicaSet", "web", r.SPEC, None)], ("-n", "new")),
         ([definition, m.manifest("example.com/v1", "Widget", "web", m.NAMESPACE)], ()),
     ):
-        result = ask(cluster, *objects, flags=("--server-dry-run", *flags))
+        result = ask_about_release(cluster, *objects, flags=("--server-dry-run", *flags))
         assert (result.passed, list(findings(result))) == (True, ["dry-run-skipped"]), objects
     # Another object of the same name does not stand in for the ServiceAccount.
-    result = ask(cluster, m.quota({"pods": "2"}), m.deployment("web", 1, r.SPEC | {"serviceAccountName": "web"}))
+    result = ask_about_release(
+        cluster, m.quota({"pods": "2"}), m.deployment("web", 1, r.SPEC | {"serviceAccountName": "web"})
+    )
     assert 'serviceaccount "web" not found' in findings(result)["dry-run-pod-rejected"]["message"]
 
 
@@ -256,9 +262,9 @@ def test_read_only_user_falls_back_to_the_model(cluster):
     name = cluster.kubectl("apply", "-f", str(role), "-o", "name").split()[0].rpartition("/")[2]
     cluster.kubectl("create", "clusterrolebinding", cluster.namespace, f"--clusterrole={name}", "--user=reader")
     flags = ("--server-dry-run", "--as", "reader")
-    result = ask(cluster, m.deployment("web", 1, r.SPEC), flags=flags)
+    result = ask_about_release(cluster, m.deployment("web", 1, r.SPEC), flags=flags)
     assert (result.passed, list(findings(result))) == (True, ["dry-run-skipped"])
-    assert "apply-rejected" in findings(ask(cluster, m.pdb("web", minAvailable="150%"), flags=flags), "")
+    assert "apply-rejected" in findings(ask_about_release(cluster, m.pdb("web", minAvailable="150%"), flags=flags), "")
 
 
 def test_audit_log_shows_only_dry_runs_and_nothing_is_stored(cluster):
@@ -279,9 +285,9 @@ def test_audit_log_shows_only_dry_runs_and_nothing_is_stored(cluster):
         events = map(json.loads, log.read_bytes()[offset:].splitlines())
         return [event for event in events if event["userAgent"].startswith("kschedctl/")]
 
-    ask(cluster, *release, flags=())
+    ask_about_release(cluster, *release, flags=())
     assert our_requests() == []
-    assert findings(ask(cluster, *release)) == {}
+    assert findings(ask_about_release(cluster, *release)) == {}
     events = our_requests()
     assert {event["verb"] for event in events} == {"create", "patch", "update"}
     assert all("?dryRun=All&" in event["requestURI"] for event in events)

@@ -94,7 +94,7 @@ def _typed(number: int, folder: Path, tally: Tally) -> Iterator[tuple[str, Seque
         if changed:
             at = rng.randrange(len(changed))
             changed[at] = maker.changed(changed[at])
-    yield from _ask(rng, Seed(seed.name, cluster, candidates, seed.config, seed.gates), folder, tally)
+    yield from _run_random_command(rng, Seed(seed.name, cluster, candidates, seed.config, seed.gates), folder, tally)
 
 
 def _damaged(number: int, folder: Path, tally: Tally) -> Iterator[tuple[str, Sequence[str]]]:
@@ -112,10 +112,10 @@ def _damaged(number: int, folder: Path, tally: Tally) -> Iterator[tuple[str, Seq
         candidates = damaged_tree(rng, candidates, count)
     if config is not None and rng.random() < 0.3:
         config = damaged_tree(rng, [config], count)[0]
-    yield from _ask(rng, Seed(seed.name, cluster, candidates, config, seed.gates), folder, tally)
+    yield from _run_random_command(rng, Seed(seed.name, cluster, candidates, config, seed.gates), folder, tally)
 
 
-def _ask(rng: Random, seed: Seed, folder: Path, tally: Tally) -> Iterator[tuple[str, Sequence[str]]]:
+def _run_random_command(rng: Random, seed: Seed, folder: Path, tally: Tally) -> Iterator[tuple[str, Sequence[str]]]:
     """Run a random command on a scenario, with a random output format."""
     ask = rng.choice(ASKS)
     output = rng.choice(ask.outputs)

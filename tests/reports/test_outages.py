@@ -4,18 +4,11 @@ import pytest
 
 from tests.support import cli
 from tests.support import manifests as m
-from tests.support.cases import Case
 from tests.support.check_clusters import app, nodes, running
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 ZONE_LOSS = f"simulate --fail-domain {m.ZONE}=a"
-
-
-def ask(command, cluster, **files):
-    """Return the report and the screen as one line."""
-    case = Case(command, cluster, **files)
-    return case.run().report, " ".join(cli.run(*case.arguments).stdout.split())
 
 
 def outages(report):
@@ -43,7 +36,10 @@ def database(name, *node_names):
     ],
 )
 def test_workload_is_down_only_if_no_replica_keeps_running(command, objects, expected):
-    report, text = ask(f"{command} --no-fixes", [*nodes(), *objects])
+    cluster = [*nodes(), *objects]
+
+    report = cli.ask_json(f"{command} --no-fixes", cluster).report
+    text = cli.ask(f"{command} --no-fixes", cluster).text
 
     assert outages(report) == expected
     assert (" down" in text) is bool(expected)
@@ -52,8 +48,10 @@ def test_workload_is_down_only_if_no_replica_keeps_running(command, objects, exp
 @pytest.mark.parametrize("mode", ["gone", "unreachable"])
 def test_complete_outage_leads_and_blames_the_volume(mode):
     cluster = [*nodes(), *database("kafka", "b1", "a1"), *database("orders", "a2")]
+    command = f"{ZONE_LOSS} --fail-mode {mode} --no-fixes"
 
-    report, text = ask(f"{ZONE_LOSS} --fail-mode {mode} --no-fixes", cluster)
+    report = cli.ask_json(command, cluster).report
+    text = cli.ask(command, cluster).text
 
     assert outages(report) == {"orders": False}
     assert "If zone a fails, shop/orders would be down: the volume of PVC data-orders-0 is in zone a" in text
@@ -63,19 +61,19 @@ def test_complete_outage_leads_and_blames_the_volume(mode):
 def test_deleting_the_node_is_advised_if_another_can_use_the_volume():
     command = f"simulate --fail-domain {m.HOSTNAME}=a1 --fail-mode unreachable --no-fixes"
 
-    assert "delete the Node" in ask(command, [*nodes(), *database("db", "a1")])[1]
+    assert "delete the Node" in cli.ask(command, [*nodes(), *database("db", "a1")]).text
 
 
 def test_simulated_pending_pod_is_not_ready():
     command = "explain deploy/web -n shop --scale shop/deploy/web=3 --no-fixes"
 
-    report = Case(command, [m.node("a1"), *app("web", "a1", cpu=2000)]).run().report
+    report = cli.ask_json(command, [m.node("a1"), *app("web", "a1", cpu=2000)]).report
 
     assert {status["ready"] for item in report["items"] for status in item["pod"]["statuses"]} == {2}
 
 
 def test_suggest_shows_no_additional_replica_while_pods_are_pending():
-    _, text = ask("explain deploy/web -n shop --suggest", [m.node("a1"), *app("web", "a1", "", cpu=3000)])
+    text = cli.ask("explain deploy/web -n shop --suggest", [m.node("a1"), *app("web", "a1", "", cpu=3000)]).text
 
     assert "one more" not in text
     assert "individually" not in text
@@ -86,7 +84,7 @@ def test_since_says_how_much_a_new_workload_takes():
     before = [m.node("a1"), *app("web", "a1", "a1", cpu=2000)]
     now = [m.node("a1"), *app("web", "a1", "", cpu=2000), *agent]
 
-    _, text = ask("explain deploy/web -n shop --since before.json --no-fixes", now, before=before)
+    text = cli.ask("explain deploy/web -n shop --since before.json --no-fixes", now, before=before).text
 
     assert "The missing cpu goes to agent, which takes 700m per node" in text
 
@@ -94,7 +92,7 @@ def test_since_says_how_much_a_new_workload_takes():
 def test_step_for_another_cause_says_so():
     lost = app("api", "", pod={"nodeSelector": {m.ZONE: "aa"}})
 
-    _, text = ask("explain -n shop", [m.node("a1"), *app("web", "a1", "", "", cpu=3000), *lost])
+    text = cli.ask("explain -n shop", [m.node("a1"), *app("web", "a1", "", "", cpu=3000), *lost]).text
 
     assert "separate problem of shop/api" in text
     assert "separate problem of shop/web" not in text
@@ -105,13 +103,15 @@ def test_pdb_is_a_consequence_only_of_its_own_workload(has_other_blocker):
     other = [*app("sso", "a1"), m.pdb("sso", maxUnavailable=0)] if has_other_blocker else []
     cluster = [m.node("a1"), *app("wiki", "a1", "a1"), m.pdb("wiki", maxUnavailable=1), *other]
 
-    _, text = ask("drain a1 --no-fixes", cluster)
+    text = cli.ask("drain a1 --no-fixes", cluster).text
 
     assert ("PDB shop/wiki then" in text) is not has_other_blocker
 
 
 @pytest.mark.parametrize("options", ["", "--replace --platform gke"])
 def test_only_a_plain_drain_waits_forever(options):
-    _, text = ask(f"drain a1 {options} --no-fixes", [*nodes(), *app("web", "a1"), m.pdb("web", maxUnavailable=0)])
+    text = cli.ask(
+        f"drain a1 {options} --no-fixes", [*nodes(), *app("web", "a1"), m.pdb("web", maxUnavailable=0)]
+    ).text
 
     assert ("forever" in text) is not bool(options)

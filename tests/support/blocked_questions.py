@@ -25,7 +25,7 @@ DRAIN_QUESTIONS = {
 QUESTIONS = NEW_POD_QUESTIONS | DRAIN_QUESTIONS
 
 
-def ask(question, objects=(), pod=None, *flags):
+def ask_about_web(question, objects=(), pod=None, *flags):
     """Ask about the Deployment `web` with the `pod` fields, in a cluster with further `objects`."""
     nodes = [m.node(name) for name in ("a1", "a2", "a3")]
     files = {

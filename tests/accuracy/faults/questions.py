@@ -23,7 +23,7 @@ def write_inputs(record: dict, directory: Path, *, strict: bool = True) -> dict[
     }
 
 
-def ask(record: dict) -> dict[str, dict]:
+def ask_all_questions(record: dict) -> dict[str, dict]:
     """Return the exit code and the report of each question. The report is empty after an error."""
     answers = {}
     with tempfile.TemporaryDirectory() as directory:

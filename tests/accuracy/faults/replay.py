@@ -41,7 +41,7 @@ def _is_wrong(result):
 
 def _replay(selected, options):
     with ThreadPoolExecutor(options.jobs) as pool:
-        results = list(pool.map(lambda record: score.evaluate(record, questions.ask(record)), selected))
+        results = list(pool.map(lambda record: score.evaluate(record, questions.ask_all_questions(record)), selected))
     wrong = list(filter(_is_wrong, results))
     for result in wrong:
         print("{seed} {kind}: verdict {verdict}, listed {listed}, clean {clean}".format(**result))

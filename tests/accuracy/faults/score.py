@@ -29,7 +29,7 @@ POSSIBLY_INTENDED_KINDS = {
 
 
 def evaluate(record: dict, answers: dict[str, dict]) -> dict:
-    """Return all scores of a record, given the result of `questions.ask`."""
+    """Return all scores of a record, given the result of `questions.ask_all_questions`."""
     real = record["real"]
     succeeded = not (real["kubectl"] or real["stuck"] or real["preempted"])
     verdicts = {0: "right" if succeeded else "false pass", 1: "false alarm" if succeeded else "right"}

@@ -79,7 +79,7 @@ def _with_accepted_risks(item, workload):
     return patched(item, [{"op": "add", "path": _ACCEPTED_RISKS, "value": risks}])
 
 
-def ask(given: Inputs, *flags: str, files: dict[str, str] | None = None) -> dict:
+def ask_report(given: Inputs, *flags: str, files: dict[str, str] | None = None) -> dict:
     """Return the report, with `stderr` and the `savedFix` added. `files` has the text of further inputs by name."""
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory):
         given.write(Path())
@@ -93,4 +93,4 @@ def ask(given: Inputs, *flags: str, files: dict[str, str] | None = None) -> dict
 def ask_verdict(given: Inputs, *flags: str, files: dict[str, str] | None = None) -> dict:
     """Ask without the search for fixes, and in one order of events."""
     orders = () if given.command[0] == "explain" else ("--orders", "1")
-    return ask(given, "--no-fixes", *orders, *flags, files=files)
+    return ask_report(given, "--no-fixes", *orders, *flags, files=files)

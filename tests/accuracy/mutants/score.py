@@ -4,7 +4,7 @@ import re
 
 from tests.accuracy.mutants.mutations import STRUCTURAL_PATH
 from tests.accuracy.mutants.patches import key, patched, walk
-from tests.accuracy.mutants.questions import FIX_FILE, ask, ask_verdict, inputs
+from tests.accuracy.mutants.questions import FIX_FILE, ask_report, ask_verdict, inputs
 from tests.accuracy.mutants.records import Case
 
 SHARES = ("named", "listed", "verified", "corrected")
@@ -16,7 +16,7 @@ _MAX_RULE_DEPTH = 4
 def evaluate(base: dict, case: Case) -> dict:
     """Return a row with a truth value for each figure, and the cause and fix behind them."""
     given = inputs(base, *case)
-    report = ask(given, "--strict-caveats", "--save-fix", FIX_FILE)
+    report = ask_report(given, "--strict-caveats", "--save-fix", FIX_FILE)
     cause = next((entry["cause"] for entry in report["blocked"] if key(entry["workload"]) == case.workload), {})
     fixes = (fix for fix in report["fixes"] if case.workload in map(key, fix["helps"]))
     fix = next(fixes, {"proof": None, "changes": []})

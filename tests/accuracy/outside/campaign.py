@@ -131,7 +131,7 @@ def _shrunk(cluster: str, world: Callable[..., World], report: Any) -> Iterator[
     yield from command_checks.drain(world((), changes), drained)
 
 
-def asked(folder: Path, made: RandomCluster, arguments: Sequence[str]) -> Any:
+def report_on_cluster(folder: Path, made: RandomCluster, arguments: Sequence[str]) -> Any:
     """Run a command on a random cluster and return its report. `release.json` stands for the cluster's release."""
     cluster = _written(folder / "cluster.json", made.objects)
     release = _written(folder / "release.json", made.release)

@@ -134,15 +134,15 @@ def requests(spec: Data) -> Iterator[tuple[str, Decimal]]:
     """Yield a pod's requests: the sum of its containers or its largest init container, whichever is greater."""
     sums: dict[str, Decimal] = {"pods": Decimal(1)}
     for container in spec["containers"]:
-        for name, value in _asked(container):
+        for name, value in _requests(container):
             sums[name] = sums.get(name, Decimal(0)) + value
     for container in spec.get("initContainers") or ():
-        for name, value in _asked(container):
+        for name, value in _requests(container):
             sums[name] = max(sums.get(name, Decimal(0)), value)
     yield from sums.items()
 
 
-def _asked(container: Data) -> Iterator[tuple[str, Decimal]]:
+def _requests(container: Data) -> Iterator[tuple[str, Decimal]]:
     resources = container.get("resources") or {}
     asked = {**(resources.get("limits") or {}), **(resources.get("requests") or {})}
     return ((name, quantity(value)) for name, value in asked.items())

@@ -4,7 +4,7 @@ import copy
 
 import pytest
 
-from tests.accuracy.outside.campaign import RECREATE, answers, asked
+from tests.accuracy.outside.campaign import RECREATE, answers, report_on_cluster
 from tests.accuracy.outside.clusters import GPU, ZONE, RandomCluster
 from tests.accuracy.outside.command_checks import drain
 from tests.accuracy.outside.objects import HOST, Node, Pod
@@ -148,18 +148,22 @@ def test_checker_finds_untolerated_taints(toleration, told):
 @pytest.fixture(scope="module")
 def simulated(tmp_path_factory):
     """Return a cluster and its simulation report."""
-    return _asked_of(tmp_path_factory, lambda made: ["simulate", "release.json", "--timeline", *RECREATE, *ONE_ORDER])
+    return _cluster_and_report(
+        tmp_path_factory, lambda made: ["simulate", "release.json", "--timeline", *RECREATE, *ONE_ORDER]
+    )
 
 
 @pytest.fixture(scope="module")
 def drained(tmp_path_factory):
     """Return a cluster and the report of a drain in which PDBs delay evictions."""
-    return _asked_of(tmp_path_factory, lambda made: ["drain", *made.nodes[:12], "--timeline", "--force", *ONE_ORDER])
+    return _cluster_and_report(
+        tmp_path_factory, lambda made: ["drain", *made.nodes[:12], "--timeline", "--force", *ONE_ORDER]
+    )
 
 
-def _asked_of(factory, arguments):
+def _cluster_and_report(factory, arguments):
     made = RandomCluster(1003, 60, 60)
-    return made, asked(factory.mktemp("outside"), made, arguments(made))
+    return made, report_on_cluster(factory.mktemp("outside"), made, arguments(made))
 
 
 @pytest.mark.slow

@@ -42,7 +42,7 @@ def expected_verdict(row_name: str, kind: str, column_name: str) -> str | None:
     return None if row.stops is Need.POD else "yes"
 
 
-def ask(column_name: str, names: dict[str, str], *options: str) -> tuple[str, cli.Result]:
+def ask_column(column_name: str, names: dict[str, str], *options: str) -> tuple[str, cli.Result]:
     """Return the verdict and the whole result. The inputs must be in the current directory."""
     arguments = shlex.split(COLUMNS[column_name].command.format(**names))
     result = cli.run(*arguments, "-c", "snapshot.json", *options, "-o", "json", exit_codes=range(256))
@@ -59,7 +59,7 @@ def replay(row_name: str, kind: str, directory: Path, columns: Iterable[str] = C
     with contextlib.chdir(directory):
         for column_name in columns:
             if expected := expected_verdict(row_name, kind, column_name):
-                verdict, result = ask(column_name, names, "--no-fixes")
+                verdict, result = ask_column(column_name, names, "--no-fixes")
                 cells[column_name] = Cell(_grade(verdict, expected, ROWS[row_name]), result.command)
     return cells
 

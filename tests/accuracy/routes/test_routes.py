@@ -44,7 +44,7 @@ def test_toy_plugin_stops_every_question(in_tmp_path, plugin, kind):
     stops = Need.POD if plugin is toy_plugin.NoNewPods else ~Need.NOTHING
     names = write_inputs("healthy", kind, in_tmp_path)
     asked = [name for name, column in COLUMNS.items() if stops & (column.needs_for(kind) or Need.NOTHING)]
-    answers = {name: matrix.ask(name, names) for name in asked}
+    answers = {name: matrix.ask_column(name, names) for name in asked}
 
     assert [name for name, (verdict, _) in answers.items() if verdict != "no"] == []
     assert [name for name, (_, result) in answers.items() if toy_plugin.MESSAGE not in result.stdout] == []

@@ -7,7 +7,7 @@ from pathlib import Path
 from tests.accuracy.faults import questions as fault_questions
 from tests.accuracy.faults import score as fault_score
 from tests.accuracy.mutants.patches import key
-from tests.accuracy.mutants.questions import ask, inputs
+from tests.accuracy.mutants.questions import ask_report, inputs
 from tests.accuracy.mutants.records import Case
 from tests.accuracy.mutants.score import hits
 from tests.accuracy.since.noise import Noise
@@ -22,7 +22,7 @@ def score_mutant(base: dict, case: Case, seed: int, *flags: str) -> dict:
     noise = Noise(inputs(base, None, case.question, case.workload).cluster, f"{seed} {case}", HARMLESS_DIFFERENCES)
     given = inputs(base, *case)
     given = given._replace(cluster=noise.added_to(given.cluster))
-    report = ask(given, "--since", "earlier.json", *flags, files={"earlier.json": json.dumps(noise.earlier)})
+    report = ask_report(given, "--since", "earlier.json", *flags, files={"earlier.json": json.dumps(noise.earlier)})
     first = _first_setting(report, case.workload)
     is_right = bool(first) and hits(case.mutant, first["object"], first["path"])
     return _row(str(case), report, first, is_right)

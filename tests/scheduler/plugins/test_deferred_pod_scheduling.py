@@ -23,7 +23,7 @@ def waiting(wanted, has, reason="Deferred", priority=9):
     return data
 
 
-def asked(candidate, *objects, version=V1_37, gates=GATES, policy=None, **of_node):
+def decide_on_two_nodes(candidate, *objects, version=V1_37, gates=GATES, policy=None, **of_node):
     own = node("n1", **of_node)
     own["spec"] |= {"podPreemptionPolicy": policy} if policy else {}
     return decide(session(own, node("n2"), candidate, *objects, version=version, gates=gates), candidate)
@@ -37,17 +37,17 @@ def asked(candidate, *objects, version=V1_37, gates=GATES, policy=None, **of_nod
     ],
 )
 def test_resize_needs_only_the_additional_cpu(wanted, has, fits):
-    assert feasible(asked(waiting(wanted, has))) == (["n1"] if fits else [])
+    assert feasible(decide_on_two_nodes(waiting(wanted, has))) == (["n1"] if fits else [])
 
 
 def test_resizing_pod_ignores_taints_and_cordon_on_its_node():
-    decision = asked(waiting("2", "1"), taints=["k=v:NoSchedule"], cordoned=True)
+    decision = decide_on_two_nodes(waiting("2", "1"), taints=["k=v:NoSchedule"], cordoned=True)
     assert feasible(decision) == ["n1"]
 
 
 def test_resizing_pod_preempts_only_on_its_own_node():
     low = [pod("low1", "n1", cpu="2", priority=0), pod("low2", "n2", cpu="1", priority=0)]
-    decision = asked(waiting("3", "1"), *low)
+    decision = decide_on_two_nodes(waiting("3", "1"), *low)
     assert decision.preemption is not None
     records = decision.cluster.pods.records
     victims = {
@@ -58,7 +58,7 @@ def test_resizing_pod_preempts_only_on_its_own_node():
 
 
 def test_node_can_disable_resize_preemption():
-    decision = asked(waiting("2", "1"), policy={"disableResizePreemption": ["AllPods"]})
+    decision = decide_on_two_nodes(waiting("2", "1"), policy={"disableResizePreemption": ["AllPods"]})
     assert rejections(decision)["n1"] == f"{UU} DeferredPodScheduling: node had resize preemption disabled"
 
 
@@ -71,5 +71,5 @@ def test_node_can_disable_resize_preemption():
     ],
 )
 def test_taints_apply_if_gate_is_off_or_the_resize_is_infeasible(change, reason):
-    decision = asked(waiting("2", "1", reason), taints=["k=v:NoSchedule"], **change)
+    decision = decide_on_two_nodes(waiting("2", "1", reason), taints=["k=v:NoSchedule"], **change)
     assert rejections(decision)["n1"].startswith(f"{UU} TaintToleration")

@@ -36,7 +36,7 @@ PREEMPTORS = (
 )
 
 
-def asking(ports=None, node_selector=None, **fields):
+def pod_with_uid(ports=None, node_selector=None, **fields):
     """Build a pod, optionally with a host port or a node selector."""
     data = pod(**fields)
     data["metadata"]["uid"] = f"uid-of-{data['metadata']['name']}"
@@ -48,7 +48,7 @@ def asking(ports=None, node_selector=None, **fields):
 
 
 def small(rng, name, where=""):
-    return asking(
+    return pod_with_uid(
         name=name,
         on=where,
         labels={"app": rng.choice("ab")},
@@ -106,7 +106,7 @@ class History:
             case "remove" if running := self.running():
                 cluster.remove(rng.choice(running))
             case "nominate":
-                data = asking(name=f"waits{step}", **rng.choice(PREEMPTORS))
+                data = pod_with_uid(name=f"waits{step}", **rng.choice(PREEMPTORS))
                 cluster.nominate(enter(self.asked, data).id, f"n{row}")
             case "drop" if waiting := [pod for listed in cluster.nominations.values() for pod in listed]:
                 cluster.drop_nomination(rng.choice(waiting))
@@ -131,7 +131,7 @@ class History:
         if waiting and self.rng.random() < 0.3:
             preemptor = self.rng.choice(waiting)
         else:
-            preemptor = enter(self.asked, asking(name=f"vip{step}", **self.rng.choice(PREEMPTORS))).id
+            preemptor = enter(self.asked, pod_with_uid(name=f"vip{step}", **self.rng.choice(PREEMPTORS))).id
         # Use a copy, because the oracle removes and re-adds every pod, which the caches must not see.
         copy = pickle.loads(pickle.dumps(self.asked))
         decision, other = (
@@ -156,7 +156,7 @@ def test_cached_dry_runs_match_fresh_ones_after_random_changes(seed):
 
 
 def full(asked, name):
-    return decide(asked, asking(name=name, cpu="1500m", priority=50))
+    return decide(asked, pod_with_uid(name=name, cpu="1500m", priority=50))
 
 
 def tries(asked, monkeypatch):
